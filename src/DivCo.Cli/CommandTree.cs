@@ -47,6 +47,7 @@ internal static class CommandTree
                 Arguments.Results,
                 Arguments.Id,
                 Arguments.Resume,
+                Arguments.ResumeId,
                 Arguments.NoResume,
                 Arguments.Inexact,
                 Arguments.TrustCode,
@@ -84,6 +85,7 @@ internal static class CommandTree
                 Arguments.Set,
                 Arguments.Id,
                 Arguments.Resume,
+                Arguments.ResumeId,
                 Arguments.NoResume,
                 Arguments.Inexact,
                 Arguments.TrustCode,
@@ -139,10 +141,10 @@ internal static class CommandTree
             new Subcommand(
                 "delete",
                 Computes.Never,
-                "Delete a sweep or trial that has ended, or the checkpoints of all but the best trials. Asks for confirmation."
+                "Delete sweeps or trials that have ended, or the checkpoints of all but the best trials. Asks for confirmation."
             )
             {
-                Arguments.SweepOrTrial,
+                Arguments.SweepsOrTrials,
                 DeleteCommand.KeepTop,
                 Arguments.Yes,
                 Arguments.Results,

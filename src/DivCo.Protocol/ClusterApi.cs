@@ -76,10 +76,6 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
         return sweep;
     }
 
-    /// <summary>Returns the id of the sweep that an id means: if a user has chosen it, that of its newest continuation.</summary>
-    public async Task<string> FindNewest(string id) =>
-        (await Sweeps.GetAsync(new() { Id = id, Newest = true }, Deadline)).Id;
-
     public async Task<Trial> GetTrial(string id) => await Sweeps.GetTrialAsync(new() { Id = id }, Deadline);
 
     /// <summary>Returns the checkpoints of a trial, oldest first.</summary>

@@ -18,15 +18,14 @@ public static partial class SweepId
     /// <summary>The longest start of an id that leaves room for a hyphen and a number.</summary>
     public const int MaxStemLength = MaxLength - 5;
 
-    /// <summary>Returns the start of the numbered ids that follow this one: <c>photos-</c> for <c>photos-2</c>.</summary>
-    public static string GetStem(string id) => $"{id[..Math.Min(id.Length, MaxStemLength)]}-";
-
-    /// <summary>Returns true if an id such as <c>photos-3</c> may follow another one, such as <c>photos</c> or <c>photos-2</c>.</summary>
-    public static bool AreNumberedAlike(string earlier, string later)
+    /// <summary>Returns an id for an earlier state of a sweep, such as <c>photos-before-1</c>.</summary>
+    public static string CreateForSnapshot(string id, int number)
     {
-        var stem = later.TrimEnd("0123456789".ToCharArray());
-        return stem.EndsWith('-') && GetStem(earlier).StartsWith(stem, StringComparison.Ordinal);
+        var ending = $"-before-{number}";
+        return id[..Math.Min(id.Length, MaxLength - ending.Length)] + ending;
     }
+
+    public static bool IsOfSnapshot(string id) => SnapshotEnding().IsMatch(id);
 
     public static bool IsValid(string? id) => id is not null && Pattern().IsMatch(id);
 
@@ -44,4 +43,7 @@ public static partial class SweepId
 
     [GeneratedRegex(@"\A[a-z0-9-]{1,63}\z")]
     private static partial Regex Pattern();
+
+    [GeneratedRegex(@"-before-[0-9]{1,5}\z")]
+    private static partial Regex SnapshotEnding();
 }

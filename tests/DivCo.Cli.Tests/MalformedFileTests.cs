@@ -359,7 +359,7 @@ public sealed class MalformedFileTests : IDisposable
             Step = new([new(ObservationKind.Source, "train.py", "1")]),
             Bundles = ["train.py:Step"],
             Inputs = [new(InputUse.Place, "arguments.root", "/a")],
-            Continues = "old",
+            HasChanged = true,
             Places = new Dictionary<string, string> { ["/a"] = "/b" },
         };
         return Mutate("results/s/call.json", FileMutations.OfJsonFile(call.Encode(), 80), _ =>

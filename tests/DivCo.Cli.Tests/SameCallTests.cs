@@ -1,116 +1,89 @@
 using DivCo.Cli.Commands;
-using DivCo.Cluster.Trials;
 
 namespace DivCo.Cli.Tests;
 
 /// <summary>Tests of the table in docs/reuse.md, and of the sweep to which it applies.</summary>
 public sealed class SameCallTests
 {
-    private static readonly bool?[] _columns = [null, true, false];
+    private static readonly Resume[] _columns = [Resume.Default, Resume.Yes, Resume.No];
 
     [Theory]
-    [InlineData("empty", false, "Continue Continue Begin", "Continue Continue Begin")]
-    [InlineData("empty", true, "Begin Begin Begin", "Begin Begin Begin")]
-    [InlineData("unfinished", false, "Continue Continue Begin", "Continue Continue Stop")]
-    [InlineData("unfinished", true, "Stop KeepTrials Begin", "Stop KeepTrials Stop")]
-    [InlineData("finished", false, "Begin Continue Begin", "Stop Continue Stop")]
-    [InlineData("finished", true, "Begin KeepTrials Begin", "Stop KeepTrials Stop")]
-    [InlineData("running", false, "Continue Continue Stop", "Continue Continue Stop")]
-    [InlineData("running", true, "Stop KeepTrials Begin", "Stop KeepTrials Stop")]
-    public void Each_row_has_its_three_outcomes(string state, bool differs, string bySettings, string byId)
+    [InlineData("empty", "nothing", "Continue Continue Begin", "Continue Continue Stop", "Continue")]
+    [InlineData("empty", "steps", "Begin Begin Begin", "Stop KeepTrials Stop", "KeepTrials")]
+    [InlineData("empty", "code", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
+    [InlineData("interrupted", "nothing", "Continue Continue Begin", "Continue Continue Stop", "Continue")]
+    [InlineData("interrupted", "steps", "Stop KeepTrials Begin", "Stop KeepTrials Stop", "KeepTrials")]
+    [InlineData("interrupted", "code", "Stop Stop Begin", "Stop Stop Stop", "KeepTrials")]
+    [InlineData("interrupted", "batch_size", "Stop Stop Begin", "Stop Stop Stop", "Stop")]
+    [InlineData("finished", "nothing", "Begin Continue Begin", "Stop Continue Stop", "Continue")]
+    [InlineData("finished", "steps", "Begin KeepTrials Begin", "Stop KeepTrials Stop", "KeepTrials")]
+    [InlineData("finished", "code", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
+    [InlineData("finished", "batch_size", "Begin Begin Begin", "Stop Stop Stop", "Stop")]
+    [InlineData("running", "nothing", "Continue Continue Stop", "Continue Continue Stop", "Continue")]
+    [InlineData("running", "steps", "Stop KeepTrials Begin", "Stop KeepTrials Stop", "KeepTrials")]
+    [InlineData("running", "code", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
+    public void Each_row_has_its_outcomes(string state, string difference, string bySettings, string byId, string named)
     {
-        var old = Create("old", minute: 1, differs) with
-        {
-            HasWork = state != "empty",
-            IsFinished = state == "finished",
-            IsRunning = state == "running",
-        };
-        Assert.Equal(bySettings, string.Join(' ', _columns.Select(resume => SameCall.Decide([old], resume).Action)));
-        Assert.Equal(byId, string.Join(' ', _columns.Select(resume => SameCall.Decide([old], resume, "old").Action)));
+        var old = Create("old", minute: 1, state, difference);
+        Assert.Equal(bySettings, string.Join(' ', _columns.Select(resume => Decide(new(resume), old).Action)));
+        Assert.Equal(byId, string.Join(' ', _columns.Select(resume => Decide(new(resume, "old"), old).Action)));
+        Assert.Equal(named, $"{Decide(new(Resume.Named, "old"), old).Action}");
+    }
+
+    [Fact]
+    public void A_named_sweep_must_exist()
+    {
+        Assert.Equal(CallAction.Stop, Decide(new(Resume.Named, "typo")).Action);
+        Assert.Equal(CallAction.Begin, Decide(new(Resume.Yes, "new")).Action);
     }
 
     [Fact]
     public void Messages_name_the_difference_and_the_choices()
     {
-        var old = Create("old", minute: 1, differs: true);
-        Assert.Mentions(SameCall.Decide([old], null).Reason!, "old", "model.py", "resume=True", "resume=False");
-        Assert.Mentions(SameCall.Decide([old], true).Reason!, "old", "model.py");
-        Assert.Mentions(SameCall.Decide([old], false, "old").Reason!, "another id");
-        Assert.Mentions(SameCall.Decide([old with { IsFinished = true }], null).Reason!, "--resume --id old");
-    }
-
-    [Fact]
-    public void Trials_are_never_kept_with_other_settings_of_the_training()
-    {
-        var decision = SameCall.Decide([Create("old", 1, differs: true) with { Conflicts = ["batch_size"] }], true);
-        Assert.Equal(CallAction.Stop, decision.Action);
-        Assert.Mentions(decision.Reason!, "batch_size", "start_from");
-    }
-
-    [Fact]
-    public void Settings_mean_the_nearest_sweep_and_an_id_means_the_newest()
-    {
-        var first = Create("a", 1, differs: false) with { IsFinished = true };
-        var longer = Create("a-2", 2, differs: true) with { Continues = "a" };
-        Assert.Equal("a", SameCall.Decide([first, longer], true).Sweep!.Id);
-        Assert.Equal("a-2", SameCall.Decide([first, longer], true, "a").Sweep!.Id);
-        Assert.Equal("a-2", SameCall.Decide([first with { IsFinished = false }, longer], true).Sweep!.Id);
+        var old = Create("old", minute: 1, "interrupted", "code");
+        Assert.Mentions(Decide(new(Resume.Yes), old).Reason!, "model.py", "resume old", "--resume-id old", "resume=False");
+        Assert.Mentions(Decide(new(Resume.No, "old"), old).Reason!, "another id", "delete old");
+        Assert.Mentions(Decide(new(Resume.Yes), old with { IsFinished = true }).Reason!, "model.py", "--resume-id old");
+        var otherSize = Create("old", minute: 1, "finished", "batch_size");
+        Assert.Mentions(Decide(new(Resume.Named, "old"), otherSize).Reason!, "batch_size", "start_from");
     }
 
     [Theory]
-    [InlineData(null, false, "a-2")]
-    [InlineData(false, false, "a-2")]
-    [InlineData(true, null, "a-2")]
-    [InlineData(true, false, "a")]
-    public void A_call_only_goes_back_to_a_sweep_whose_proof_is_known_to_hold(bool? older, bool? newer, string chosen)
+    [InlineData("finished", "nothing", "Continue")]
+    [InlineData("finished", "steps", "KeepTrials")]
+    [InlineData("interrupted", "nothing", "Continue")]
+    [InlineData("empty", "nothing", "Continue")]
+    public void The_own_fold_wins_over_a_later_one_that_was_interrupted(string state, string difference, string action)
     {
-        var first = Create("a", 1, differs: true) with { IsFinished = true, HoldsProof = older };
-        var second = Create("a-2", 2, differs: true) with { Continues = "a", HoldsProof = newer };
-        Assert.Equal(chosen, SameCall.Decide([first, second], true).Sweep!.Id);
+        var decision = Decide(new(Resume.Yes), Create("own", 1, state, difference), Create("next", 2, "interrupted", "code"));
+        Assert.Equal(("own", action), (decision.Sweep!.Id, $"{decision.Action}"));
     }
 
     [Fact]
-    public void An_interrupted_new_training_is_not_answered_with_the_old_result()
-    {
-        EarlierSweep[] sweeps =
-        [
-            Create("a", 1, differs: false) with
-            {
-                IsFinished = true,
-            },
-            Create("b", 2, differs: false),
-        ];
-        Assert.Equal("b", SameCall.Decide(sweeps, true).Sweep!.Id);
-    }
+    public void An_interrupted_new_training_is_not_answered_with_the_old_result() =>
+        Assert.Equal(
+            "b",
+            Decide(new(Resume.Yes), Create("a", 1, "finished", "nothing"), Create("b", 2, "interrupted", "nothing")).Sweep!.Id
+        );
 
     [Fact]
-    public void Only_the_same_attempt_takes_up_one_whose_proof_has_failed()
-    {
-        var old = Create("a", 1, differs: true);
-        var attempt = Create("a-2", 2, differs: false) with { Continues = "a", IsUnchecked = true, HasFailed = true };
-        Assert.Equal("a-2", SameCall.Decide([old, attempt], true, "a").Sweep!.Id);
-        Assert.Equal("a", SameCall.Decide([old, attempt], null, "a").Sweep!.Id);
-        Assert.Equal("a", SameCall.Decide([old, attempt with { Differences = ["x"] }], true, "a").Sweep!.Id);
-        Assert.Equal("a", SameCall.Decide([old with { SavedAt = DateTimeOffset.MaxValue }, attempt], true).Sweep!.Id);
-    }
+    public void A_sweep_that_the_user_has_left_behind_stops_no_later_call() =>
+        Assert.Equal(
+            CallAction.Begin,
+            Decide(new(Resume.Yes), Create("a", 1, "interrupted", "code"), Create("b", 2, "finished", "code")).Action
+        );
 
-    [Theory]
-    [InlineData(null, "s-0123456789ab", "s-0123456789ab", false)]
-    [InlineData("s-0123456789ab", "s-0123456789ab-2", "s-0123456789ab s-0123456789ab-2", false)]
-    [InlineData(null, "best", "best", true)]
-    [InlineData("s-0123456789ab", "best", "best", true)]
-    public void A_renamed_sweep_continues_under_its_new_name(string? first, string id, string ancestors, bool isChosen)
-    {
-        var earlier = new SweepCall("0123456789abcdef") { Ancestors = first is null ? [] : [first] };
-        var next = new SweepCall("fedcba9876543210").After(id, earlier);
-        Assert.Equal((ancestors, isChosen), (string.Join(' ', next.Ancestors), next.HasChosenId));
-    }
+    private static CallDecision Decide(ResumeChoice choice, params EarlierSweep[] sweeps) => SameCall.Decide(sweeps, choice);
 
-    private static EarlierSweep Create(string id, int minute, bool differs) =>
-        new(id, differs ? ["model.py"] : [])
+    private static EarlierSweep Create(string id, int minute, string state, string difference) =>
+        new(id)
         {
-            HasWork = true,
+            Edits = difference == "code" ? ["model.py"] : [],
+            Conflicts = difference == "batch_size" ? [difference] : [],
+            Additions = difference == "steps" ? [difference] : [],
+            HasWork = state != "empty",
+            IsFinished = state == "finished",
+            IsRunning = state == "running",
             SubmittedAt = DateTimeOffset.UnixEpoch.AddMinutes(minute),
-            SavedAt = DateTimeOffset.UnixEpoch.AddMinutes(minute + 0.5),
         };
 }

@@ -24,6 +24,7 @@ ARGUMENTS = [
     ({"id": "first"}, ["--id", "first"]),
     ({"resume": True}, ["--resume"]),
     ({"resume": False}, ["--no-resume"]),
+    ({"resume": "faces"}, ["--resume-id", "faces"]),
     ({"resume": None}, []),
     ({"inexact": True}, ["--inexact"]),
     ({"trust_code": True}, ["--trust-code"]),

@@ -122,6 +122,10 @@ def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
         resources={"workers": workers},
         progress=False,
     )
+    return list_trials(sweep)
+
+
+def list_trials(sweep):
     trials = [divco.Trial(sweep, status) for status in read_statuses(sweep)]
     return {trial.parameters["arguments.case"]: trial for trial in trials}
 
@@ -177,13 +181,16 @@ class TestProgram:
 
     @pytest.fixture(scope="class")
     @classmethod
-    def stopped(cls, server, cases):
-        return train(server, "parts", cases, steps=STOP, every=1)
+    def continued(cls, server, cases):
+        train(server, "parts", cases, steps=STOP, every=1)
+        return train(server, "parts", cases, workers=2)
 
     @pytest.fixture(scope="class")
     @classmethod
-    def continued(cls, server, cases, stopped):
-        return train(server, "parts", cases, workers=2)
+    def stopped(cls, server, cases, continued):
+        """The snapshot of the first part."""
+        id = continued[cases[0]].id.partition("/")[0]
+        return list_trials(divco.Sweep(f"{id}-before-1", server=server))
 
     @pytest.fixture(scope="class")
     @classmethod

@@ -16,6 +16,8 @@ from observed_project import Project, read_bundle, write_step
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")]
 
 ROWS = "the rows of the data"
+HELD = "the data in memory"
+VALUES = "the values in the data"
 LIBRARY = "../site-packages/mylib/__init__.py"
 METADATA = "../site-packages/mylib-1.dist-info/METADATA"
 FUNCTIONS = "def loss(x): return x.abs()\ndef plot(): return 1\n"
@@ -100,7 +102,7 @@ HARMLESS = {
             "data": "[{'x': mark(torch.ones(4))}] * 64",
         },
         keep,
-        [],
+        [HELD],
     ),
 }
 
@@ -170,7 +172,8 @@ IN_SCRIPT = {
     "attribute": (INSTANCE, edit("= 3", "= 4", "train.py"), ["the variable step.margin"]),
     "moved instance": (INSTANCE, Project.move, []),
     "staged data": (ROOT, stage, []),
-    "staged Dataset": ({"top": "rows = Rows(200, os.environ['SCRATCH'], {'out': os.getpid()})"}, stage, []),
+    "staged Dataset": ({"top": "rows = Rows(200, os.environ['SCRATCH'], {'kinds': set('abcd')})"}, stage, []),
+    "option of a Dataset": ({"top": "rows = Rows(options={'fold': 3})"}, edit(": 3", ": 4", "train.py"), [VALUES]),
     "tensor of a Dataset": (
         {"top": "rows = Rows(options=torch.tensor(3))"},
         edit("(3)", "(4)", "train.py"),
@@ -199,6 +202,35 @@ def test_a_harmful_change_is_named(project, case):
 @pytest.mark.parametrize("case", IN_SCRIPT)
 def test_only_what_travels_counts_in_a_script(project, case):
     check_change(project, "train.py", *IN_SCRIPT[case])
+
+
+# Each way of giving data, with a place for a NUMBER that no sampled row shows.
+UNSAMPLED = {
+    "tensors": "{'x': torch.tensor([float(NUMBER if row == 198 else 0)] * 4)} for row in range(200)",
+    "texts": "{'x': torch.ones(4), 'text': str(NUMBER if row == 198 else 0)} for row in range(200)",
+}
+WAYS = {name: f"[{rows}]" for name, rows in UNSAMPLED.items()} | {
+    "indices": "torch.utils.data.Subset(Rows(300), [*range(198), NUMBER, 199])",
+    "joined": "Rows(8) + torch.utils.data.Subset(Rows(300), [*range(198), NUMBER, 199])",
+    "validation": "divco.Data(Rows(), torch.utils.data.Subset(Rows(300), [*range(198), NUMBER, 199]))",
+    "shared rows": "divco.Data(ALL, [*ALL[:198], ALL[NUMBER], ALL[199]])",
+}
+
+
+@pytest.mark.parametrize("is_passed", [True, False])
+@pytest.mark.parametrize("way", WAYS)
+def test_one_other_row_outside_the_sample_is_other_data(project, way, is_passed):
+    """The number comes from a file that isn't observed, so that only the data can show it."""
+    data = WAYS[way].replace("NUMBER", "os.path.getsize('number')")
+    top = "ALL = [{'x': torch.full((4,), float(row))} for row in range(300)]\n"
+    project.write("model.py", write_step(f"{top}rows = {data}") if is_passed else write_step(top, data=data))
+    project.write("number", 250 * "x")
+    before = project.observe()
+    assert not project.observe().list_differences(before)
+    project.write("number", 251 * "x")
+    differences = project.observe().list_differences(before)
+    assert HELD in differences and not differences & {ROWS, "the validation rows"}
+    assert bool(differences & {VALUES, "the tensors of the data"}) == is_passed
 
 
 def test_packing_constructs_no_class_and_reads_no_row(project):

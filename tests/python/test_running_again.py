@@ -9,7 +9,9 @@ import divco
 import numpy as np
 import PIL.Image
 import pytest
+import torch
 from assertions import assert_mentions
+from divco import _program
 
 pytestmark = pytest.mark.long
 
@@ -58,6 +60,16 @@ def write_step(*changes):
     pathlib.Path("model.py").write_text(text)
 
 
+def list_files(folder):
+    """Leaves out the logs, to which a worker may still add its last line."""
+    return [file for file in pathlib.Path(folder).rglob("*") if file.is_file() and file.parent.name != "logs"]
+
+
+def find_id(name):
+    [folder] = pathlib.Path("results").glob(f"{name}-*")
+    return folder.name
+
+
 def run(source=None, **settings):
     """Returns the sweep, and all that the call has shown."""
     usual = {"step": "model.py:Step", "steps": 8, "batch_size": 4, "shards": {"data": 1}, "report_every": 1}
@@ -73,8 +85,10 @@ class TestHere:
         write_step()
         first, _ = run()
         write_step(DOUBLE_ERROR)
-        second, _ = run(resume=True)
-        old, kept = first.best, second.best
+        second, shown = run(resume=first.id)
+        assert second.id == first.id
+        assert_mentions(shown, f"{first.id}-before-1")
+        old, kept = divco.Sweep(f"results/{first.id}-before-1").best, second.best
         assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (old.weights_sha256, [8], False)
         assert kept.value == pytest.approx(2 * old.value)
         assert old.changed_at == []
@@ -86,6 +100,25 @@ class TestHere:
         assert_mentions(shown, second.id, "compared", "rows")
         assert run(resume=False)[0].best.changed_at == []
 
+    def test_a_requeued_job_finishes_its_stored_code_and_a_new_job_trains_the_edit(self, monkeypatch):
+        write_step()
+        monkeypatch.setenv("SLURM_JOB_ID", "1")
+        with monkeypatch.context() as patch, contextlib.suppress(RuntimeError):
+            patch.setenv("DIVCO_SERVER_STOP_AFTER_STEP", "4")
+            run(resume=True)
+        id = find_id("step")
+
+        pathlib.Path("model.py").write_text("half of an edit")
+        monkeypatch.setenv("SLURM_RESTART_COUNT", "1")
+        requeued, shown = run(resume=True)
+        assert (requeued.id, requeued.best.step, requeued.best.changed_at) == (id, 8, [])
+        assert_mentions(shown, "requeued", id)
+
+        write_step(OTHER_LOSS)
+        monkeypatch.setenv("SLURM_JOB_ID", "2")
+        monkeypatch.delenv("SLURM_RESTART_COUNT")
+        assert run(resume=True)[0].best.weights_sha256 != requeued.best.weights_sha256
+
     def test_a_finished_result_only_returns_on_request(self):
         """Nothing observes a file that only `measure` opens."""
         write_step(("1 * (", "float(open('factor.txt').read()) * ("))
@@ -94,8 +127,8 @@ class TestHere:
         pathlib.Path("factor.txt").write_text("100")
         second, shown = run()
         assert second.best.value == pytest.approx(100 * first.best.value)
-        assert_mentions(shown, second.id, f'resume=True, id="{first.id}"')
-        assert run(resume=True, id=first.id)[0].id == first.id
+        assert_mentions(shown, second.id, f'resume="{first.id}"')
+        assert run(resume=first.id)[0].id == first.id
 
     @pytest.mark.parametrize("instructions", ["", "avx2"])
     def test_a_dated_folder_is_no_difference_on_any_cpu(self, folder, monkeypatch, instructions):
@@ -122,6 +155,46 @@ class TestHere:
 
 
 class TestOnServer:
+    def test_each_fold_has_its_own_weights_and_a_restarted_loop_repeats_no_work(self, server):
+        def train(fold):
+            others = [row for row in range(16) if row != fold]
+            data = divco.Data(torch.utils.data.Subset(rows, others), validation=[rows[fold]])
+            return run(data, server=server, name="folds", resume=True)[0]
+
+        rows = [{"x": torch.tensor([1.0, number / 16])} for number in range(16)]
+        write_step(("def load_data", "def unused"), ("!= -1", "!= 6 or not pathlib.Path('fail').exists()"))
+        first = train(0)
+        pathlib.Path("fail").touch()
+        with pytest.raises(RuntimeError, match="AssertionError"):
+            train(1)
+        pathlib.Path("fail").unlink()
+
+        again, second = train(0), train(1)
+        assert (again.id, second.id) == (first.id, f"{first.id}-2")
+        assert second.best.weights_sha256 != first.best.weights_sha256
+        assert second.best.changed_at == []
+
+    def test_an_id_has_the_newest_state_and_the_earlier_one_stands_alone(self, server):
+        call = {"server": server, "name": "faces", "id": "faces", "resume": True}
+        write_step()
+        short = run(**call)[0].best.weights_sha256
+        before = {file.relative_to("results/faces"): file.read_bytes() for file in list_files("results/faces")}
+        longer, _ = run(**call, steps=12)
+        assert (longer.id, longer.best.step, divco.Sweep("results/faces").best.step) == ("faces", 12, 12)
+        snapshot = pathlib.Path("results/faces-before-1")
+        assert {file.relative_to(snapshot): file.read_bytes() for file in list_files(snapshot)} == before
+
+        write_step(OTHER_LOSS)
+        with pytest.raises(divco.InputError, match="(?s)model.py.*another id.*divco delete faces"):
+            run(**call, steps=12)
+        _program.call("delete", "faces", "--yes", "--server", server)
+        assert divco.Sweep(snapshot.name, server=server).best.weights_sha256 == short
+        divco.Sweep(snapshot.name, server=server).best.export("exported")
+        assert run(**call)[0].best.weights_sha256 != short
+
+        write_step()
+        assert run(**call | {"id": None})[0].id not in ("faces", snapshot.name)
+
     def test_a_search_goes_on_after_a_fix_and_with_more_steps(self, server):
         search = {"server": server, "name": "fixed", "parameters": {"optimizer.lr": [0.1, 0.01]}, "method": "grid"}
         search["limits"] = {"max_concurrent": 1, "max_failed": 0}
@@ -130,9 +203,9 @@ class TestOnServer:
             run(**search)
 
         write_step()
-        with pytest.raises(divco.InputError, match="(?s)model.py.*resume=True.*resume=False"):
-            run(**search)
-        fixed, _ = run(**search, resume=True)
+        with pytest.raises(divco.InputError, match="(?s)model.py.*divco resume.*--resume-id.*resume=False"):
+            run(**search, resume=True)
+        fixed, _ = run(**search, resume=find_id("fixed"))
         [change] = fixed[0].changed_at
         assert 4 <= change <= 6
         assert fixed[1].changed_at == []
@@ -146,17 +219,13 @@ class TestOnServer:
         call = {"server": server, "name": "other"}
         write_step()
         first, _ = run(**call)
+        weights = first.best.weights_sha256
         write_step(OTHER_LOSS)
         with pytest.raises(RuntimeError, match="update g.*inexact=True.*resume=False"):
-            run(**call, steps=12, resume=True)
-        kept = run(**call, steps=12, resume=True, inexact=True)[0].best
+            run(**call, steps=12, resume=first.id)
+        assert divco.Sweep(f"{first.id}-before-1", server=server).best.weights_sha256 == weights
+        kept = run(**call, steps=12, resume=first.id, inexact=True)[0].best
         assert (kept.step, kept.changed_at, kept.inexact) == (12, [8], True)
-
-        anew, shown = run(**call)
-        assert_mentions(shown, anew.id, first.id, "model.py", "resume=True")
-        assert anew.best.weights_sha256 != first.best.weights_sha256
-        write_step()
-        assert run(**call, resume=True)[0].id == first.id
 
     def test_a_checkpoint_does_not_silently_undo_an_edited_constant(self, server):
         def write_scale(scale):
@@ -164,10 +233,10 @@ class TestOnServer:
             write_step(("super().__init__()", buffer), ("square()", "square() * self.scale"))
 
         write_scale(1.0)
-        run(server=server, name="constant")
+        first, _ = run(server=server, name="constant")
         write_scale(2.0)
         with pytest.raises(RuntimeError, match="tensor scale.*resume=False"):
-            run(server=server, name="constant", steps=12, resume=True)
+            run(server=server, name="constant", steps=12, resume=first.id)
 
     def test_a_config_that_a_loop_finds_is_a_difference(self, server):
         loop = "super().__init__()\n        self.texts = [one.read_text() for one in pathlib.Path().glob('*.conf')]"
@@ -188,7 +257,7 @@ class TestOnServer:
 
         # The checkpoint lacks the counter, so it can't be continued exactly.
         write_step(*hidden, ("goal =", 'replicated = ("seen",)\n    goal ='))
-        kept = run(**call, resume=True, inexact=True)[0].best
+        kept = run(**call, resume=find_id("declared"), inexact=True)[0].best
         assert (kept.step, kept.changed_at, kept.inexact) == (8, [3], True)
 
     def test_a_built_in_task_follows_its_folder_and_notices_one_image(self, server):
@@ -200,17 +269,18 @@ class TestOnServer:
             draw(f"here/photos/{name}/{number}.png", 20 * number)
         call = {"server": server, "step": None, "model": {"width": 2}, "negatives": 2, "steps": 2}
         first, _ = run("here/photos", **call)
+        weights = first.best.weights_sha256
         shutil.move("here", "there")
         assert run("there/photos", **call, resume=True)[0].id == first.id
 
         draw("there/photos/cats/0.png", 9)
         with pytest.raises(RuntimeError, match="training images.*inexact=True"):
-            run("there/photos", **call, resume=True)
-        kept = run("there/photos", **call, resume=True, inexact=True)[0].best
-        assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (first.best.weights_sha256, [2], True)
+            run("there/photos", **call, resume=first.id)
+        kept = run("there/photos", **call, resume=first.id, inexact=True)[0].best
+        assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (weights, [2], True)
 
         # With a hundred images, divco suggests a validation split.
         for number in range(100):
             draw(f"there/photos/cats/more-{number}.png", number)
-        with pytest.raises(divco.InputError, match="(?s)dataset.validation.*resume=False"):
-            run("there/photos", **call, resume=True)
+        with pytest.raises(divco.InputError, match="(?s)dataset.validation.*another id"):
+            run("there/photos", **call, resume=first.id)

@@ -108,12 +108,12 @@ def fill_beside_another_trial(what, workers):
 def test_a_sweep_trains_in_its_own_python_and_names_the_libraries_that_differ(capfd):
     with serve() as call:
         call["resources"] = {"python": install("own", "2.0", "abs")}
-        divco.run(**call)
+        sweep = divco.run(**call)
         assert "lablib 2.0 instead of 1.0" in capfd.readouterr().err
 
         install("own", "3.0", "square")
         with pytest.raises(RuntimeError, match="lablib was 2.0, and is 3.0"):
-            divco.run(**call | {"steps": 12}, resume=True)
+            divco.run(**call | {"steps": 12}, resume=sweep.id)
 
 
 def test_only_the_trial_that_fills_its_scratch_folder_fails():

@@ -235,8 +235,9 @@ class TestMeasuring:
 
         # A class with another name would be another training.
         edited = create(type("Tuned", (MeasuredMore,), {}))
-        again = run(edited, resume=True, **settings).best
-        assert f"step 4 of {trial.id}" in again.remark
+        id, weights = trial.id.partition("/")[0], trial.weights_sha256
+        again = run(edited, resume=id, **settings).best
+        assert f"step 4 of {id}-before-1/0" in again.remark
         assert "from the beginning" not in again.remark
-        assert again.weights_sha256 == trial.weights_sha256
+        assert again.weights_sha256 == weights
         assert read_curve(again, "judged") == dict.fromkeys([2, 4], expected["judged"])

@@ -73,9 +73,7 @@ internal static class CompareCommand
 
     private static async Task<(byte[] Png, string[] Caption)> ReadPictureAsync(ClusterConnection connection, string id)
     {
-        var (sweep, named) = await connection.GetSweepOrTrial(
-            SweepId.IsValid(id) ? await connection.FindNewest(id) : id
-        );
+        var (sweep, named) = await connection.GetSweepOrTrial(id);
         var trial = named ?? sweep.Status.Trials[CheckpointAddress.Parse(id)!.ChooseTrial(sweep).Index];
         var picture = await connection.Checkpoints.DownloadSampleAsync(
             new() { TrialId = trial.Id },

@@ -5,10 +5,11 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco delete</c>: after confirmation, deletes a sweep, a trial, or the checkpoints of all but the best trials.</summary>
+/// <summary><c>divco delete</c>: after confirmation, deletes sweeps, trials, or the checkpoints of all but the best trials.</summary>
 internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, CancellationToken cancel)
 {
     public static readonly Option<int> KeepTop = Arguments.Count(
@@ -20,9 +21,47 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
     public static Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
         new DeleteCommand(arguments, terminal, cancel).DeleteAsync();
 
+    /// <summary>Deletes nothing unless all ids can be deleted.</summary>
     private async Task DeleteAsync()
     {
-        var id = arguments.GetValue(Arguments.SweepOrTrial)!;
+        var ids = arguments.GetValue(Arguments.SweepsOrTrials)!;
+        List<Plan> plans = [];
+        List<CommandException> errors = [];
+        foreach (var id in ids.Distinct().Where(id => !(TrialId.TryParse(id, out var trial) && ids.Contains(trial.Sweep))))
+        {
+            try
+            {
+                plans.Add(await PlanAsync(id));
+            }
+            catch (CommandException e)
+            {
+                errors.Add(e);
+            }
+            catch (RpcException e) when (e.StatusCode is StatusCode.NotFound or StatusCode.PermissionDenied or StatusCode.FailedPrecondition or StatusCode.DataLoss)
+            {
+                errors.Add(new(FailedCall.GetExitCode(e), e.Status.Detail));
+            }
+        }
+
+        if (errors.Count > 0)
+        {
+            throw new CommandException(errors[0].Code, [.. errors.SelectMany(error => error.Errors)]);
+        }
+
+        var losses = plans.Where(plan => plan.Trials is not []).Select(plan => plan.What).ToList();
+        if (losses.Count > 0 && !IsConfirmed(string.Join(", and ", losses)))
+        {
+            return;
+        }
+
+        foreach (var plan in plans)
+        {
+            await CarryOutAsync(plan);
+        }
+    }
+
+    private async Task<Plan> PlanAsync(string id)
+    {
         var keep = arguments.GetValue(KeepTop);
         var isTrial = TrialId.TryParse(id, out var trial);
         if (isTrial && keep > 0)
@@ -30,35 +69,33 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             throw new CommandException(ExitCode.Usage, $"--keep-top needs a sweep, such as {trial.Sweep}, not a trial");
         }
 
-        using var connection = NearestServer.Connect(arguments, cancel);
+        using var connection = NearestServer.Connect(arguments, cancel, id);
         var (sweep, named) = await connection.GetSweepOrTrial(id);
+        var state = sweep.Status.State;
         if (named?.State.HasEnded() == false)
         {
-            throw new CommandException(
-                ExitCode.Failed,
-                $"{id} is {named.State.Describe()}; stop it first, then delete it"
-            );
+            throw new CommandException(ExitCode.Failed, $"{id} is {named.State.Describe()}; stop it first, then delete it");
+        }
+
+        if (connection.Folder is not null)
+        {
+            RequireAtRest(sweep);
         }
 
         if (isTrial || keep > 0)
         {
-            var trials = named is not null ? [named] : SelectAllButBest(sweep, keep);
-            await DeleteTrialsAsync(connection, sweep, trials);
-            return;
+            return await PlanTrialsAsync(connection, sweep, named is not null ? [named] : SelectAllButBest(sweep, keep));
         }
 
-        var what =
-            $"{id} ({sweep.Status.State.Describe()}, {CountText.Format(sweep.Status.Trials.Count, "trial")}) with all checkpoints and pictures in {(sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster")}";
-        if (!IsConfirmed(what))
+        await DeleteTrialsAsync(connection, sweep, trials: [], isDryRun: true); // a server checks the owner
+        if (!state.HasEnded() && state != State.Interrupted)
         {
-            return;
+            throw new CommandException(ExitCode.Failed, $"{id} is {state.Describe()}; stop it first, then delete it");
         }
 
-        using var reserved = await ReserveAsync(connection, id);
-        var kept = connection.Folder is not null
-            ? DeleteFolder(new SweepFolder(sweep.Status.Results))
-            : (await connection.Sweeps.DeleteAsync(new() { Id = id }, connection.Deadline)).KeptFiles;
-        Report(new { id, deleted = true }, $"{id} was deleted", kept);
+        var place = sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster";
+        var trials = CountText.Format(sweep.Status.Trials.Count, "trial");
+        return new(sweep, Trials: null, $"{id} ({state.Describe()}, {trials}) with all checkpoints and pictures in {place}");
     }
 
     /// <summary>Returns the trials that have ended and have checkpoints, except the best ones. Trials that may still train don't count.</summary>
@@ -71,53 +108,70 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
                 .OrderBy(trial => TrialId.Parse(trial.Id).Index),
         ];
 
-    private async Task DeleteTrialsAsync(ClusterConnection connection, Sweep sweep, List<Trial> trials)
+    private async Task<Plan> PlanTrialsAsync(ClusterConnection connection, Sweep sweep, List<Trial> trials)
     {
-        var onlyCheckpoints = arguments.GetValue(KeepTop) > 0;
         var indices = trials.ConvertAll(trial => TrialId.Parse(trial.Id).Index);
+        var freed = await DeleteTrialsAsync(connection, sweep, indices, isDryRun: true);
         var unfinished = trials.Count(trial => trial.State != State.Succeeded);
-        var what = onlyCheckpoints
-            ? $"the checkpoints of {CountText.Format(trials.Count, "trial")} of {sweep.Id}"
-            : $"{trials[0].Id} with its checkpoints, pictures and history";
-        what += $", which frees up to {CountText.FormatBytes((await SendAsync(isDryRun: true)).Bytes)}";
+        var what =
+            arguments.GetValue(KeepTop) > 0
+                ? $"the checkpoints of {CountText.Format(trials.Count, "trial")} of {sweep.Id}"
+                : $"{trials[0].Id} with its checkpoints, pictures and history";
+        what += $", which frees up to {CountText.FormatBytes(freed.Bytes)}";
         what +=
             unfinished > 0 ? $" ({CountText.Format(unfinished, "unfinished trial")} can't be resumed afterwards)" : "";
-        if (trials.Count > 0 && !IsConfirmed(what))
+        return new(sweep, indices, what);
+    }
+
+    private async Task CarryOutAsync(Plan plan)
+    {
+        var id = plan.Sweep.Id;
+        using var connection = NearestServer.Connect(arguments, cancel, id);
+        using var reserved = await ReserveAsync(connection, id);
+        if (plan.Trials is { } trials)
         {
+            var deleted = await DeleteTrialsAsync(connection, plan.Sweep, trials, isDryRun: false);
+            var result = new
+            {
+                id,
+                deleted_trials = trials,
+                bytes = deleted.Bytes,
+            };
+            Report(result, $"deleted {plan.What}", deleted.KeptFiles);
             return;
         }
 
-        using var reserved = await ReserveAsync(connection, sweep.Id);
-        var deleted = await SendAsync(isDryRun: false);
-        var result = new
-        {
-            id = sweep.Id,
-            deleted_trials = indices,
-            bytes = deleted.Bytes,
-        };
-        Report(result, $"deleted {what}", deleted.KeptFiles);
+        var kept = connection.Folder is not null
+            ? DeleteFolder(new SweepFolder(plan.Sweep.Status.Results))
+            : (await connection.Sweeps.DeleteAsync(new() { Id = id }, connection.Deadline)).KeptFiles;
+        Report(new { id, deleted = true }, $"{id} was deleted", kept);
+    }
 
-        async Task<DeleteTrialsResponse> SendAsync(bool isDryRun)
+    private async Task<DeleteTrialsResponse> DeleteTrialsAsync(
+        ClusterConnection connection,
+        Sweep sweep,
+        List<int> trials,
+        bool isDryRun
+    )
+    {
+        var sum = new DeleteTrialsResponse();
+        foreach (var some in trials.Chunk(SweepLimits.MaxDeleted).DefaultIfEmpty([]))
         {
-            var sum = new DeleteTrialsResponse();
-            foreach (var some in indices.Chunk(SweepLimits.MaxDeleted))
+            var request = new DeleteTrialsRequest
             {
-                var request = new DeleteTrialsRequest
-                {
-                    Id = sweep.Id,
-                    Trials = { some },
-                    OnlyCheckpoints = onlyCheckpoints,
-                    DryRun = isDryRun,
-                };
-                var answer = connection.Folder is not null
-                    ? new SweepFolder(sweep.Status.Results).DeleteTrials(request)
-                    : await connection.Sweeps.DeleteTrialsAsync(request, connection.Deadline);
-                sum.Bytes += answer.Bytes;
-                sum.KeptFiles.AddRange(answer.KeptFiles);
-            }
-
-            return sum;
+                Id = sweep.Id,
+                Trials = { some },
+                OnlyCheckpoints = arguments.GetValue(KeepTop) > 0,
+                DryRun = isDryRun,
+            };
+            var answer = connection.Folder is not null
+                ? new SweepFolder(sweep.Status.Results).DeleteTrials(request)
+                : await connection.Sweeps.DeleteTrialsAsync(request, connection.Deadline);
+            sum.Bytes += answer.Bytes;
+            sum.KeptFiles.AddRange(answer.KeptFiles);
         }
+
+        return sum;
     }
 
     /// <param name="kept">The files that stay.</param>
@@ -164,6 +218,18 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         return folder.EndDeletion();
     }
 
+    /// <exception cref="CommandException">A server that this command can't reach trains the sweep.</exception>
+    private static void RequireAtRest(Sweep sweep)
+    {
+        if (sweep.Status.State is var state && !state.HasEnded() && state != State.Interrupted)
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"{sweep.Id} is {state.Describe()}; stop it first, or name the address of its server with --server"
+            );
+        }
+    }
+
     /// <summary>Keeps runs away from a sweep that this command deletes by itself. Null if a server deletes it, or no run can start on the full disk.</summary>
     /// <exception cref="CommandException">A server that this command can't reach trains the sweep.</exception>
     private async Task<ResultsFolder?> ReserveAsync(ClusterConnection connection, string id)
@@ -173,15 +239,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             return null;
         }
 
-        var state = (await connection.GetSweep(id)).Status.State;
-        if (!state.HasEnded() && state != State.Interrupted)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"{id} is {state.Describe()}; stop it first, or name the address of its server with --server"
-            );
-        }
-
+        RequireAtRest(await connection.GetSweep(id));
         if (!DiskRoom.Has(results, 16 * DiskRoom.ForServer))
         {
             return null;
@@ -199,4 +257,8 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             throw;
         }
     }
+
+    /// <param name="Trials">The indices of the trials to delete. Null to delete the whole sweep.</param>
+    /// <param name="What">The loss, for the question.</param>
+    private sealed record Plan(Sweep Sweep, List<int>? Trials, string What);
 }

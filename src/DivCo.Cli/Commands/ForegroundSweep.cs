@@ -20,13 +20,21 @@ internal sealed class ForegroundSweep(
     CancellationToken cancel
 )
 {
+    /// <summary>Called when the servers have accepted the sweep.</summary>
+    public Action? Started { get; init; }
+
     /// <summary>Trains the sweep until it ends. When cancelled, stops it with checkpoints.</summary>
     public async Task<ExitCode> TrainAsync(ServerGroup servers, ResultsFolder folder)
     {
         var hasCode = UploadFields.ListCode(chosen.Spec).Any();
         var output = hasCode ? new PrintedOutput(folder.Layout.GetSweep(chosen.Id), terminal.WriteRemark) : null;
-        output?.SkipEarlierLines();
+        if (chosen.Continues is null)
+        {
+            output?.SkipEarlierLines(); // otherwise, they go into the snapshot
+        }
+
         await StartAsync(servers);
+        Started?.Invoke();
 
         var decisions = new PendingDecisions(servers);
         var sweep = await FollowAsync(servers, folder, output, decisions);
@@ -153,10 +161,10 @@ internal sealed class ForegroundSweep(
                 "the same settings and data would diverge again; for the skips and their rows: "
                     + FormatCommand($"why {status.Trials.Last(one => one.Diverged).Id}"),
             { State: State.Failed, ChecksKeptTrials: true } =>
-                "nothing was trained, and the earlier sweep is unchanged",
+                $"nothing was trained, and the earlier state is unchanged in the last {chosen.Id}-before-N",
             _ when status.Trials.All(trial => trial.Checkpoint is null) => $"to try again: {DescribeContinuation()}",
             { State: State.Failed } =>
-                $"to continue from the last checkpoints: {DescribeContinuation()}; after a fix of the code or the data, add resume=True (--resume)",
+                $"to continue from the last checkpoints: {DescribeContinuation()}; after a fix of the code or the data, pass {SameCall.FormatNaming(chosen.Id)}",
             _ => $"to continue from the last checkpoints: {DescribeContinuation()}",
         };
 

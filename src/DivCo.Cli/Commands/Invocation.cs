@@ -47,7 +47,7 @@ internal sealed class Invocation(Terminal terminal)
 
             // A server shows the progress in the status of its trials.
             using var reading = arguments.CommandResult.Command is ServerCommand ? null : terminal.ShowReading(cancel);
-            return await action(await Continuations.FollowAsync(arguments, terminal, cancel), terminal, cancel);
+            return await action(arguments, terminal, cancel);
         }
         catch (CommandException failure)
         {

@@ -2,12 +2,17 @@ using System.CommandLine;
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
+using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Trials;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
 using DivCo.Training.Settings;
 using Grpc.Core;
 
@@ -47,8 +52,25 @@ internal sealed class JobRun(
         var sweep = string.Join(' ', [arguments.GetValue(Arguments.Source), .. SweepSource.ListChanges(arguments)]);
         using var folder = new JobFolder(job, results.Path, sweep);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        if (job.Rank > 0)
+        {
+            return await new JobRun(job, results, folder, arguments, terminal, amendment, stop).FollowAsync();
+        }
+
+        var path = JobCall.Locate(results.Layout, job, $"{sweep} {ResumeChoice.Read(arguments).Id}");
+        var call = JobCall.Begin(JobCall.Read(path), job.Restarts);
+        call.Write(path);
+        var own = amendment is null ? call.FindSweep(results.Layout) : null;
+        if (own is not null && !HasOnlyMoved(arguments, own))
+        {
+            terminal.WriteRemark($"job {job.Id} was requeued, and continues {own.Id} with its stored code and settings");
+            var request = new ResumeRequest { Id = own.Id, Inexact = arguments.GetValue(Arguments.Inexact) };
+            amendment = SweepAmendment.ForResuming(own, request);
+            arguments = amendment.CreateCommandLine(arguments);
+        }
+
         var run = new JobRun(job, results, folder, arguments, terminal, amendment, stop);
-        return job.Rank == 0 ? await run.LeadAsync() : await run.FollowAsync();
+        return await run.LeadAsync(started: id => (call with { SweepId = id }).Write(path));
     }
 
     /// <summary>Gives each device to one of the tasks that see it, as evenly as possible.</summary>
@@ -89,11 +111,24 @@ internal sealed class JobRun(
                 + $"#SBATCH --nodes={nodes.Count} --ntasks-per-node=1 --gpus-per-node={divided.Sum()}";
     }
 
-    private async Task<ExitCode> LeadAsync()
+    /// <summary>Returns true if a script has packed the code of a sweep with other places, such as a new copy of its data. The stored ones may be gone.</summary>
+    private static bool HasOnlyMoved(ParseResult arguments, Sweep sweep)
+    {
+        var step = FieldChanges.Parse(SweepSource.ListChanges(arguments)).At("spec", "trial", "step") as YamlTree.Scalar;
+        var given = BundleStore.Find(step?.Text ?? "");
+        var stored = BundleStore.Find(SweepCall.Locate(new(sweep.Status.Results), sweep.Spec.Trial).Step);
+        return given is not null
+            && stored is not null
+            && given != stored
+            && CodeBundle.Read(given).Identity == CodeBundle.Read(stored).Identity;
+    }
+
+    /// <param name="started">Gets the sweep's id when the servers have accepted it.</param>
+    private async Task<ExitCode> LeadAsync(Action<string> started)
     {
         try
         {
-            var training = Task.Run(() => TrainAsync()); // the checks may block their thread
+            var training = Task.Run(() => TrainAsync(started)); // the checks may block their thread
             if (await Task.WhenAny(training, job.WaitForTimeLimitAsync(terminal.WriteInfo, stop.Token)) != training)
             {
                 await stop.CancelAsync();
@@ -127,7 +162,7 @@ internal sealed class JobRun(
         throw new CommandException(ExitCode.Unfinished, "the sweep isn't finished; to continue, submit the job again");
     }
 
-    private async Task<ExitCode> TrainAsync()
+    private async Task<ExitCode> TrainAsync(Action<string> started)
     {
         if (arguments.GetValue(Arguments.Processes) is > 1 and var processes)
         {
@@ -143,15 +178,15 @@ internal sealed class JobRun(
         }
 
         // 1. Check the sweep, and divide the devices of all tasks.
-        var chosen = await _run.PrepareAsync(sweep =>
+        var chosen = await _run.PrepareAsync(spec =>
         {
-            _code = SweepCode.Of(sweep).Add(amendment?.Planned);
+            _code = SweepCode.Of(spec).Add(amendment?.Planned);
             folder.Write(note => note with { Code = _code });
             return ListDevicesAsync(stop.Token);
         });
         var complete = DeviceAssignment.Complete(chosen.Spec);
         var notes = await WaitForAllAsync(note => note.Devices is not null);
-        await _run.ReserveAsync(chosen, results);
+        await results.ReserveSweepAsync(chosen.Id, terminal.WriteInfo, stop.Token);
         var shares = Divide([.. notes.Select(note => note.Devices!)]);
         RunCommand.CheckCores(complete, shares);
         RunCommand.CheckDevices(complete, shares, $"job {job.Id}");
@@ -199,10 +234,11 @@ internal sealed class JobRun(
         await WaitForAllAsync(note => note.IsReady);
 
         // 3. Train.
-        var training = new ForegroundSweep(chosen, amendment, arguments, terminal, stop.Token).TrainAsync(
-            _servers,
-            results
-        );
+        var sweep = new ForegroundSweep(chosen, amendment, arguments, terminal, stop.Token)
+        {
+            Started = () => started(chosen.Id),
+        };
+        var training = sweep.TrainAsync(_servers, results);
         var needed = WorkerCount.FindLeast(complete.Resources);
         HashSet<int> lost = [];
         while (

@@ -54,7 +54,7 @@ internal sealed class MachineRun(
             return await sweep.ShowFinishedAsync(finished);
         }
 
-        await run.ReserveAsync(chosen, servers.Folder);
+        await servers.Folder.ReserveSweepAsync(chosen.Id, terminal.WriteInfo, cancel);
         await EnsureServersAsync(chosen);
         _remarks.ForEach(terminal.WriteInfo);
         return await sweep.TrainAsync(await servers.UseAsync(), servers.Folder);
@@ -102,7 +102,7 @@ internal sealed class MachineRun(
             Environment.SetEnvironmentVariable(CpuInstructions.Variable, _usersInstructions);
         }
 
-        var continued = servers.Folder.Layout.GetSweep(chosen.Call?.Continues ?? chosen.Id);
+        var continued = servers.Folder.Layout.GetSweep(chosen.Id);
         if (
             _machine.Gpus.Count == 0
             && CpuInstructions.Select(CheckpointFolder.FindHardwareClass(continued)) is { } reason

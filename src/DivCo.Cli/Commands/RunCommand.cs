@@ -4,7 +4,6 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -130,22 +129,6 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             ApiPort = isFirst ? arguments.GetValue(Arguments.Port) ?? 0 : 0,
             ExtraArguments = arguments.GetValue(Arguments.AllowedHosts) is { } hosts ? ["--allowed-hosts", hosts] : [],
         };
-
-    /// <summary>Reserves the chosen sweep, and waits until the one that it continues is saved.</summary>
-    /// <inheritdoc cref="ResultsFolder.ReserveSweepAsync" path="/exception"/>
-    public async Task ReserveAsync(ChosenSweep chosen, ResultsFolder folder)
-    {
-        await folder.ReserveSweepAsync(chosen.Id, terminal.WriteInfo, cancel);
-        if (chosen.Call?.Continues is { } earlier)
-        {
-            if (RunFolder.FindHolder(folder.Layout.GetSweep(earlier)) is { } holder)
-            {
-                throw new CommandException(ExitCode.Usage, holder.DescribeRefusal());
-            }
-
-            await folder.WaitForOrphansAsync(earlier, terminal.WriteInfo, cancel);
-        }
-    }
 
     /// <exception cref="CommandException">No server has the cores for the threads of a worker.</exception>
     public static void CheckCores(SweepSpec spec, IReadOnlyList<DeviceChoice> servers)

@@ -30,8 +30,19 @@ internal sealed record SweepAmendment(Sweep Before, SweepSpec Planned, Func<Clus
         }
     }
 
+    /// <summary>Returns the request that resumes a sweep or one of its trials.</summary>
+    public static SweepAmendment ForResuming(Sweep sweep, ResumeRequest request) =>
+        new(sweep, sweep.Spec, server => server.Sweeps.ResumeAsync(request, server.CheckDeadline).ResponseAsync)
+        {
+            ResumesAll = false,
+        };
+
     /// <summary>Runs the sweep's own spec.yaml, with this request in place of a submission.</summary>
-    public Task<ExitCode> TrainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    public Task<ExitCode> TrainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
+        RunCommand.RunAsync(CreateCommandLine(arguments), terminal, this, cancel);
+
+    /// <summary>Returns the command that runs the sweep's own spec.yaml, with the user's options for this machine.</summary>
+    public ParseResult CreateCommandLine(ParseResult arguments)
     {
         var folder = new SweepFolder(Before.Status.Results);
         if (OtherVersion.Explain(folder) is { } refusal)
@@ -40,9 +51,12 @@ internal sealed record SweepAmendment(Sweep Before, SweepSpec Planned, Func<Clus
         }
 
         List<string> words = ["run", folder.SpecPath, "--id", folder.Id, "--results", folder.Results.Root];
-        if (arguments.GetResult(Arguments.Devices) is { Tokens: [var devices] })
+        foreach (var option in (Option[])[Arguments.Devices, Arguments.Port, Arguments.AllowedHosts, Arguments.ServerPath])
         {
-            words.AddRange(Arguments.Devices.Name, devices.Value);
+            if (arguments.GetResult(option) is { Tokens: [var value] })
+            {
+                words.AddRange(option.Name, value.Value);
+            }
         }
 
         if (arguments.GetValue(Arguments.TrustCode))
@@ -50,7 +64,7 @@ internal sealed record SweepAmendment(Sweep Before, SweepSpec Planned, Func<Clus
             words.Add(Arguments.TrustCode.Name);
         }
 
-        return RunCommand.RunAsync(arguments.RootCommandResult.Command.Parse(words), terminal, this, cancel);
+        return arguments.RootCommandResult.Command.Parse(words);
     }
 
     /// <summary>Sends the request to the servers of the run.</summary>

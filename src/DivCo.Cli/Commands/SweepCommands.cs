@@ -138,6 +138,7 @@ internal static class SweepCommands
             return;
         }
 
+        var differences = await NamesakeDifferences.DescribeAsync(connection, sweeps);
         var isFiltered =
             states.Length > 0 || (arguments.GetValue(Arguments.Owner) ?? arguments.GetValue(Arguments.Tag)) is not null;
         terminal.WriteTable(
@@ -145,6 +146,7 @@ internal static class SweepCommands
             sweeps,
             ("sweep", sweep => sweep.Id),
             ("state", sweep => sweep.Status.GetShownState().Describe()),
+            ("differs in", sweep => differences.GetValueOrDefault(sweep.Id, "")),
             ("submitted", sweep => sweep.Status.SubmittedAt?.ToDateTimeOffset().ToString("u") ?? "-"),
             ("owner", sweep => sweep.Status.HasSubmittedBy ? sweep.Status.SubmittedBy : "-"),
             ("team", sweep => sweep.Status.HasTeam ? sweep.Status.Team : "-"),
@@ -186,14 +188,14 @@ internal static class SweepCommands
             // Only the server can see whether the last checkpoint of a finished trial is intact. If it isn't, resuming repairs it.
             if (!hasSucceeded || trial is not null || request.TrustCode)
             {
+                var amendment = SweepAmendment.ForResuming(sweep, request);
                 if (connection.Folder is not null)
                 {
-                    var amendment = new SweepAmendment(sweep, sweep.Spec, SendAsync) { ResumesAll = false };
                     return await amendment.TrainAsync(arguments, terminal, cancel);
                 }
 
                 SweepAmendment.MentionUnusedDevices(arguments, terminal);
-                var resumed = await SendAsync(connection);
+                var resumed = await amendment.Send(connection);
                 terminal.WriteResult(resumed, Display.FormatState(resumed));
                 return ExitCode.Ok;
             }
@@ -205,9 +207,6 @@ internal static class SweepCommands
 
         terminal.WriteResult(sweep, DescribeUnchanged(sweep, trial, "resume"));
         return ExitCode.Ok;
-
-        Task<Sweep> SendAsync(ClusterConnection server) =>
-            server.Sweeps.ResumeAsync(request, server.CheckDeadline).ResponseAsync;
     }
 
     /// <summary>Returns the exit code for a sweep that has ended. A stopped sweep counts as failed.</summary>

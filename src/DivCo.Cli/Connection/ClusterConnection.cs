@@ -33,6 +33,7 @@ internal sealed class ClusterConnection : ClusterApi, IDisposable
 
     public static ClusterConnection ToFolder(string folder, Uri address, CancellationToken cancel)
     {
+        FolderReplacement.CompleteAll(new(folder));
         var reader = new ResultsReader(folder);
         return new(reader, client: null, cancel)
         {

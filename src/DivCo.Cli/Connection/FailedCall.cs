@@ -39,7 +39,7 @@ internal static class FailedCall
         return GetExitCode(failure);
     }
 
-    private static ExitCode GetExitCode(RpcException failure) =>
+    public static ExitCode GetExitCode(RpcException failure) =>
         failure.StatusCode switch
         {
             StatusCode.NotFound => ExitCode.NotFound,

@@ -5,6 +5,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using Google.Protobuf;
+using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 
 namespace DivCo.Cli.LocalCluster;
@@ -17,6 +18,9 @@ internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
 
     /// <summary>The sweep's result. Null unless a server would have nothing to do for this call.</summary>
     public Sweep? Finished { get; init; }
+
+    /// <summary>The time at which the sweep was submitted, if it goes on after a change. Otherwise null.</summary>
+    public Timestamp? Continues { get; init; }
 
     /// <summary>The recomputed step that <c>start_from</c> names. Null if the sweep needs none.</summary>
     public WrittenCheckpoint? Source { get; init; }
@@ -41,14 +45,16 @@ internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
             Spec = uploaded,
             Id = Id,
             Call = ByteString.CopyFrom(Call?.Encode() ?? []),
+            Continues = Continues,
             Inexact = IsInexact,
             TrustCode = TrustsCode,
             SourceManifest = await new Transfer(server, terminal, cancel).UploadSourceAsync(Source),
         };
-        if (Call?.Continues is { } old && !(await server.GetSweep(old)).HasEnded())
+        var present = Continues is null ? null : await server.GetSweep(Id);
+        if (present?.HasEnded() == false && present.Status.SubmittedAt.Equals(Continues))
         {
-            terminal.WriteRemark($"stopping {old}, whose trials save checkpoints first");
-            await WaitUntilStoppedAsync(server, await server.Stop(old), cancel);
+            terminal.WriteRemark($"stopping {Id}, whose trials save checkpoints first");
+            await WaitUntilStoppedAsync(server, await server.Stop(Id), cancel);
         }
 
         var sweep = await server.Sweeps.SubmitAsync(request, server.CheckDeadline);

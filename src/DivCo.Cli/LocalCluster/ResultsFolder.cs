@@ -95,7 +95,7 @@ internal sealed class ResultsFolder : IDisposable
 
     /// <summary>Waits until no server of a killed run writes into a sweep's folder.</summary>
     /// <exception cref="CommandException">Such a server doesn't end.</exception>
-    public async Task WaitForOrphansAsync(string id, Action<string> log, CancellationToken cancel)
+    private async Task WaitForOrphansAsync(string id, Action<string> log, CancellationToken cancel)
     {
         var start = Stopwatch.GetTimestamp();
         for (var isFirst = true; RunFolder.ListOrphans(Layout.GetSweep(id)) is [_, ..] left; isFirst = false)

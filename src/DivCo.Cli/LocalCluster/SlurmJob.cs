@@ -19,6 +19,9 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
     /// <summary>True if Slurm has given the job GPUs on this node.</summary>
     public bool HasGpus { get; init; }
 
+    /// <summary>The number of times that the job was requeued.</summary>
+    public int Restarts { get; init; }
+
     /// <summary>The time limit that the job had at its start, in seconds since 1970. Null before Slurm 23.02.</summary>
     public long? FirstEnd { get; init; }
 
@@ -49,6 +52,7 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
             )
             {
                 HasGpus = Count("SLURM_GPUS_ON_NODE", 0) > 0,
+                Restarts = Count("SLURM_RESTART_COUNT", 0),
                 FirstEnd = ParseNumber(variable("SLURM_JOB_END_TIME")),
             }
             : null;

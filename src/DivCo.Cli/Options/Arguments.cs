@@ -11,6 +11,9 @@ namespace DivCo.Cli.Options;
 /// <summary>Arguments and options that several commands have.</summary>
 internal static class Arguments
 {
+    private const string NoSweepOrTrial =
+        $"not a valid id; expected <sweep> ({SweepId.Allowed}) or <sweep>/<index>; a folder goes into --results";
+
     public static readonly Option<Uri> Server = new("--server")
     {
         Description = "Address of any server in the cluster; DIVCO_SERVER sets the default",
@@ -75,9 +78,15 @@ internal static class Arguments
     public static readonly Argument<string> SweepOrTrial = Checked(
         "id",
         "Id of a sweep, or <sweep>/<index> for a trial",
-        id => SweepId.IsValid(id) || TrialId.TryParse(id, out _),
-        $"not a valid id; expected <sweep> ({SweepId.Allowed}) or <sweep>/<index>; a folder goes into --results"
+        IsSweepOrTrial,
+        NoSweepOrTrial
     );
+    public static readonly Argument<string[]> SweepsOrTrials = new("id")
+    {
+        Description = "Ids of sweeps, or <sweep>/<index> for a trial",
+        Arity = ArgumentArity.OneOrMore,
+        Validators = { result => CheckEach(result, IsSweepOrTrial, NoSweepOrTrial) },
+    };
     public static readonly Option<bool> Follow = new("--follow", "-f")
     {
         Description = "Keep printing new lines until the trial has ended; Ctrl-C detaches",
@@ -164,15 +173,21 @@ internal static class Arguments
     public static readonly Option<string?> Id = new Option<string?>("--id")
     {
         Description =
-            "Id of the experiment; it always means its newest continuation (default: find the sweep by its name and settings)",
+            "Id of the sweep, and name of its folder (default: find the sweep by its name, settings, code and data)",
         HelpName = "id",
     }.Must(SweepId.IsValid, $"must be {SweepId.Allowed}");
 
     public static readonly Option<bool> Resume = new("--resume")
     {
         Description =
-            "Return or continue the earlier sweep, even if it has finished or something differs; see docs/reuse.md",
+            "Return the finished sweep with the same code and data, or give it more steps or trials; see docs/reuse.md",
     };
+
+    public static readonly Option<string?> ResumeId = new Option<string?>("--resume-id")
+    {
+        Description = "Continue the sweep with this id, even if the code or the data have changed",
+        HelpName = "id",
+    }.Must(SweepId.IsValid, $"must be the id of a sweep ({SweepId.Allowed}); for a checkpoint, set start_from");
 
     public static readonly Option<bool> NoResume = new("--no-resume")
     {
@@ -351,20 +366,17 @@ internal static class Arguments
         Func<string, bool> holds,
         string otherwise
     ) =>
-        new(name)
+        new(name) { Description = description, Validators = { result => CheckEach(result, holds, otherwise) } };
+
+    private static void CheckEach(ArgumentResult result, Func<string, bool> holds, string otherwise)
+    {
+        foreach (var token in result.Tokens.Where(token => !holds(token.Value)))
         {
-            Description = description,
-            Validators =
-            {
-                result =>
-                {
-                    if (result.GetValueOrDefault<string>() is { } id && !holds(id))
-                    {
-                        result.AddError($"'{id}' is {otherwise}");
-                    }
-                },
-            },
-        };
+            result.AddError($"'{token.Value}' is {otherwise}");
+        }
+    }
+
+    private static bool IsSweepOrTrial(string id) => SweepId.IsValid(id) || TrialId.TryParse(id, out _);
 
     private static Uri Address(ArgumentResult result, string text)
     {

@@ -33,10 +33,6 @@ internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? S
             .Select(one => one.Checkpoint)
             .FirstOrDefault();
 
-    /// <summary>Returns the address in the sweep that its id means now. The id of a trial always means the same trial.</summary>
-    public async Task<CheckpointAddress> FollowAsync(ClusterApi cluster) =>
-        Trial is null ? this with { Sweep = await cluster.FindNewest(Sweep) } : this;
-
     /// <exception cref="RpcException">The sweep has no best trial.</exception>
     public TrialId ChooseTrial(Sweep sweep) =>
         Trial

@@ -20,6 +20,9 @@ internal sealed class MlflowClient(HttpClient http)
 
     private const string TrialTag = "divco.trial";
 
+    /// <summary>A trial that goes on after a change keeps its id. It needs another run, because MLflow can't change parameters.</summary>
+    private const string HashTag = "divco.trial_hash";
+
     private readonly Dictionary<string, string> _experiments = [];
 
     /// <summary>
@@ -68,7 +71,7 @@ internal sealed class MlflowClient(HttpClient http)
     public async Task<MlflowRun> Open(Trial trial, IEnumerable<(string Path, Value Value)> settings)
     {
         var experiment = await FindOrCreateExperiment(TrialId.Parse(trial.Id).Sweep);
-        var filter = $"tags.`{TrialTag}` = '{trial.Id}'";
+        var filter = $"tags.`{TrialTag}` = '{trial.Id}' and tags.`{HashTag}` = '{trial.TrialHash}'";
         var found = await Post("runs/search", new { experiment_ids = (string[])[experiment], filter });
         var run = found?["runs"]?.AsArray().FirstOrDefault() ?? await Create(trial, experiment);
         var id = (string?)run["info"]?["run_id"] ?? throw new HttpRequestException("its response has no run_id");
@@ -158,7 +161,7 @@ internal sealed class MlflowClient(HttpClient http)
             experiment_id = experiment,
             run_name = trial.Id,
             start_time = (trial.StartedAt ?? trial.EndedAt)?.ToDateTimeOffset().ToUnixTimeMilliseconds(),
-            tags = new[] { new { key = TrialTag, value = trial.Id } },
+            tags = new[] { new { key = TrialTag, value = trial.Id }, new { key = HashTag, value = trial.TrialHash } },
         };
         return (await Post("runs/create", run))?["run"] ?? throw new HttpRequestException("its response has no run");
     }

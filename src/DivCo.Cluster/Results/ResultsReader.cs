@@ -217,10 +217,6 @@ public sealed class ResultsReader(string folder) : CallInvoker
     private async Task<object> Answer(object request) =>
         request switch
         {
-            GetSweepRequest { Newest: true } sweep => Show(
-                Read(Experiment.FindNewest(_layout, sweep.Id)),
-                withTrials: false
-            ),
             GetSweepRequest { WithCall: true } sweep => AddCall(
                 Show(Read(sweep.Id), withTrials: false),
                 _layout.GetSweep(sweep.Id)

@@ -66,56 +66,54 @@ internal sealed class CoordinatorGrain(
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
     }
 
-    public async Task<SweepChange> Submit(
-        SweepSpec spec,
-        Requester requester,
-        string? trace,
-        bool inexact,
-        string? source,
-        byte[]? call
-    )
+    public async Task<SweepChange> Submit(Submission submission)
     {
         await RequireFolder();
-        var exists = _record.IsKnown || await IsLeftByEarlierRun();
-        var observed = call is null ? null : SweepCall.Parse(call);
-        var inherited = exists || requester.IsOperator ? null : await FindEarlierHold(observed);
-        if ((inherited?.FindSuccessorRefusal(spec) ?? await KeepEarlierTrials(spec, observed)) is { } refusal)
-        {
-            return new SweepChange(null, refusal);
-        }
-
-        if (FindConflict(spec) is { } conflict)
+        if (SubmissionRules.FindConflict(State, Folder, submission) is { } conflict)
         {
             return new SweepChange(null, $"{conflict}; choose another id");
         }
 
         var lost = LostResults.Judge(State, Folder, await _removal.FindLost(State));
-        if (exists || lost.Refusal is not null)
+        if (lost.Refusal is not null)
         {
-            await SaveCall(observed);
-            return lost with { Refusal = lost.Refusal ?? await ReplaceResources(spec, requester) };
+            return lost;
         }
 
-        if (source is not null && !await _removal.Keep(source, spec.Trial.Origin))
+        if (_record.IsKnown || await IsLeftByEarlierRun())
         {
-            return new SweepChange(null, $"{source}, from which {Id} starts, was deleted just now");
+            return lost with { Refusal = await Repeat(submission) };
         }
 
-        var wanted = SweepControl.Submit(State, spec, time.GetUtcNow(), trace);
-        var (submitted, held) = OperatorHold.Apply(State, wanted, trial: null, requester);
-        if (submitted is null)
+        var refusal = await Register(submission);
+        return new SweepChange(null, refusal) { Remark = _record.Remark ?? lost.Remark };
+    }
+
+    public async Task<SweepChange> KeepTrials(Submission submission, DateTimeOffset submittedAt)
+    {
+        await RequireFolder();
+        if (State.Spec is not null && State.SubmittedAt != submittedAt)
         {
-            return new SweepChange(null, held);
+            return new SweepChange(null); // the request is repeated, or Submit will refuse it
         }
 
-        submitted = submitted with
+        if (SubmissionRules.FindContinuationRefusal(State, Folder, submission) is { } refusal)
         {
-            SubmittedBy = requester.Name,
-            Team = requester.Team,
-            Hold = submitted.Hold ?? inherited,
-            Inexact = inexact || State.Inexact,
-        };
-        return new SweepChange(null, await Register(submitted, observed)) { Remark = _record.Remark ?? lost.Remark };
+            return new SweepChange(null, $"{Id} can't be continued: {refusal}");
+        }
+
+        var call = submission.ParseCall()!;
+        if (await FindDistrust(State with { Spec = submission.Spec }, call) is { } distrust)
+        {
+            return new SweepChange(null, $"{Id}: {distrust}");
+        }
+
+        await _files.Flush();
+        var successor = new SuccessorFolder(Folder, State, submission.Spec, call, time);
+        var view = new SweepView(Id, _live, options);
+        var change = await Task.Run(() => successor.Write(view));
+        await Open();
+        return change;
     }
 
     public async Task<Sweep?> Get(bool withTrials, ulong changedAfter)
@@ -136,8 +134,6 @@ internal sealed class CoordinatorGrain(
 
         return sweep;
     }
-
-    public Task<OperatorHold?> GetHold() => Task.FromResult(State.Hold);
 
     public async Task Refresh()
     {
@@ -301,38 +297,40 @@ internal sealed class CoordinatorGrain(
         }
     }
 
-    private async Task<OperatorHold?> FindEarlierHold(SweepCall? call) =>
-        call?.Continues is { } earlier ? await GrainFactory.GetGrain<ICoordinatorGrain>(earlier).GetHold() : null;
-
-    /// <summary>Saves the spec of a repeated submission. Returns why that isn't allowed, or else null.</summary>
-    private async Task<string?> ReplaceResources(SweepSpec spec, Requester requester)
+    /// <summary>Saves the places and the resources of a repeated submission. Returns why that isn't allowed, or else null.</summary>
+    private async Task<string?> Repeat(Submission submission)
     {
-        if (spec.Equals(State.Spec))
+        await SaveCall(submission.ParseCall());
+        if (submission.Spec.Equals(State.Spec))
         {
             return null;
         }
 
-        var (next, refusal) = OperatorHold.Apply(State, State with { Spec = spec }, trial: null, requester);
+        var wanted = State with { Spec = submission.Spec };
+        var (next, refusal) = OperatorHold.Apply(State, wanted, trial: null, submission.Requester);
         await Write(next ?? State);
         return refusal;
     }
 
-    /// <summary>Writes the folder of a new sweep that continues another one. Returns why it can't, or else null.</summary>
-    private async Task<string?> KeepEarlierTrials(SweepSpec spec, SweepCall? call)
+    /// <summary>Starts a sweep that this cluster has no record of. Returns why it must not run, or else null.</summary>
+    private async Task<string?> Register(Submission submission)
     {
-        if (call?.Continues is null || File.Exists(Folder.SpecPath) || FindConflict(spec) is not null)
+        var (submitted, refusal) = SubmissionRules.Admit(State, submission, time.GetUtcNow());
+        if (submitted is null)
         {
-            return null;
+            return refusal;
         }
 
-        var refusal = await Task.Run(new SuccessorFolder(Folder, spec, call, time, log).Write);
-        await Open();
-        return refusal;
-    }
+        if (submission.Source is { } source)
+        {
+            var isKept = await _removal.Keep(source, submission.Spec.Trial.Origin);
+            if (!isKept)
+            {
+                return $"{source}, from which {Id} starts, was deleted just now";
+            }
+        }
 
-    /// <summary>Starts a sweep that this cluster has no record of. Returns why it must not run, or else null.</summary>
-    private async Task<string?> Register(CoordinatorState submitted, SweepCall? call)
-    {
+        var call = submission.ParseCall();
         await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Add(Id);
         if (!submitted.Phase.HasEnded() && await FindDistrust(submitted, call) is { } distrust)
         {
@@ -349,6 +347,11 @@ internal sealed class CoordinatorGrain(
     /// <summary>Reads the sweep's record and its folder, and forgets all that this activation knew about them.</summary>
     private async Task Open()
     {
+        if (!Directory.Exists(Folder.Root))
+        {
+            await Task.Run(() => FolderReplacement.CompleteAll(options.Layout));
+        }
+
         var live = new LiveTrials(time, log);
         var record = new SweepRecord(Id, journal, Folder, time, log, live.BumpRevision);
         await record.Open();
@@ -430,20 +433,6 @@ internal sealed class CoordinatorGrain(
         return options.Settings.Run is not null
             && State.Spec is not null
             && (State.Phase != SweepPhase.Succeeded || await Task.Run(() => SweepFiles.ShowSuccess(folder)));
-    }
-
-    /// <summary>Returns why this id can't be given to a sweep with this spec. Null if it can.</summary>
-    private string? FindConflict(SweepSpec spec)
-    {
-        spec = SettingChanges.WithResourcesOf(spec, State.Spec ?? spec);
-        if (State.Spec is null)
-        {
-            return OtherVersion.Explain(Folder) ?? Folder.FindRefusal(spec);
-        }
-
-        return State.Spec.Equals(spec)
-            ? null
-            : $"sweep {Id} exists with another spec ({Folder.SpecPath}): {SweepDocument.DescribeDifference(SweepDocument.Write(State.Spec), spec)}";
     }
 
     private Task SaveCall(SweepCall? call)

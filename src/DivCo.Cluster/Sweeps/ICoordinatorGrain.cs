@@ -14,23 +14,14 @@ public interface ICoordinatorGrain : ISweepReports
     Task Refresh();
 
     /// <summary>Saves the sweep and starts it. Submitting it again only changes its resources, tags and note.</summary>
-    /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
-    /// <param name="inexact">See <see cref="CoordinatorState.Inexact"/>.</param>
-    /// <param name="source">Path of the checkpoint that a new sweep starts from. Null if there is none.</param>
-    /// <param name="call">The encoded <see cref="SweepCall"/> to save. Null to keep the present one.</param>
     /// <returns>A change without the sweep. It has a refusal if the sweep can't have this id.</returns>
-    Task<SweepChange> Submit(
-        SweepSpec spec,
-        Requester requester,
-        string? trace,
-        bool inexact,
-        string? source,
-        byte[]? call
-    );
+    Task<SweepChange> Submit(Submission submission);
 
-    /// <inheritdoc cref="CoordinatorState.Hold"/>
-    [AlwaysInterleave]
-    Task<OperatorHold?> GetHold();
+    /// <summary>Keeps the sweep's folder as a snapshot, and gives the id a stopped sweep with its <see cref="KeptTrials"/> and another spec or call.</summary>
+    /// <param name="submission">It must have a call.</param>
+    /// <param name="submittedAt">That of the sweep which the caller means. If the id has another one by now, nothing happens.</param>
+    /// <returns>A change without the sweep. Its remark names the snapshot.</returns>
+    Task<SweepChange> KeepTrials(Submission submission, DateTimeOffset submittedAt);
 
     /// <summary>Returns the sweep. Null if it doesn't exist. This method only reads, so it doesn't wait for a decision in progress.</summary>
     /// <param name="changedAfter">A revision number: only trials that changed after this revision are returned. 0 returns all trials.</param>

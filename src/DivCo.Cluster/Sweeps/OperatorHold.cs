@@ -67,7 +67,7 @@ public sealed record OperatorHold
         return refusal is null ? (next.With(kept), null) : (null, refusal);
     }
 
-    /// <summary>Returns why the owner can't continue the sweep's trials in a new sweep. Null if that's allowed.</summary>
+    /// <summary>Returns why the owner can't continue the sweep's trials with another spec. Null if that's allowed.</summary>
     internal string? FindSuccessorRefusal(SweepSpec spec) =>
         this switch
         {

@@ -1,5 +1,6 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
+using DivCo.Protocol;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -22,6 +23,7 @@ internal sealed class SweepCatalogGrain(
     public async Task<IReadOnlyList<string>> List(string after, int count)
     {
         var submitted = record.State.Ids;
+        await Task.Run(() => FolderReplacement.CompleteAll(options.Layout));
         var found = await Task.Run(() =>
             options
                 .Layout.ListSweeps()

@@ -11,7 +11,7 @@ public sealed record SweepChange(Sweep? Sweep, string? Refusal = null)
     /// <summary>Files that stay in the folder of a deleted sweep, because divco didn't write them.</summary>
     public IReadOnlyList<string> KeptFiles { get; init; } = [];
 
-    /// <summary>Tells the submitter that an earlier sweep with this id was orphaned, or that trials are lost. Otherwise null.</summary>
+    /// <summary>Tells the submitter that an earlier sweep with this id was orphaned or kept, or that trials are lost. Otherwise null.</summary>
     public string? Remark { get; init; }
 
     /// <summary>Size of the files of deleted trials.</summary>

@@ -47,6 +47,9 @@ public sealed partial record SweepFolder(string Root)
     /// <summary>True if a deletion has begun, but hasn't ended.</summary>
     public bool IsBeingDeleted => File.Exists(Marker);
 
+    /// <summary>True if the folder exists, or if the results have had a sweep with this id.</summary>
+    public bool WasUsed => Path.Exists(Root) || File.Exists(KnownMark);
+
     /// <summary>The new name of spec.yaml during a deletion. Renaming works even if the disk is full.</summary>
     private string Marker => SpecPath + ".deleting";
 

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
@@ -22,6 +23,10 @@ public sealed record StepObservations(
 
     /// <inheritdoc cref="PythonStepDefinition.Libraries"/>
     public IReadOnlyDictionary<string, string> Libraries { get; init; } = new Dictionary<string, string>();
+
+    /// <summary>False if the step's own Dataset wasn't opened or gives other rows each time, unless the user has declared it.</summary>
+    [JsonIgnore]
+    public bool CanCompareData => SampledRows > 0 || HasDeclaredData;
 
     /// <summary>Reads the result of <see cref="Encode"/>.</summary>
     /// <exception cref="InvalidDataException">It's damaged or too large.</exception>

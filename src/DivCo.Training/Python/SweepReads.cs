@@ -13,7 +13,7 @@ internal sealed record SweepReads(IReadOnlyList<StepRead> Reads, IReadOnlyList<S
     private const int MaxConstructions = 1000;
     private const int MaxTextLetters = 2 << 20;
     private const int MaxBytes = 32 << 20;
-    private const string WayOut = "repeat the call with resume=True or resume=False";
+    private const string WayOut = "repeat the call with resume=False, or with the sweep's id in resume=";
 
     private static readonly Lock _writing = new();
 

@@ -28,9 +28,8 @@ public sealed class RunningAgainTests
         Assert.Equal(whole.Status.Trials[0].Checkpoint.StateSha256, winner.Checkpoint.StateSha256);
         Assert.Equal(ListPictures(whole.Status.Trials[0]), ListPictures(winner));
 
-        // A script with two stages finds both results again.
-        Assert.Equal(first.Id, (await Train(scenario, search)).Id);
-        Assert.Equal(longer.Id, (await Train(scenario, [.. search, "--set", "steps=14"])).Id);
+        Assert.Equal(first.Id, longer.Id);
+        Assert.Equal(Hashes.From(first), Hashes.From(await scenario.Sweep($"{first.Id}-before-1").WaitForSuccess()));
 
         static IEnumerable<string?> ListPictures(Trial trial) =>
             Directory.GetFiles(Path.GetDirectoryName(trial.Sample)!).Select(Path.GetFileName).Order();
@@ -47,15 +46,15 @@ public sealed class RunningAgainTests
         (await scenario.Run(["submit", scenario.Write("s.yaml", _plain), .. wider, "--id", "mine"])).MustEndWith(2);
 
         var second = await Train(scenario, [.. wider, "--id", "mine", "--resume"]);
-        Assert.Equal(("mine-2", 2), (second.Id, second.Status.Trials.Count));
+        Assert.Equal(("mine", 2), (second.Id, second.Status.Trials.Count));
         Assert.Equal(first.Status.Trials[0].Checkpoint.Name, second.Status.Trials[0].Checkpoint.Name);
         Assert.Mentions(second.Status.Trials[0].Start, "step-000010");
         Assert.Equal(ListResults(await Train(scenario, wider)), ListResults(second));
 
-        Assert.Equal("mine-2", (await scenario.Run("get", "mine", "-o", "json")).Json.GetProperty("id").GetString());
         Assert.Mentions((await scenario.Run("export", "mine")).Errors, second.Status.Best);
-        (await scenario.Run("delete", "mine", "--yes")).MustSucceed();
-        Assert.Equal("mine-2", (await Train(scenario, [.. wider, "--id", "mine", "--resume"])).Id);
+        Assert.Mentions((await scenario.Run("export", "mine-before-1")).Errors, "mine-before-1/0");
+        (await scenario.Run("delete", "mine", "mine-before-1", "--yes")).MustSucceed();
+        Assert.Single((await Train(scenario, "--id", "mine")).Status.Trials);
 
         static IEnumerable<string> ListResults(Sweep sweep) =>
             sweep
@@ -80,7 +79,7 @@ public sealed class RunningAgainTests
         var continued = await scenario.Run([.. run, "--set", "resources.workers=2"]);
         var anew = await scenario.Run(run);
         Assert.Equal((id, $"{id}-2"), (GetId(continued), GetId(anew)));
-        Assert.Mentions(anew.Errors, $"--resume --id {id}");
+        Assert.Mentions(anew.Errors, $"--resume-id {id}");
         Assert.Equal(Hashes.From(continued), Hashes.From(anew));
 
         static string GetId(CommandResult result) => result.Json.GetProperty("id").GetString()!;

@@ -13,14 +13,8 @@ namespace DivCo.Cli.Commands;
 /// The sweep that a command line describes: a sweep file, a folder of images or fields in braces, with the changes of <c>--set</c>.
 /// </summary>
 /// <param name="Proposal">The settings for a folder. Null for other sources.</param>
-internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, ImageProposal? Proposal)
+internal sealed record SweepSource(ParseResult CommandLine, ResumeChoice Resume, SweepDraft Given, ImageProposal? Proposal)
 {
-    /// <summary>The user's choice about an earlier sweep. Null for the default.</summary>
-    public bool? Resume =>
-        CommandLine.GetValue(Arguments.Resume) || CommandLine.GetValue(Arguments.NoResume)
-            ? CommandLine.GetValue(Arguments.Resume)
-            : null;
-
     /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
     public static bool NamesImages(ParseResult arguments) => Directory.Exists(arguments.GetValue(Arguments.Source)!);
 
@@ -74,14 +68,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
         Action? foundStep = null
     )
     {
-        if (arguments.GetValue(Arguments.Resume) && arguments.GetValue(Arguments.NoResume))
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                "--resume and --no-resume contradict each other; remove one of them"
-            );
-        }
-
+        var resume = ResumeChoice.Read(arguments);
         var source = arguments.GetValue(Arguments.Source)!;
         var changes = FieldChanges.Parse(ListChanges(arguments));
         var namesImages = NamesImages(arguments);
@@ -95,7 +82,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
 
         if (!namesImages)
         {
-            return new(arguments, given, Proposal: null);
+            return new(arguments, resume, given, Proposal: null);
         }
 
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(source));
@@ -107,7 +94,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
             .Empty.Change(FieldChanges.Create("name", ImageProposal.ChooseName(folder)))
             .Change(FieldChanges.Create("dataset.name", KnownDataset.ImageFolder))
             .Change(FieldChanges.Create(DatasetFields.Path, folder));
-        return new(arguments, images.Change(changes), proposal);
+        return new(arguments, resume, images.Change(changes), proposal);
     }
 
     /// <summary>Combines and checks the settings. Also reports image folders that this machine doesn't have, unless a cluster trains the sweep.</summary>

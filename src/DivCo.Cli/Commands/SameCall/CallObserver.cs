@@ -90,7 +90,6 @@ internal static class CallObserver
 
         try
         {
-            address = await address.FollowAsync(sweeps);
             var sweep = await sweeps.GetSweep(address.Sweep);
             var id = $"{address.ChooseTrial(sweep)}";
             var source = address.Choose(id, await sweeps.ListCheckpoints(id), sweep.Spec.Metric);

@@ -1,16 +1,20 @@
 namespace DivCo.Cli.Commands;
 
 /// <summary>A sweep that a call may mean, as <see cref="SameCall"/> sees it.</summary>
-/// <param name="Differences">The names of the settings, the code and the data in which the call differs from it.</param>
-internal sealed record EarlierSweep(string Id, IReadOnlyList<string> Differences)
+internal sealed record EarlierSweep(string Id)
 {
-    public bool IsSame => Differences.Count == 0;
+    /// <summary>The names of the code and the data that differ from those of the call, or can't be compared with them.</summary>
+    public IReadOnlyList<string> Edits { get; init; } = [];
 
-    /// <summary>The differences with which its trials can't continue, such as another batch size.</summary>
+    /// <summary>The settings of the call with which its trials can't continue, such as another batch size.</summary>
     public IReadOnlyList<string> Conflicts { get; init; } = [];
 
-    /// <summary>True if the call's first step computes what that of the sweep did. Null if they can't be compared.</summary>
-    public bool? HoldsProof { get; init; }
+    /// <summary>The other settings that differ, such as more steps.</summary>
+    public IReadOnlyList<string> Additions { get; init; } = [];
+
+    public bool IsSameTraining => Edits.Count == 0 && Conflicts.Count == 0;
+
+    public bool IsSameCall => IsSameTraining && Additions.Count == 0;
 
     /// <summary>True if rows or weights differ, although the code, the files and the environment don't.</summary>
     public bool MayLackSeed { get; init; }
@@ -22,19 +26,10 @@ internal sealed record EarlierSweep(string Id, IReadOnlyList<string> Differences
 
     public bool HasFailed { get; init; }
 
-    /// <summary>True if it has a checkpoint, a result, or the trials of another sweep.</summary>
+    /// <summary>True if it has a checkpoint or a result.</summary>
     public bool HasWork { get; init; }
 
     public int Steps { get; init; }
 
-    /// <summary>The time of its newest checkpoint. Null if it has none.</summary>
-    public DateTimeOffset? SavedAt { get; init; }
-
     public DateTimeOffset SubmittedAt { get; init; }
-
-    /// <inheritdoc cref="Cluster.Trials.SweepCall.Continues"/>
-    public string? Continues { get; init; }
-
-    /// <summary>True if it hasn't trained anything itself, because the check of its kept trials was interrupted or has failed.</summary>
-    public bool IsUnchecked { get; init; }
 }

@@ -6,79 +6,100 @@ namespace DivCo.Cli.Commands;
 internal static class SameCall
 {
     private const int MostShownDifferences = 5;
-    private const string Resume = "resume=True (--resume)";
 
-    /// <param name="sweeps">The sweeps with the call's id, or else with its name and the settings of its training.</param>
-    /// <param name="resume">Null for the default.</param>
-    /// <param name="id">The id that the user has chosen. Null if there is none.</param>
-    public static CallDecision Decide(IReadOnlyList<EarlierSweep> sweeps, bool? resume, string? id = null)
+    private enum Situation
     {
-        if (Choose(sweeps, resume, hasId: id is not null) is not { } old)
-        {
-            return new(CallAction.Begin, Sweep: null, Reason: null);
-        }
+        /// <summary>There is no sweep, or it has trained nothing.</summary>
+        NoWork,
+        SameUnfinished,
+        SameFinished,
 
-        var wouldRunTwice = old.IsRunning && (old.IsSame || id is not null);
-        if (!old.HasWork && !wouldRunTwice)
-        {
-            return old is { IsSame: true, IsFinished: false } && resume != false
-                ? new(CallAction.Continue, old, Reason: null)
-                : new(CallAction.Begin, old, $"{old.Id} has no checkpoint{DescribeDifferences(old)}");
-        }
+        /// <summary>The code and the data are the same, and the call asks for more, such as steps or trials.</summary>
+        MoreOfUnfinished,
 
-        var situation = $"{old.Id} {DescribeState(old)}{DescribeDifferences(old)}";
-        var anew = id is null ? "To train anew, pass resume=False (--no-resume)." : "To train anew, choose another id.";
-        var trainsAnew = resume == false || (resume is null && old.IsFinished);
-        return (trainsAnew, old) switch
-        {
-            (true, _) when id is not null => Stop(OfferToContinue(old, Resume), anew),
-            (true, _) when wouldRunTwice => Stop($"To train anew, run divco stop {old.Id} first, or choose an id."),
-            (true, _) when resume == false => new(CallAction.Begin, old, $"{situation}; that sweep stays as it is"),
-            (true, _) => new(CallAction.Begin, old, $"{situation}. {OfferOldResult(old)}"),
-            (_, { IsSame: true }) => new(CallAction.Continue, old, situation),
-            (_, { Conflicts: [] }) when resume == true => new(CallAction.KeepTrials, old, situation),
-            _ => Stop(OfferToContinue(old, Resume), anew),
-        };
-
-        CallDecision Stop(params string[] offers) =>
-            new(CallAction.Stop, old, $"{situation}.\n{string.Join(' ', offers)} Nothing is deleted.");
+        /// <inheritdoc cref="MoreOfUnfinished"/>
+        MoreOfFinished,
+        OtherFinishedOrRunning,
+        OtherInterrupted,
     }
 
-    /// <summary>Returns the sweep that the table means. An id means the newest one, and settings mean the nearest.</summary>
-    private static EarlierSweep? Choose(IReadOnlyList<EarlierSweep> sweeps, bool? resume, bool hasId)
+    /// <param name="sweeps">The sweep with the call's id, or else those with its name and the settings of its training.</param>
+    public static CallDecision Decide(IReadOnlyList<EarlierSweep> sweeps, ResumeChoice choice)
     {
-        var valid = sweeps.Where(one => !IsAbandoned(one)).ToList();
-        if (hasId)
+        if (Choose(sweeps) is not { } old)
         {
-            return valid.MaxBy(one => one.SubmittedAt);
+            return choice.Resume == Resume.Named
+                ? new(CallAction.Stop, Sweep: null, $"there is no sweep {choice.Id} to resume; divco list shows the ids")
+                : new(CallAction.Begin, Sweep: null, Reason: null);
         }
 
-        // If the code is changed back, the work that was trained meanwhile still counts.
-        var ranked = valid
-            .Where(old => old.IsFinished || old.IsRunning || !valid.Exists(one => IsSuccessor(one, old)))
-            .OrderByDescending(one => one is { IsSame: true, IsRunning: true })
+        var action = (Classify(old, hasId: choice.Id is not null), choice.Resume) switch
+        {
+            (Situation.NoWork, _) or (_, Resume.No) => CallAction.Begin,
+            (Situation.SameUnfinished, _) => CallAction.Continue,
+            (Situation.SameFinished, Resume.Default) => CallAction.Begin,
+            (Situation.SameFinished, _) => CallAction.Continue,
+            (Situation.MoreOfUnfinished, Resume.Default) => CallAction.Stop,
+            (Situation.MoreOfFinished, Resume.Default) => CallAction.Begin,
+            (Situation.MoreOfUnfinished or Situation.MoreOfFinished, _) => CallAction.KeepTrials,
+            (_, Resume.Named) when old.Conflicts.Count == 0 => CallAction.KeepTrials,
+            (Situation.OtherFinishedOrRunning, _) => CallAction.Begin,
+            _ => CallAction.Stop,
+        };
+        return Explain(action, old, choice);
+    }
+
+    /// <summary>Returns the options that continue a sweep across an edit.</summary>
+    public static string FormatNaming(string id) => $"resume=\"{id}\" (--resume-id {id})";
+
+    /// <summary>Returns the sweep that the table means. One with the same code and data wins over any other one.</summary>
+    private static EarlierSweep? Choose(IReadOnlyList<EarlierSweep> sweeps) =>
+        sweeps
+            .OrderByDescending(one => one is { IsSameCall: true, IsRunning: true })
+            .ThenByDescending(one => one is { IsSameTraining: true, HasWork: true })
+            .ThenByDescending(one => one.IsSameCall)
             .ThenByDescending(one => one.HasWork)
-            .ThenByDescending(one => one.IsSame)
-            .ThenByDescending(one => one.Conflicts.Count == 0)
             .ThenByDescending(one => one.Steps)
             .ThenByDescending(one => one.SubmittedAt)
-            .ToList();
+            .FirstOrDefault();
 
-        // Going back to an older or shorter sweep leaves trained work behind. Only a proof that's known to hold justifies that.
-        var nearest = ranked.FirstOrDefault();
-        var proven = ranked.Find(one => one is { HasWork: true, Conflicts: [], HoldsProof: true });
-        return nearest is { IsSame: false, HoldsProof: false } && proven is not null ? proven : nearest;
+    /// <param name="hasId">True if the call has the sweep's id. That is taken even if the sweep has trained nothing.</param>
+    private static Situation Classify(EarlierSweep old, bool hasId) =>
+        old switch
+        {
+            { IsSameCall: true, IsFinished: false } => Situation.SameUnfinished,
+            { HasWork: false } when !hasId => Situation.NoWork,
+            { IsSameCall: true } => Situation.SameFinished,
+            { IsSameTraining: true, IsFinished: false } => Situation.MoreOfUnfinished,
+            { IsSameTraining: true } => Situation.MoreOfFinished,
+            { IsFinished: true } or { IsRunning: true } => Situation.OtherFinishedOrRunning,
+            _ => Situation.OtherInterrupted,
+        };
 
-        // An attempt to keep trials changes nothing until their proofs have held. Only the same attempt takes it up.
-        bool IsAbandoned(EarlierSweep attempt) =>
-            attempt is { IsUnchecked: true, IsRunning: false }
-            && sweeps.FirstOrDefault(one => one.Id == attempt.Continues) is { } old
-            && (!attempt.IsSame || !IsSuccessor(attempt, old) || (attempt.HasFailed && resume != true));
+    /// <summary>Adds the reason. A new sweep can't begin under an id that is taken, or beside an equal one that is running.</summary>
+    private static CallDecision Explain(CallAction action, EarlierSweep old, ResumeChoice choice)
+    {
+        var facts = $"{old.Id} {DescribeState(old)}{DescribeDifferences(old)}";
+        return action switch
+        {
+            CallAction.Begin or CallAction.Stop when choice.Id is not null => Stop(
+                $"{OfferToContinue(old)} To train anew, choose another id, or free this one with divco delete {old.Id}."
+            ),
+            CallAction.Begin when old is { IsSameCall: true, IsRunning: true } => Stop(
+                $"To train anew, run divco stop {old.Id} first, or choose an id."
+            ),
+            CallAction.Stop => Stop($"{OfferToContinue(old)} To train anew, pass resume=False (--no-resume)."),
+            CallAction.Begin when old is { HasWork: true, IsFinished: true } && choice.Resume != Resume.No => new(
+                action,
+                old,
+                $"{facts}. {OfferToContinue(old)}"
+            ),
+            CallAction.Begin => new(action, old, $"{facts}; that sweep stays as it is"),
+            _ => new(action, old, old.HasWork || !old.IsSameCall ? facts : null),
+        };
+
+        CallDecision Stop(string offers) => new(CallAction.Stop, old, $"{facts}.\n{offers} Nothing is deleted.");
     }
-
-    /// <summary>Returns true if a sweep has kept all that an old one has trained.</summary>
-    private static bool IsSuccessor(EarlierSweep sweep, EarlierSweep old) =>
-        sweep.Continues == old.Id && !(old.SavedAt > sweep.SubmittedAt);
 
     private static string DescribeState(EarlierSweep old) =>
         old switch
@@ -86,31 +107,28 @@ internal static class SameCall
             { IsRunning: true } => "is still running",
             { IsFinished: true, HasFailed: true } => "has diverged",
             { IsFinished: true } => "has finished",
+            { HasWork: false } => "has no checkpoint",
             _ => "is unfinished",
         };
 
     private static string DescribeDifferences(EarlierSweep old)
     {
         var hint = old.MayLackSeed ? " (if your script draws them at random, call torch.manual_seed first)" : "";
-        return old.IsSame
-            ? ""
-            : $", and this call differs in {CountText.List(old.Differences, MostShownDifferences)}{hint}";
+        var differences = CountText.List([.. old.Conflicts, .. old.Additions, .. old.Edits], MostShownDifferences);
+        return old.IsSameCall ? "" : $", and this call differs in {differences}{hint}";
     }
 
-    /// <summary>The offer has the id, because from now on the settings find the new sweep.</summary>
-    private static string OfferOldResult(EarlierSweep old) =>
-        OfferToContinue(old, $"resume=True, id=\"{old.Id}\" (--resume --id {old.Id})");
-
-    private static string OfferToContinue(EarlierSweep old, string options) =>
+    /// <summary>The offers have the id, because the settings may find a new sweep from now on.</summary>
+    private static string OfferToContinue(EarlierSweep old) =>
         old switch
         {
             { Conflicts.Count: > 0 } =>
                 $"Its trials can't continue with {CountText.List(old.Conflicts, MostShownDifferences)}: "
-                    + $"set that as before, and pass {options}, or take its weights with start_from: {old.Id}.",
-            { IsSame: true, IsFinished: true } => $"To get its result instead, pass {options}.",
-            { HoldsProof: false } =>
-                $"Its first step may now give another result. To continue it if its proofs hold, pass {options}.",
-            _ => $"To continue it, pass {options}.",
+                    + $"set that as before, or take its weights with start_from: {old.Id}.",
+            { IsSameCall: true, IsFinished: true } => $"To get its result instead, pass {FormatNaming(old.Id)}.",
+            { IsFinished: false, IsRunning: false, Edits.Count: > 0 } =>
+                $"To finish it as it began, run divco resume {old.Id}. To continue it with this change, pass {FormatNaming(old.Id)}.",
+            _ => $"To continue it, pass {FormatNaming(old.Id)}.",
         };
 }
 
@@ -126,7 +144,7 @@ internal enum CallAction
     /// <summary>Start a new sweep.</summary>
     Begin,
 
-    /// <summary>Start a new sweep with the trials of the old one.</summary>
+    /// <summary>Keep the sweep's state as a snapshot, and go on with its trials.</summary>
     KeepTrials,
 
     /// <summary>Train nothing, and let the user decide.</summary>

@@ -20,16 +20,18 @@ internal sealed class SweepFinder(
     CancellationToken cancel
 )
 {
-    private string? ChosenId => source.CommandLine.GetValue(Arguments.Id);
+    private const int IdDigits = 12;
+
+    private string? ChosenId => source.Resume.Id;
 
     /// <summary>Returns a sweep's name with a hash of its settings, such as <c>photos-3fa9c1d27b04</c>.</summary>
     public static string CreateId(string name, SweepCall call) =>
-        $"{name[..Math.Min(name.Length, SweepId.MaxStemLength - 1 - SweepCall.IdDigits)]}-{call.ShortenSettings()}";
+        $"{name[..Math.Min(name.Length, SweepId.MaxStemLength - 1 - IdDigits)]}-{call.Settings[..IdDigits]}";
 
     /// <summary>Returns the newest sweep that the call might continue or return. Null if there is none. It needs no check of the step.</summary>
     public async Task<RecordedSweep?> PredictAsync(SweepFile file) =>
         (await FindAsync(await RecordedSweep.ListAsync(sweeps, warnings: []), file))
-            .Where(old => source.Resume ?? !old.IsFinished)
+            .Where(old => source.Resume.Resume != Resume.No && (source.Resume.Resume != Resume.Default || !old.IsFinished))
             .MaxBy(old => old.Sweep.Status.SubmittedAt);
 
     /// <summary>Chooses the sweep, and prints how the call relates to earlier ones.</summary>
@@ -49,19 +51,14 @@ internal sealed class SweepFinder(
             : null;
         var call = await Task.Run(() => CallObserver.Observe(file), cancel).WaitAsync(cancel);
 
-        var decision = SameCall.Decide(
-            found.ConvertAll(one => Compare(file, call, origin, one)),
-            source.Resume,
-            ChosenId
-        );
+        var decision = SameCall.Decide(found.ConvertAll(one => Compare(file, call, origin, one)), source.Resume);
         var old = found.Find(one => one.Id == decision.Sweep?.Id);
-        var taken = all.Select(sweep => sweep.Id).Concat(found.SelectMany(one => one.Call.Ancestors)).ToHashSet();
         var chosen = decision.Action switch
         {
             CallAction.Stop => throw new CommandException(ExitCode.Usage, decision.Reason!.Split('\n')),
             CallAction.Continue => Continue(file, call, old!),
-            CallAction.KeepTrials => KeepTrials(file, call, old!, taken),
-            _ => await BeginAsync(file, call, old, taken),
+            CallAction.KeepTrials => KeepTrials(file, call with { HasChanged = decision.Sweep!.Edits.Count > 0 }, old!),
+            _ => await BeginAsync(file, call, all),
         };
         Explain(chosen, decision, old);
         if (old is null && ChosenId is null)
@@ -77,13 +74,11 @@ internal sealed class SweepFinder(
         };
     }
 
-    /// <summary>Returns the sweep with the chosen id and its continuations, or else the caller's sweeps with the same name and training.</summary>
+    /// <summary>Returns the sweep with the chosen id, or else the caller's sweeps with the same name and training.</summary>
     private async Task<List<RecordedSweep>> FindAsync(List<Sweep> all, SweepFile file)
     {
         List<RecordedSweep> found = [];
-        var listed = ChosenId is { } id
-            ? await Continuations.ListAsync(sweeps, all, id)
-            : await ListAlikeAsync(all, file);
+        var listed = ChosenId is null ? await ListAlikeAsync(all, file) : all.FindAll(sweep => sweep.Id == ChosenId);
         foreach (var sweep in listed)
         {
             found.Add(await RecordedSweep.ReadAsync(sweeps, sweep));
@@ -119,7 +114,7 @@ internal sealed class SweepFinder(
 
     private async Task<List<Sweep>> ListNamesakesAsync(List<Sweep> all, SweepSpec spec)
     {
-        var named = all.FindAll(sweep => sweep.Spec.Name == spec.Name);
+        var named = all.FindAll(sweep => sweep.Spec.Name == spec.Name && !SweepId.IsOfSnapshot(sweep.Id));
         if (sweeps.Folder is not null || !named.Exists(sweep => sweep.Status.HasSubmittedBy))
         {
             return named;
@@ -155,28 +150,25 @@ internal sealed class SweepFinder(
         var status = old.Sweep.Status;
         var spec = source.Continue(file, old);
         var changes = ListChanges(old.Sweep.Spec, spec, origin);
-        var conflicts = changes.Where(one => !one.KeepsTrials || (one.Field == "trial.steps" && IsBeyond(old, spec)));
-        var savedAt = status.Trials.Max(trial => trial.Checkpoint?.WrittenAt?.ToDateTimeOffset());
+        var conflicts = changes.FindAll(one => !one.KeepsTrials || (one.Field == "trial.steps" && IsBeyond(old, spec)));
 
         // After a kill, the summary may lack trials that have a checkpoint.
         var hasCheckpoint =
-            savedAt is not null
+            status.Trials.Any(trial => trial.Checkpoint is not null)
             || (sweeps.Folder is not null && CheckpointFolder.FindHardwareClass(new(status.Results)) is not null);
         call = MakeComparable(file, call, old);
-        return new(old.Id, [.. changes.Select(one => $"{one}"), .. ListChangedContent(file, call, old)])
+        return new(old.Id)
         {
+            Edits = ListEdits(file, call, old),
             Conflicts = [.. conflicts.Select(one => $"{one}")],
-            HoldsProof = call.HasProofOf(old.Call),
+            Additions = [.. changes.Except(conflicts).Select(one => $"{one}")],
             MayLackSeed = old.Call.Step is { } before && call.Step?.DiffersOnlyInValues(before) == true,
             IsFinished = old.IsFinished,
             IsRunning = !old.Sweep.HasEnded() && status.State != State.Interrupted,
             HasFailed = status.State == State.Failed,
-            HasWork = hasCheckpoint || status.State == State.Succeeded || old.Call.Continues is not null,
+            HasWork = hasCheckpoint || status.State == State.Succeeded,
             Steps = old.Sweep.Spec.Trial.Steps,
-            SavedAt = savedAt,
             SubmittedAt = status.SubmittedAt?.ToDateTimeOffset() ?? default,
-            Continues = old.Call.Continues,
-            IsUnchecked = status.ChecksKeptTrials,
         };
     }
 
@@ -189,9 +181,15 @@ internal sealed class SweepFinder(
             }
             : call;
 
-    /// <summary>Returns the names of the code and the data that differ.</summary>
-    private List<string> ListChangedContent(SweepFile file, SweepCall call, RecordedSweep old)
+    /// <summary>Returns the names of the code and the data that differ. What can't be compared counts as different.</summary>
+    private List<string> ListEdits(SweepFile file, SweepCall call, RecordedSweep old)
     {
+        var hasPythonData = PythonStepFields.HasPythonData(SweepDefaults.Apply(file.Spec).Trial);
+        if (old.Call == SweepCall.None && hasPythonData)
+        {
+            return ["the data, of which that sweep has no record"];
+        }
+
         if (old.Call == SweepCall.None)
         {
             return
@@ -203,8 +201,13 @@ internal sealed class SweepFinder(
             ];
         }
 
-        // The call has only constructed the first trial, and others may read other files.
         var names = call.ListDifferences(old.Call);
+        if (names.Count == 0 && hasPythonData && call.Step is not { CanCompareData: true })
+        {
+            return ["the data, which divco can't compare (declare them with divco.Data(..., version=))"];
+        }
+
+        // The call has only constructed the first trial, and others may read other files.
         var folder = old.Sweep.Status.Results;
         if (names.Count == 0 && Directory.Exists(folder))
         {
@@ -221,41 +224,21 @@ internal sealed class SweepFinder(
         return new(old.Id, spec, call) { Finished = NeedsNoServer(old, spec) ? old.Sweep : null };
     }
 
-    private ChosenSweep KeepTrials(SweepFile file, SweepCall call, RecordedSweep old, HashSet<string> taken)
-    {
-        var hasChanged = ListChangedContent(file, MakeComparable(file, call, old), old).Count > 0;
-        call = call.After(old.Id, old.Call) with { Continues = old.Id, HasChanged = hasChanged };
-        return new(FindFreeId(call.Ancestors[0], taken), source.Continue(file, old), call);
-    }
+    private ChosenSweep KeepTrials(SweepFile file, SweepCall call, RecordedSweep old) =>
+        new(old.Id, source.Continue(file, old), call) { Continues = old.Sweep.Status.SubmittedAt };
 
-    private async Task<ChosenSweep> BeginAsync(
-        SweepFile file,
-        SweepCall call,
-        RecordedSweep? old,
-        HashSet<string> taken
-    )
+    private async Task<ChosenSweep> BeginAsync(SweepFile file, SweepCall call, List<Sweep> all)
     {
         var spec = await source.BeginAsync(file, trainsHere: sweeps.Folder is not null, terminal, cancel);
-        if (ChosenId is null)
-        {
-            return new(FindFreeId(CreateId(spec.Name, call), taken), spec, call);
-        }
-
-        if (old is null)
-        {
-            return new(ChosenId, spec, call with { HasChosenId = true });
-        }
-
-        call = call.After(old.Id, old.Call);
-        return new(FindFreeId(call.Ancestors[0], taken), spec, call);
+        return new(ChosenId ?? FindFreeId(CreateId(spec.Name, call), all), spec, call);
     }
 
-    private string FindFreeId(string first, HashSet<string> taken) =>
+    private string FindFreeId(string first, List<Sweep> all) =>
         Enumerable
             .InfiniteSequence(2, 1)
-            .Select(number => $"{SweepId.GetStem(first)}{number}")
+            .Select(number => $"{first}-{number}")
             .Prepend(first)
-            .First(id => !taken.Contains(id) && !HasFolder(id));
+            .First(id => !all.Exists(sweep => sweep.Id == id) && !HasFolder(id));
 
     /// <summary>A sweep that can't be read isn't listed, but keeps its id.</summary>
     private bool HasFolder(string id) =>
@@ -289,7 +272,7 @@ internal sealed class SweepFinder(
             {
                 CallAction.Begin => $"training anew as {chosen.Id}: {reason}",
                 CallAction.KeepTrials =>
-                    $"{reason}. Its trials continue as {chosen.Id} if their proofs hold, with the weights of their checkpoints; {old!.Id} stays as it is",
+                    $"{reason}. Its trials continue from the weights of their checkpoints if their proofs hold",
                 _ =>
                     $"{reason}, and this call {(old!.IsFinished ? "returns its result" : "continues it")}: {DescribeComparison(chosen, old)}",
             }

@@ -34,11 +34,7 @@ internal static class BestCheckpoint
             Mention(trial, all, sweep.Spec.Metric, terminal.WriteRemark);
         }
 
-        if (await cluster.FindNewest(sweep.Id) is var newest && newest != sweep.Id)
-        {
-            terminal.WriteRemark($"this is an earlier result: {sweep.Id} has continued as {newest}");
-        }
-        else if (sweep.Status.State != State.Succeeded && FindNewer(sweep, await cluster.ListSweeps()) is { } newer)
+        if (sweep.Status.State != State.Succeeded && FindNewer(sweep, await cluster.ListSweeps()) is { } newer)
         {
             terminal.WriteRemark(
                 $"{sweep.Id} hasn't finished, and there is a newer sweep of {sweep.Spec.Name}: {newer}"
@@ -56,7 +52,7 @@ internal static class BestCheckpoint
             var address = CheckpointAddress.Parse(spec.Trial?.StartFrom ?? "");
             if (address is not null && (await cluster.ListSweeps()).All(sweep => sweep.Id != id))
             {
-                await ChooseAsync(cluster, await address.FollowAsync(cluster), terminal);
+                await ChooseAsync(cluster, address, terminal);
             }
         }
         catch (RpcException)

@@ -354,7 +354,6 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         using var connection = results is null
             ? NearestServer.Connect(arguments, cancel, address.Sweep)
             : ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
-        address = results is null ? await address.FollowAsync(connection) : address;
         if (await AnyStep.FindUnsavedAsync(connection, address, arguments, terminal, cancel) is var (trial, step))
         {
             using (trial)

@@ -37,7 +37,6 @@ internal static class RecomputedStart
 
         try
         {
-            address = await address.FollowAsync(connection);
             if (
                 await AnyStep.FindUnsavedAsync(connection, address, arguments, terminal, cancel)
                 is not var (trial, step)

@@ -126,11 +126,6 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
     {
         var address = CheckpointAddress.Parse(name)
             ?? throw Refuse($"'{Violation.Shorten(name)}' is not a trial; expected SWEEP/INDEX or SWEEP");
-        if (address.Trial is null)
-        {
-            address = address with { Sweep = Experiment.FindNewest(options.Layout, address.Sweep) };
-        }
-
         var folder = new ResultsReader(options.Results);
         try
         {

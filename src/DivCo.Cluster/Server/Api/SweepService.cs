@@ -48,7 +48,13 @@ internal sealed class SweepService(
         RefuseOutsideRun(id);
         using var sent = request.SourceManifest.IsEmpty ? null : new SentSource(request.SourceManifest.Memory, uploads);
         var given = request.Call.IsEmpty ? null : ParseCall(request);
-        var source = await _sources.SetOrigin(given?.Continues ?? id, spec, sent);
+        var source = await _sources.SetOrigin(id, spec, sent);
+        string? kept = null;
+        if (request.Continues is not null)
+        {
+            kept = await KeepTrials(id, spec, given, request, context);
+        }
+
         var known = await _admission.Check(id, spec, existing: null, context);
         var requester = GetRequester(context);
         await RefuseIfTrainedElsewhere(id);
@@ -64,13 +70,18 @@ internal sealed class SweepService(
 
         if (request.TrustCode)
         {
-            await GetCoordinator(existing?.Id ?? given?.Continues ?? id).TrustCode();
+            await GetCoordinator(id).TrustCode();
         }
 
         options.Trust.Admit(CodeInput.List(spec));
         Traces.Name($"submit {id}");
-        var submitted = await GetCoordinator(id)
-            .Submit(known, requester, Traces.Current, request.Inexact, source, call?.Encode());
+        var submission = new Submission(known, requester, call?.Encode())
+        {
+            Trace = Traces.Current,
+            Inexact = request.Inexact,
+            Source = source,
+        };
+        var submitted = await GetCoordinator(id).Submit(submission);
         if (submitted.Refusal is { } reason)
         {
             throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, reason));
@@ -84,14 +95,13 @@ internal sealed class SweepService(
         await GetCoordinator(id).SavePlaces(spec);
 
         var answer = await Get(id);
-        answer.SubmitRemark = string.Join('\n', warnings.Prepend(submitted.Remark).OfType<string>());
+        answer.SubmitRemark = string.Join('\n', warnings.Prepend(submitted.Remark).Prepend(kept).OfType<string>());
         return answer;
     }
 
     public override async Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
     {
-        var id = RequireValidId(request.Id);
-        var sweep = await Get(request.Newest ? Experiment.FindNewest(options.Layout, id) : id);
+        var sweep = await Get(RequireValidId(request.Id));
         return request.WithCall ? ResultsReader.AddCall(sweep, options.GetSweepFolder(sweep.Id)) : sweep;
     }
 
@@ -328,6 +338,37 @@ internal sealed class SweepService(
         }
     }
 
+    /// <summary>Gives a sweep another spec or call, after all checks that might refuse them. Returns a remark that names its snapshot.</summary>
+    private async Task<string?> KeepTrials(
+        string id,
+        SweepSpec spec,
+        SweepCall? call,
+        SubmitRequest request,
+        ServerCallContext context
+    )
+    {
+        var sweep = await GetForChange(id, context);
+        if (call is null || !request.Continues.Equals(sweep.Status.SubmittedAt))
+        {
+            return null; // the request is repeated, or the submission will be refused like any other one
+        }
+
+        // The data may have changed, so they must not be compared with those of the present folder.
+        await _admission.Check(SweepId.Create("new"), spec, existing: null, context);
+        await _admission.CheckDemand(spec, sweep.Status.SubmittedBy);
+        if (request.TrustCode)
+        {
+            await GetCoordinator(id).TrustCode();
+        }
+
+        options.Trust.Admit(CodeInput.List(spec));
+        var submission = new Submission(spec, GetRequester(context), call.Encode());
+        var change = await GetCoordinator(id).KeepTrials(submission, sweep.Status.SubmittedAt.ToDateTimeOffset());
+        return change.Refusal is { } refusal
+            ? throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, refusal))
+            : change.Remark;
+    }
+
     /// <summary>Returns the record to save: that of a new sweep, or the old one with new places. Null if there is nothing to save.</summary>
     private async Task<SweepCall?> AdmitCall(
         string id,
@@ -340,11 +381,6 @@ internal sealed class SweepService(
         var sweep = await GetCoordinator(id).Get(withTrials: false);
         if (recorded is null)
         {
-            if (call.Continues is { } old && !(await GetForChange(old, context)).HasEnded())
-            {
-                throw ApiErrors.Refused($"{old} is still training; stop it before {id} goes on with its trials");
-            }
-
             return sweep is null || FindDenial(sweep, context) is null ? call : null;
         }
 

@@ -6,7 +6,7 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// Pure functions by which a sweep goes on with the trials of another one, whose code, data or settings differ. Each trial first has a run without steps, in
+/// Pure functions by which a sweep goes on with its trials after a change of its code, data or settings. Each trial first has a run without steps, in
 /// which its workers check the proof and measure the checkpoints again. The search only goes on when all trials have passed this check.
 /// </summary>
 internal static class KeptTrials
@@ -25,6 +25,9 @@ internal static class KeptTrials
         SweepPlan.Create(spec, now) with
         {
             Phase = SweepPhase.Stopped,
+            SubmittedBy = old.SubmittedBy,
+            Team = old.Team,
+            Hold = old.Hold,
             RunningSince = null,
             RunTime = old.RunTime,
             Trials = trials,
@@ -55,7 +58,7 @@ internal static class KeptTrials
 
     /// <summary>Returns the record of a trial that waits for its check. None of its old values counts.</summary>
     /// <param name="checkpoints">Its checkpoints in the successor, oldest first.</param>
-    /// <param name="changedFrom">Its id in the old sweep. Null if the code and the data are the same.</param>
+    /// <param name="changedFrom">Its id in the snapshot. Null if the code and the data are the same.</param>
     public static TrialRecord Keep(TrialRecord old, IReadOnlyList<CheckpointEntry> checkpoints, string? changedFrom)
     {
         var trial = old with { Run = 1, Values = [], Report = TrialReport.None with { Times = old.Report.Times } };

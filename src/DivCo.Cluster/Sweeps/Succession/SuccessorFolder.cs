@@ -6,51 +6,43 @@ using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Python;
 using DivCo.Training.Settings;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// The writer of the folder of a sweep that goes on with the <see cref="KeptTrials"/> of another one. The old sweep stays as it is, and shares its
-/// tensors through hard links. The new folder appears completely or not at all.
+/// The writer of the folder in which a sweep goes on with its <see cref="KeptTrials"/>. The present folder becomes a snapshot. The new one shares
+/// only files that never change with it, through hard links if possible. It appears completely or not at all.
 /// </summary>
-/// <param name="call">The record of the new sweep, which names the old one.</param>
+/// <param name="old">The sweep in the present folder. It has ended.</param>
 internal sealed class SuccessorFolder(
     SweepFolder folder,
+    CoordinatorState old,
     SweepSpec spec,
     SweepCall call,
-    TimeProvider time,
-    ILogger log
+    TimeProvider time
 )
 {
-    private readonly SweepFolder _old = folder.Results.GetSweep(call.Continues!);
-    private readonly SweepFolder _draft = folder.Results.GetSweep($".writing-{Guid.NewGuid():N}");
+    private readonly SweepFolder _snapshot = FolderReplacement.ChooseSnapshot(folder);
+    private readonly SweepFolder _draft = FolderReplacement.CreateDraft(folder);
 
-    /// <summary>Writes the folder. Returns why the old sweep can't be continued, or null if it can.</summary>
-    public async Task<string?> Write()
+    /// <summary>Replaces the folder. Returns a remark that names the snapshot, or why the sweep can't be continued.</summary>
+    public async Task<SweepChange> Write(SweepView view)
     {
-        if (new DecisionFile(_old, log).Read() is not { Spec: not null } found)
-        {
-            return $"{_old.Id} can't be continued: {_old.Decisions} is missing or damaged";
-        }
-
-        if (SettingChanges.List(found.Spec, spec, isPlace: _ => true).Find(one => !one.KeepsTrials) is { } conflict)
-        {
-            return $"{_old.Id} can't be continued with {conflict}";
-        }
-
         try
         {
-            _old.CheckLinks(_old.Sources);
-            var deleted = Enumerable.Range(0, found.Trials.Count).Where(_old.IsDeleted);
-            await WriteDraft(SweepControl.MarkDeleted(SweepControl.Interrupt(found), deleted));
-            new UploadFolder(_old.Root, time).LinkInto(_draft);
-            Directory.Move(_draft.Root, folder.Root);
-            DurableFolder.Flush(folder.Results.Root);
-            return null;
+            folder.CheckLinks(folder.Sources);
+            var state = await WriteDraft();
+            var summary = ResultsJson.WriteInParts(view.Create(state, state.Trials));
+            AtomicFile.Write(_draft.Summary, string.Concat(summary));
+            new UploadFolder(folder.Root, time).LinkInto(_draft);
+            FolderReplacement.Replace(folder, _draft, _snapshot);
+            return new(null) { Remark = $"the earlier state of {folder.Id} is kept as {_snapshot.Id}" };
         }
         catch (CheckpointException e)
         {
-            return $"{_old.Id} can't be continued: {e.Message}; restore it, or give up its trial with divco delete";
+            var advice = "restore it, or give up its trial with divco delete";
+            return new(null, $"{folder.Id} can't be continued: {e.Message}; {advice}");
         }
         finally
         {
@@ -58,12 +50,12 @@ internal sealed class SuccessorFolder(
         }
     }
 
-    private async Task WriteDraft(CoordinatorState old)
+    private async Task<CoordinatorState> WriteDraft()
     {
         _draft.WriteSpec(spec);
         call.Write(_draft, claim: null);
-        var sources = Directory.Exists(_old.Sources) ? Directory.GetDirectories(_old.Sources) : [];
-        foreach (var source in sources.Where(path => SweepFolder.IsResult(Path.GetRelativePath(_old.Root, path))))
+        var sources = Directory.Exists(folder.Sources) ? Directory.GetDirectories(folder.Sources) : [];
+        foreach (var source in sources.Where(path => SweepFolder.IsResult(Path.GetRelativePath(folder.Root, path))))
         {
             new CheckpointFolder(_draft.Sources, time).TryKeep(source, Path.GetFileName(source));
         }
@@ -71,28 +63,30 @@ internal sealed class SuccessorFolder(
         List<TrialRecord> trials = [];
         foreach (var trial in old.Trials)
         {
-            trials.Add(await KeepTrial(old.Spec!, trial));
+            trials.Add(await KeepTrial(trial));
         }
 
         var state = KeptTrials.Begin(old, spec, trials, time.GetUtcNow());
         var batch = new SweepBatch
         {
-            Turn = 1,
+            Turn = (new DecisionFile(folder, NullLogger.Instance).ReadLast()?.Turn ?? 0) + 1, // revisions keep growing
             Sweep = state,
             Count = trials.Count,
             Trials = [],
         };
         DecisionFile.WriteAll(_draft.Decisions, batch.CreateSnapshot(state));
+        return state;
     }
 
-    private async Task<TrialRecord> KeepTrial(SweepSpec oldSpec, TrialRecord old)
+    private async Task<TrialRecord> KeepTrial(TrialRecord earlier)
     {
-        var trial = old with { Parameters = KeptTrials.Translate(old.Parameters, oldSpec, spec), Resolved = null };
-        var before = SweepPlan.Resolve(oldSpec, old);
+        var parameters = KeptTrials.Translate(earlier.Parameters, old.Spec!, spec);
+        var trial = earlier with { Parameters = parameters, Resolved = null };
+        var before = SweepPlan.Resolve(old.Spec!, earlier);
         var now = SweepPlan.Resolve(spec, trial);
-        var oldId = $"{new TrialId(_old.Id, trial.Index)}";
+        var oldId = $"{new TrialId(_snapshot.Id, trial.Index)}";
         var changedFrom = call.HasChanged ? oldId : null;
-        var found = old.IsDeleted ? [] : FindCheckpoints(old, TrialHash.Of(before));
+        var found = earlier.IsDeleted ? [] : FindCheckpoints(earlier, TrialHash.Of(before));
         var linked = found
             .Where(checkpoint => IsOnTheWay(checkpoint, before, now))
             .Select(checkpoint => Link(checkpoint, trial.Index, now, changedFrom))
@@ -112,8 +106,8 @@ internal sealed class SuccessorFolder(
     /// <exception cref="CheckpointException">The last one of its record is gone or damaged, and no later one replaces it.</exception>
     private List<WrittenCheckpoint> FindCheckpoints(TrialRecord trial, string hash)
     {
-        _old.GetTrial(trial.Index).CheckLinks();
-        var checkpoints = new CheckpointFolder(_old.GetTrial(trial.Index).Checkpoints);
+        folder.GetTrial(trial.Index).CheckLinks();
+        var checkpoints = new CheckpointFolder(folder.GetTrial(trial.Index).Checkpoints);
         var found = FoundCheckpoints.Read(checkpoints.ListNames(), known: [], name =>
             CheckpointEntry.From(checkpoints.Find(name, hash))
         );
@@ -142,7 +136,7 @@ internal sealed class SuccessorFolder(
             TrialFile.Write(trial)
         );
         var manifest = checkpoint.Manifest with { KeptFrom = checkpoint.Manifest.KeptFrom ?? changedFrom };
-        var theirs = new CheckpointFolder(_old.GetTrial(index).Checkpoints);
+        var theirs = new CheckpointFolder(folder.GetTrial(index).Checkpoints);
         var own = new CheckpointFolder(_draft.GetTrial(index).Checkpoints, time);
         var linked = own.LinkFrom(theirs, checkpoint with { Manifest = manifest }, facts);
         return CheckpointEntry.From(linked) with { Path = folder.GetTrial(index).GetCheckpoint(linked.Name) };
@@ -157,7 +151,7 @@ internal sealed class SuccessorFolder(
     /// <param name="withResults">True to also copy the metrics and pictures of the steps that the trial won't measure again.</param>
     private async Task CopyHistory(TrialRecord trial, bool withResults)
     {
-        var from = _old.GetTrial(trial.Index);
+        var from = folder.GetTrial(trial.Index);
         var to = _draft.GetTrial(trial.Index);
         var lines = new MetricsReader(from.Metrics, afterStep: 0)
             .Read(CancellationToken.None)

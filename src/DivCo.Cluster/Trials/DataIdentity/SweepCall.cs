@@ -11,14 +11,13 @@ namespace DivCo.Cluster.Trials;
 /// <param name="Settings">A digest of the sweep's name and settings, without the places and the content of its files.</param>
 internal sealed record SweepCall(string Settings)
 {
-    public const int IdDigits = 12;
-
     private const int MaxBytes = 3 << 20;
 
     private static readonly JsonSerializerOptions _json = new(UntrustedJson.Strict)
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
         Converters = { new JsonStringEnumConverter(JsonNamingPolicy.SnakeCaseLower, allowIntegerValues: false) },
+        UnmappedMemberHandling = JsonUnmappedMemberHandling.Skip,
         WriteIndented = true,
     };
 
@@ -34,17 +33,8 @@ internal sealed record SweepCall(string Settings)
     /// <summary>The inputs that the settings name. Those that the caller couldn't see are missing.</summary>
     public IReadOnlyList<NamedInput> Inputs { get; init; } = [];
 
-    /// <summary>Id of the sweep whose trials this one has kept. Null if it began without trials.</summary>
-    public string? Continues { get; init; }
-
-    /// <summary>True if the code or the data differ from those of <see cref="Continues"/>.</summary>
+    /// <summary>True if the call has continued trials that were trained with other code or data.</summary>
     public bool HasChanged { get; init; }
-
-    /// <summary>Ids of the earlier sweeps of its experiment, the first one first.</summary>
-    public IReadOnlyList<string> Ancestors { get; init; } = [];
-
-    /// <summary>True if a user has chosen the id of the experiment's first sweep.</summary>
-    public bool HasChosenId { get; init; }
 
     /// <summary>The fields of the trial that the user has set, such as <c>trial.steps</c>. Null if they are unknown.</summary>
     public IReadOnlyList<string>? Given { get; init; }
@@ -64,11 +54,6 @@ internal sealed record SweepCall(string Settings)
         }
 
         var call = UntrustedJson.Parse<SweepCall>(json, _json);
-        if (!call.Ancestors.Append(call.Continues).OfType<string>().All(SweepId.IsValid))
-        {
-            throw new InvalidDataException($"it names a sweep whose id isn't {SweepId.Allowed}");
-        }
-
         return call.Places.All(place => IsSameKind(place.Key, place.Value))
             ? call
             : throw new InvalidDataException("one of its places is of another kind than the value that it stands for");
@@ -90,7 +75,7 @@ internal sealed record SweepCall(string Settings)
         catch (InvalidDataException e)
         {
             throw new IOException(
-                $"{sweep.Call} is damaged: {e.Message}; delete it if you know that the sweep's code and data are unchanged",
+                $"{sweep.Call} is damaged: {e.Message}; delete it if you know that the sweep's code and data are unchanged, and name the sweep with --resume-id",
                 e
             );
         }
@@ -103,22 +88,6 @@ internal sealed record SweepCall(string Settings)
 
     /// <summary>Returns true if the user has left a field of the trial to a default or a suggestion.</summary>
     public bool LeavesOpen(string field) => Given?.Contains(field) == false;
-
-    /// <summary>Returns this record for a sweep that follows another one in its experiment.</summary>
-    /// <remarks>A sweep whose folder was renamed or copied begins an experiment of its own, under the name that the user has chosen.</remarks>
-    public SweepCall After(string id, SweepCall earlier)
-    {
-        if (earlier.Ancestors is [var first, ..] && SweepId.AreNumberedAlike(first, id))
-        {
-            return this with { Ancestors = [.. earlier.Ancestors, id], HasChosenId = earlier.HasChosenId };
-        }
-
-        var isNamedByDivco = !earlier.HasChosenId && id.Contains(earlier.ShortenSettings(), StringComparison.Ordinal);
-        return this with { Ancestors = [id], HasChosenId = !isNamedByDivco };
-    }
-
-    /// <summary>Returns the digits of <see cref="Settings"/> that divco puts into the ids that it chooses.</summary>
-    public string ShortenSettings() => Settings[..Math.Min(Settings.Length, IdDigits)];
 
     public byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(this, _json);
 

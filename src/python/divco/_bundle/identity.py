@@ -37,8 +37,10 @@ from divco.data import Data
 CODE = "the code of "
 VARIABLE = "the variable "
 DATA_TENSORS = "the tensors of the data"
+DATA_VALUES = "the values in the data"
 
 _ATOMS = {type(None), bool, int, float, complex, str, bytes, range, slice, type(...), torch.dtype}
+_PLAIN = {int, float, tuple, list, dict}
 _MOST_WALKED_ITEMS = 1000
 _FOLDER_IN_JSON = re.compile(r'"/[^"]*/')
 
@@ -54,7 +56,7 @@ class Identity:
         texts: The short strings in the objects. They may name modules.
         functions: The code of the functions that come from a script or a notebook.
         secrets: The names of the secret environment variables whose values are in the objects.
-        ignored: A digest of what travels although it's in no part: places, devices, secrets, attributes of Datasets.
+        ignored: A digest of what travels although it's in no part: places, devices and secrets.
     """
 
     def __init__(self) -> None:
@@ -79,7 +81,7 @@ class Identity:
         self._walk([(VARIABLE + name, True, root)])
 
     def add_data(self, data: object) -> None:
-        """Describes the code and the tensors in a Dataset. Its rows stand for all else, which can be huge."""
+        """Describes the code, the tensors and the other values in a Dataset, such as its indices or its texts."""
         self._walk(self._open_data(data))
 
     def _walk(self, pending: list[tuple[str, bool, Any]]) -> None:
@@ -124,8 +126,23 @@ class Identity:
     def _open_data(self, data: object) -> list[tuple[str, bool, Any]]:
         """Lets pickle find the code and the tensors, because it passes over plain containers much faster."""
         found = []
+        values = self._digests.setdefault(DATA_VALUES, hashlib.sha256())
+        describe_text = self._describe_text
 
         class Finder(pickling.create_pickler_class()):  # type: ignore[misc]  # cloudpickle has no types
+            def persistent_id(self, value: Any) -> int | None:
+                """Keeps out of the pickle what two processes would write differently."""
+                if type(value) in _PLAIN:
+                    return None
+                if isinstance(value, (str, pathlib.PurePath)):
+                    texts = [str(value)]
+                elif type(value) in (set, frozenset) and all(type(item) in _ATOMS for item in value):
+                    texts = sorted(map(str, value))
+                else:
+                    return None
+                values.update(repr([describe_text(text) for text in texts]).encode())
+                return 0
+
             def reducer_override(self, value: Any) -> Any:
                 if value is int:
                     return NotImplemented
@@ -137,8 +154,12 @@ class Identity:
                     return super().reducer_override(value)
                 return int, ()
 
+        def write(content: bytes) -> None:
+            self._ignore(content)
+            values.update(content)
+
         with contextlib.suppress(*pickling.ERRORS):  # writing the bundle explains these
-            Finder(types.SimpleNamespace(write=self._ignore), protocol=4).dump(data)
+            Finder(types.SimpleNamespace(write=write), protocol=4).dump(data)
         return found
 
     def _ignore(self, content: bytes) -> None:
@@ -146,12 +167,18 @@ class Identity:
         self.secrets.update(name for value, name in self._known_secrets.items() if os.fsencode(value) in content)
 
     def _describe_string(self, text: str) -> str:
-        self._ignore(text.encode(errors="backslashreplace"))
         if len(text) < 256:
             self.texts.add(text)
+        return repr(self._describe_text(text))
+
+    def _describe_text(self, text: str) -> str:
+        """Returns a text without its secrets and its place."""
+        self.ignored.update(text.encode(errors="backslashreplace"))
         for value, name in self._known_secrets.items():
-            text = text.replace(value, name)
-        return repr(environment.remove_place(text))
+            if value in text:
+                self.secrets.add(name)
+                text = text.replace(value, name)
+        return environment.remove_place(text)
 
     def _write(self, part: str, token: str) -> None:
         self._digests.setdefault(part, hashlib.sha256()).update(token.encode(errors="backslashreplace") + b"\0")

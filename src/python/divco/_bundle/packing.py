@@ -30,7 +30,7 @@ from torch import nn
 
 from divco._bundle import bundle, command_line, pickling, sources, trust
 from divco._bundle.digests import hash_libraries, hash_stream, hash_value
-from divco._bundle.identity import CODE, DATA_TENSORS, Identity
+from divco._bundle.identity import CODE, DATA_TENSORS, DATA_VALUES, Identity
 from divco._bundle.module_variables import describe_variables
 from divco._bundle.own_modules import OwnModules
 from divco._core import messages, openmp, placement, switches
@@ -251,7 +251,7 @@ def _list_observations(identity: Identity, own: OwnModules) -> list[messages.Obs
     found = bundle.to_observations("source", own.describe())
     for name, digest in sorted(identity.parts.items()):
         kind: messages.ObservationKind = "source" if name.startswith(CODE) else "variable"
-        found += bundle.to_observations("rows" if name == DATA_TENSORS else kind, {name: digest})
+        found += bundle.to_observations("rows" if name in (DATA_TENSORS, DATA_VALUES) else kind, {name: digest})
     if rest := found[_MOST_OBSERVATIONS:]:
         found[_MOST_OBSERVATIONS:] = bundle.to_observations("source", {"other code or variables": hash_value(rest)})
     return found

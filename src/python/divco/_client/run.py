@@ -62,7 +62,7 @@ def run(
     goal: str | Sequence[str] | Mapping[str, str] | None = None,
     name: str | None = None,
     id: str | None = None,
-    resume: bool | None = None,
+    resume: bool | str | None = None,
     inexact: bool = False,
     results: AnyPath = "results",
     devices: str | None = None,
@@ -97,10 +97,11 @@ def run(
             A step has such an attribute for its metrics, as in {"psnr": "maximize"}.
             The first of them is its default goal. Without any, and without sampled images, it's "recent_loss".
         name: The start of the sweep's id. By default, the name of the folder, or the one in the sweep file.
-        id: Your own id for the experiment. It always means its newest continuation.
-            By default, the call finds its sweep by the name and the settings of the training.
-        resume: True returns a finished sweep, and continues one with more steps, more trials or changed code.
-            False always trains anew. Neither deletes anything.
+        id: Your own id for the sweep, and the name of its folder. It's an error if another training has it.
+            By default, the call finds its sweep by the name, the settings, the code and the data.
+        resume: True returns a finished sweep with the same code and data, or gives it more steps or trials.
+            The id of a sweep continues that one, even after you have changed the code or the data.
+            False always trains anew. None of them deletes anything.
         inexact: True to go on even if that gives other bits: after a failed proof, on other hardware, or from a step
             of `start_from` that can't be recomputed exactly.
         results: The folder in which the sweep gets its folder.
@@ -128,8 +129,8 @@ def run(
         raise TypeError("divco.run needs a source, such as a folder of images, or step= with a method load_data")
     if isinstance(step, (int, float)):
         raise TypeError(f"step: expected a torch.nn.Module or its class, found {step!r}; did you mean steps?")
-    if not isinstance(resume, (bool, type(None))):
-        raise TypeError(f"resume: expected True, False or None, found {resume!r}; for a checkpoint, use start_from=")
+    if not isinstance(resume, (bool, str, type(None))):
+        raise TypeError(f"resume: expected True, False or an id, found {resume!r}; for a checkpoint, use start_from=")
     if server is None and not wait:
         raise ValueError("wait=False needs server=; to train in the background, start one with 'divco serve'")
     if server is not None and devices is not None:
@@ -148,7 +149,8 @@ def run(
         sweep += to_changes([("step", pack_step(step, data))])
 
     sweep += to_options(trust_code=trust_code)
-    sweep += to_options(id=id, resume=resume, no_resume=resume is False, inexact=inexact)
+    named = resume if isinstance(resume, str) else None
+    sweep += to_options(id=id, resume=resume is True, resume_id=named, no_resume=resume is False, inexact=inexact)
     switches = _read_switches()
     if server is None:
         started = follow(None, progress, "run", *sweep, *to_options(results=results), switches=switches)

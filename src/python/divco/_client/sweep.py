@@ -105,7 +105,7 @@ class Sweep:
         without seeds, tied is NA. A mean of `measure` has its standard error in metrics.stderr/NAME.
         Values of different steps can't be compared, and a collapsed trial may have a good one.
         The weights of an inexact trial can't be reproduced bit for bit.
-        changed_at lists the steps after which `resume=True` gave a trial other code or data.
+        changed_at lists the steps after which `resume="ID"` gave a trial other code or data.
         """
         import pandas
 

@@ -3,7 +3,11 @@
 import contextlib
 from collections.abc import Sequence
 
+from torch import Tensor
+from torch.utils.data import ConcatDataset, Subset, TensorDataset
+
 from divco._bundle import digests
+from divco._bundle.identity import Identity
 from divco._child.data.rows import Request, Rows, checksum_batch
 from divco._child.process.device import Device
 from divco._core.errors import RowError
@@ -14,9 +18,13 @@ _TRIES = 2
 
 
 def describe_rows(rows: Rows) -> tuple[dict[str, str], int]:
-    """Returns digests of the data by readable names, and the number of the rows that they cover."""
+    """Returns digests of the data by readable names, and the number of the rows that they cover: 0 if some vary."""
     parts = {"the number of rows": str(rows.count), "the number of validation rows": str(rows.held_out_count)}
     parts |= rows.declared
+    if held := [*_list_held(rows.data.train), *_list_held(rows.data.validation)]:
+        identity = Identity()
+        identity.add_data(held)
+        parts["the data in memory"] = digests.hash_value(identity.parts)
     if rows.has_sampler:
         parts["the batches of batch_sampler"] = checksum_batch(rows.first_batches)
     samples = {
@@ -25,15 +33,25 @@ def describe_rows(rows: Rows) -> tuple[dict[str, str], int]:
             _choose(range(rows.held_out_count), _HELD_OUT_ROWS), is_held_out=True
         ),
     }
-    covered = 0
     for name, requests in samples.items():
         found = [_read(rows, request) for request in requests]
 
-        # With exact: false, rows may differ each time. They would then make every call differ.
+        # With exact: false, rows may differ each time. Then only what the user has declared can be compared.
         if all(_read(rows, request) == checksum for request, checksum in zip(requests[:4], found)):
             parts[name] = digests.hash_value(found)
-            covered += sum(len(request.rows) for request in requests)
-    return parts, covered
+    covered = sum(len(request.rows) for requests in samples.values() for request in requests)
+    return parts, covered if samples.keys() <= parts.keys() else 0
+
+
+def _list_held(dataset: object) -> list[object]:
+    """Lists the rows and the indices in the usual containers. The attributes of other Datasets may hold caches."""
+    if isinstance(dataset, Subset):
+        return [dataset.indices, *_list_held(dataset.dataset)]
+    if isinstance(dataset, ConcatDataset):
+        return [held for part in dataset.datasets for held in _list_held(part)]
+    if isinstance(dataset, TensorDataset):
+        return [dataset.tensors]
+    return [dataset] if isinstance(dataset, (list, tuple, Tensor)) else []
 
 
 def _choose(indexes: Sequence[int], most: int) -> Sequence[int]:

@@ -127,6 +127,10 @@ class Rows:
         self.loaders = self._start_loaders(loaders)
 
     @property
+    def data(self) -> Data:
+        return self._data
+
+    @property
     def has_sampler(self) -> bool:
         return self._data.batch_sampler is not None
 

@@ -1,0 +1,72 @@
+using DivCo.Cli.Connection;
+using DivCo.Cluster.Trials;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>The column of <c>divco list</c> that tells the sweeps of one name and owner apart.</summary>
+internal static class NamesakeDifferences
+{
+    private const int MaxLetters = 32;
+
+    /// <summary>Returns a text for each sweep that has a namesake, by its id. It's compared with the one before it, and the first with the second.</summary>
+    public static async Task<Dictionary<string, string>> DescribeAsync(ClusterConnection connection, IEnumerable<Sweep> all)
+    {
+        Dictionary<string, string> texts = [];
+        var groups = all.Where(sweep => sweep.Spec?.Trial is not null)
+            .OrderBy(sweep => sweep.Status.SubmittedAt)
+            .GroupBy(sweep => (sweep.Spec.Name, sweep.Status.SubmittedBy));
+        foreach (var group in groups.Where(group => group.Count() > 1))
+        {
+            List<RecordedSweep> sweeps = [];
+            foreach (var sweep in group)
+            {
+                sweeps.Add(new(sweep, await RecordedSweep.ReadCallAsync(connection, sweep.Id)));
+            }
+
+            foreach (var (sweep, other) in sweeps.Zip(sweeps.Prepend(sweeps[1])))
+            {
+                texts[sweep.Id] = Describe(sweep, other);
+            }
+        }
+
+        return texts;
+    }
+
+    /// <summary>Returns a text such as "code, steps=8". The values are those of the first sweep.</summary>
+    public static string Describe(RecordedSweep sweep, RecordedSweep other)
+    {
+        var settings = SettingChanges.List(other.Sweep.Spec, sweep.Sweep.Spec, isPlace: _ => false);
+        var call = sweep.Call with { Step = settings.Count > 0 ? sweep.Call.Step?.WithoutComputed() : sweep.Call.Step };
+        List<string> parts = [.. ListEdits(call, other.Call), .. settings.Select(change => change.FormatNew())];
+        if (parts.Count > 0)
+        {
+            var text = string.Join(", ", parts);
+            return text.Length <= MaxLetters ? text : text[..(MaxLetters - 1)] + "…";
+        }
+
+        return call.Settings == "" || other.Call.Settings == "" ? "unknown" : "nothing";
+    }
+
+    private static IEnumerable<string> ListEdits(SweepCall call, SweepCall other)
+    {
+        var inputs = call.ListChangedInputs(other).Where(input => input.Use != InputUse.Place);
+        var observed = other.Step is { } before ? call.Step?.ListDifferences(before) : null;
+        var kinds = (observed ?? []).Select(one => one.Kind).ToList();
+        var causes = inputs
+            .Select(input => input.Name.EndsWith(DatasetFields.Path, StringComparison.Ordinal) ? "data" : "code")
+            .Concat(kinds.Select(NameCause).OfType<string>());
+        return kinds.Count > 0 ? causes.DefaultIfEmpty("code").Distinct().Order() : causes.Distinct().Order();
+    }
+
+    /// <summary>Null for the initial weights and the proof, which change with both the code and the data.</summary>
+    private static string? NameCause(ObservationKind kind) =>
+        kind switch
+        {
+            ObservationKind.Rows or ObservationKind.DataFile => "data",
+            ObservationKind.State or ObservationKind.Proof => null,
+            _ => "code",
+        };
+}
