@@ -41,7 +41,13 @@ public sealed class SameCallTests
     public void Messages_name_the_difference_and_the_choices()
     {
         var old = Create("old", minute: 1, "interrupted", "code");
-        Assert.Mentions(Decide(new(Resume.Yes), old).Reason!, "model.py", "resume old", "--resume-id old", "resume=False");
+        Assert.Mentions(
+            Decide(new(Resume.Yes), old).Reason!,
+            "model.py",
+            "resume old",
+            "--resume-id old",
+            "resume=False"
+        );
         Assert.Mentions(Decide(new(Resume.No, "old"), old).Reason!, "another id", "delete old");
         Assert.Mentions(Decide(new(Resume.Yes), old with { IsFinished = true }).Reason!, "model.py", "--resume-id old");
         var otherSize = Create("old", minute: 1, "finished", "batch_size");
@@ -55,7 +61,11 @@ public sealed class SameCallTests
     [InlineData("empty", "nothing", "Continue")]
     public void The_own_fold_wins_over_a_later_one_that_was_interrupted(string state, string difference, string action)
     {
-        var decision = Decide(new(Resume.Yes), Create("own", 1, state, difference), Create("next", 2, "interrupted", "code"));
+        var decision = Decide(
+            new(Resume.Yes),
+            Create("own", 1, state, difference),
+            Create("next", 2, "interrupted", "code")
+        );
         Assert.Equal(("own", action), (decision.Sweep!.Id, $"{decision.Action}"));
     }
 
@@ -63,7 +73,11 @@ public sealed class SameCallTests
     public void An_interrupted_new_training_is_not_answered_with_the_old_result() =>
         Assert.Equal(
             "b",
-            Decide(new(Resume.Yes), Create("a", 1, "finished", "nothing"), Create("b", 2, "interrupted", "nothing")).Sweep!.Id
+            Decide(
+                new(Resume.Yes),
+                Create("a", 1, "finished", "nothing"),
+                Create("b", 2, "interrupted", "nothing")
+            ).Sweep!.Id
         );
 
     [Fact]
@@ -73,7 +87,8 @@ public sealed class SameCallTests
             Decide(new(Resume.Yes), Create("a", 1, "interrupted", "code"), Create("b", 2, "finished", "code")).Action
         );
 
-    private static CallDecision Decide(ResumeChoice choice, params EarlierSweep[] sweeps) => SameCall.Decide(sweeps, choice);
+    private static CallDecision Decide(ResumeChoice choice, params EarlierSweep[] sweeps) =>
+        SameCall.Decide(sweeps, choice);
 
     private static EarlierSweep Create(string id, int minute, string state, string difference) =>
         new(id)

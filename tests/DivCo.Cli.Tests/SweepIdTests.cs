@@ -23,7 +23,10 @@ public sealed class SweepIdTests : IDisposable
         File.WriteAllText(Path.Combine(faces.Root, "notes.txt"), "mine");
         Continue(faces, steps: 8);
         Continue(faces, steps: 12);
-        Assert.Equal([4, 8, 12], [await ReadSteps("faces-before-1"), await ReadSteps("faces-before-2"), await ReadSteps("faces")]);
+        Assert.Equal(
+            (4, 8, 12),
+            (await ReadSteps("faces-before-1"), await ReadSteps("faces-before-2"), await ReadSteps("faces"))
+        );
         Assert.True(File.Exists(Path.Combine(_folder, "faces-before-1", "notes.txt")));
 
         Assert.Equal(0, (await Call("delete", "faces-before-2", "--yes")).Code);
@@ -37,7 +40,7 @@ public sealed class SweepIdTests : IDisposable
     {
         Write("faces-before-1", steps: 4);
         Write(".next-faces.faces-before-1", steps: 8);
-        Assert.Equal([8, 4], [await ReadSteps("faces"), await ReadSteps("faces-before-1")]);
+        Assert.Equal((8, 4), (await ReadSteps("faces"), await ReadSteps("faces-before-1")));
     }
 
     [Fact]
@@ -50,7 +53,7 @@ public sealed class SweepIdTests : IDisposable
         Assert.Equal(3, (await Call("get", "faces")).Code);
 
         Continue(Write("faces", steps: 5), steps: 9);
-        Assert.Equal([9, 5], [await ReadSteps("faces"), await ReadSteps("faces-before-1")]);
+        Assert.Equal((9, 5), (await ReadSteps("faces"), await ReadSteps("faces-before-1")));
         Assert.Empty(Directory.GetDirectories(_folder, ".next-*"));
     }
 
@@ -81,7 +84,10 @@ public sealed class SweepIdTests : IDisposable
 
     [Fact]
     public void The_record_of_a_call_may_have_members_that_mean_nothing() =>
-        Assert.Equal("s", SweepCall.Parse("""{"settings":"s","continues":"a","ancestors":["a"],"has_chosen_id":true}"""u8).Settings);
+        Assert.Equal(
+            "s",
+            SweepCall.Parse("""{"settings":"s","continues":"a","ancestors":["a"],"has_chosen_id":true}"""u8).Settings
+        );
 
     [Theory]
     [InlineData(State.Stopped, new[] { 1 }, true)]
@@ -91,7 +97,11 @@ public sealed class SweepIdTests : IDisposable
     [InlineData(State.Stopped, new[] { 0 }, false)]
     [InlineData(State.Stopped, new[] { 0, 1 }, false)]
     [InlineData(State.Stopped, new[] { 1, 1 }, false)]
-    public void A_job_only_takes_up_the_one_unfinished_sweep_of_a_command_line(State state, int[] restarts, bool isFound)
+    public void A_job_only_takes_up_the_one_unfinished_sweep_of_a_command_line(
+        State state,
+        int[] restarts,
+        bool isFound
+    )
     {
         Write("own", steps: 4, state: state);
         var first = JobCall.Begin(earlier: null, restarts: 0) with { SweepId = "own" };
@@ -114,7 +124,13 @@ public sealed class SweepIdTests : IDisposable
     private SweepFolder Write(string id, int steps, string code = "1", string rows = "1", State state = State.Succeeded)
     {
         var folder = Results.GetSweep(id);
-        var spec = SweepDefaults.Apply(new() { Name = "faces", Trial = new() { Steps = steps } });
+        var spec = SweepDefaults.Apply(
+            new()
+            {
+                Name = "faces",
+                Trial = new() { Steps = steps },
+            }
+        );
         var status = new SweepStatus
         {
             State = state,
@@ -123,7 +139,11 @@ public sealed class SweepIdTests : IDisposable
         };
         folder.WriteSpec(spec);
         File.WriteAllText(folder.Summary, ResultsJson.Write(new Sweep { Spec = spec, Status = status }));
-        Observation[] observed = [new(ObservationKind.Source, "model.py", code), new(ObservationKind.Rows, "rows", rows)];
+        Observation[] observed =
+        [
+            new(ObservationKind.Source, "model.py", code),
+            new(ObservationKind.Rows, "rows", rows),
+        ];
         new SweepCall($"{steps}") { Step = new(observed) }.Write(folder, claim: null);
         return folder;
     }

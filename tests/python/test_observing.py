@@ -229,7 +229,8 @@ def test_one_other_row_outside_the_sample_is_other_data(project, way, is_passed)
     assert not project.observe().list_differences(before)
     project.write("number", 251 * "x")
     differences = project.observe().list_differences(before)
-    assert HELD in differences and not differences & {ROWS, "the validation rows"}
+    assert HELD in differences
+    assert not differences & {ROWS, "the validation rows"}
     assert bool(differences & {VALUES, "the tensors of the data"}) == is_passed
 
 

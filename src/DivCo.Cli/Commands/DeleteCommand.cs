@@ -27,7 +27,9 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         var ids = arguments.GetValue(Arguments.SweepsOrTrials)!;
         List<Plan> plans = [];
         List<CommandException> errors = [];
-        foreach (var id in ids.Distinct().Where(id => !(TrialId.TryParse(id, out var trial) && ids.Contains(trial.Sweep))))
+        foreach (
+            var id in ids.Distinct().Where(id => !(TrialId.TryParse(id, out var trial) && ids.Contains(trial.Sweep)))
+        )
         {
             try
             {
@@ -37,7 +39,13 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             {
                 errors.Add(e);
             }
-            catch (RpcException e) when (e.StatusCode is StatusCode.NotFound or StatusCode.PermissionDenied or StatusCode.FailedPrecondition or StatusCode.DataLoss)
+            catch (RpcException e)
+                when (e.StatusCode
+                        is StatusCode.NotFound
+                            or StatusCode.PermissionDenied
+                            or StatusCode.FailedPrecondition
+                            or StatusCode.DataLoss
+                )
             {
                 errors.Add(new(FailedCall.GetExitCode(e), e.Status.Detail));
             }
@@ -74,7 +82,10 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         var state = sweep.Status.State;
         if (named?.State.HasEnded() == false)
         {
-            throw new CommandException(ExitCode.Failed, $"{id} is {named.State.Describe()}; stop it first, then delete it");
+            throw new CommandException(
+                ExitCode.Failed,
+                $"{id} is {named.State.Describe()}; stop it first, then delete it"
+            );
         }
 
         if (connection.Folder is not null)
@@ -84,7 +95,11 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
 
         if (isTrial || keep > 0)
         {
-            return await PlanTrialsAsync(connection, sweep, named is not null ? [named] : SelectAllButBest(sweep, keep));
+            return await PlanTrialsAsync(
+                connection,
+                sweep,
+                named is not null ? [named] : SelectAllButBest(sweep, keep)
+            );
         }
 
         await DeleteTrialsAsync(connection, sweep, trials: [], isDryRun: true); // a server checks the owner
@@ -95,7 +110,11 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
 
         var place = sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster";
         var trials = CountText.Format(sweep.Status.Trials.Count, "trial");
-        return new(sweep, Trials: null, $"{id} ({state.Describe()}, {trials}) with all checkpoints and pictures in {place}");
+        return new(
+            sweep,
+            Trials: null,
+            $"{id} ({state.Describe()}, {trials}) with all checkpoints and pictures in {place}"
+        );
     }
 
     /// <summary>Returns the trials that have ended and have checkpoints, except the best ones. Trials that may still train don't count.</summary>

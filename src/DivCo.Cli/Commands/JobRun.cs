@@ -63,7 +63,9 @@ internal sealed class JobRun(
         var own = amendment is null ? call.FindSweep(results.Layout) : null;
         if (own is not null && !HasOnlyMoved(arguments, own))
         {
-            terminal.WriteRemark($"job {job.Id} was requeued, and continues {own.Id} with its stored code and settings");
+            terminal.WriteRemark(
+                $"job {job.Id} was requeued, and continues {own.Id} with its stored code and settings"
+            );
             var request = new ResumeRequest { Id = own.Id, Inexact = arguments.GetValue(Arguments.Inexact) };
             amendment = SweepAmendment.ForResuming(own, request);
             arguments = amendment.CreateCommandLine(arguments);
@@ -114,7 +116,8 @@ internal sealed class JobRun(
     /// <summary>Returns true if a script has packed the code of a sweep with other places, such as a new copy of its data. The stored ones may be gone.</summary>
     private static bool HasOnlyMoved(ParseResult arguments, Sweep sweep)
     {
-        var step = FieldChanges.Parse(SweepSource.ListChanges(arguments)).At("spec", "trial", "step") as YamlTree.Scalar;
+        var step =
+            FieldChanges.Parse(SweepSource.ListChanges(arguments)).At("spec", "trial", "step") as YamlTree.Scalar;
         var given = BundleStore.Find(step?.Text ?? "");
         var stored = BundleStore.Find(SweepCall.Locate(new(sweep.Status.Results), sweep.Spec.Trial).Step);
         return given is not null

@@ -51,7 +51,9 @@ internal sealed record SweepAmendment(Sweep Before, SweepSpec Planned, Func<Clus
         }
 
         List<string> words = ["run", folder.SpecPath, "--id", folder.Id, "--results", folder.Results.Root];
-        foreach (var option in (Option[])[Arguments.Devices, Arguments.Port, Arguments.AllowedHosts, Arguments.ServerPath])
+        foreach (
+            var option in (Option[])[Arguments.Devices, Arguments.Port, Arguments.AllowedHosts, Arguments.ServerPath]
+        )
         {
             if (arguments.GetResult(option) is { Tokens: [var value] })
             {

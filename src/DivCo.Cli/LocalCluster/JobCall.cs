@@ -33,7 +33,7 @@ internal sealed partial record JobCall(int Restarts, string? SweepId, bool IsRep
     public static string Locate(ResultsLayout results, SlurmJob job, string commandLine)
     {
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(Hash().Replace(commandLine, "")));
-        return Path.Combine(results.Jobs, $"{job.Id}-{Convert.ToHexStringLower(hash)[..32]}.json");
+        return Path.Combine(results.JobCalls, $"{job.Id}-{Convert.ToHexStringLower(hash)[..32]}.json");
     }
 
     /// <returns>Null if the note is missing or damaged.</returns>
@@ -51,7 +51,11 @@ internal sealed partial record JobCall(int Restarts, string? SweepId, bool IsRep
         }
     }
 
-    public void Write(string path) => AtomicFile.Write(path, JsonSerializer.Serialize(this, UntrustedJson.Strict));
+    public void Write(string path)
+    {
+        DurableFolder.Create(Path.GetDirectoryName(path)!);
+        AtomicFile.Write(path, JsonSerializer.Serialize(this, UntrustedJson.Strict));
+    }
 
     [GeneratedRegex("[0-9a-f]{64}")]
     private static partial Regex Hash();

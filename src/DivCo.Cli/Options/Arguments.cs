@@ -365,8 +365,7 @@ internal static class Arguments
         string description,
         Func<string, bool> holds,
         string otherwise
-    ) =>
-        new(name) { Description = description, Validators = { result => CheckEach(result, holds, otherwise) } };
+    ) => new(name) { Description = description, Validators = { result => CheckEach(result, holds, otherwise) } };
 
     private static void CheckEach(ArgumentResult result, Func<string, bool> holds, string otherwise)
     {

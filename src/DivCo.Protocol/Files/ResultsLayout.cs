@@ -30,6 +30,9 @@ public sealed record ResultsLayout(string Root)
     /// <summary>Folder in which the tasks of each job find each other.</summary>
     public string Jobs => Path.Combine(Bookkeeping, "jobs");
 
+    /// <summary>Folder of the notes by which a requeued job finds its sweep.</summary>
+    public string JobCalls => Path.Combine(Bookkeeping, "job-calls");
+
     /// <summary>Folder of the logs of the servers that <c>divco run</c> starts.</summary>
     public string ServerLogs => Path.Combine(Bookkeeping, "logs");
 

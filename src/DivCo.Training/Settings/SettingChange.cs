@@ -11,7 +11,8 @@ public sealed record SettingChange(string Field, object? Before, object? Now, bo
     public override string ToString() => $"{Field} ({Show(Now)} instead of {Show(Before)})";
 
     /// <summary>Returns the change as <c>--set</c> would make it, such as <c>steps=8</c>.</summary>
-    public string FormatNew() => $"{(Field.StartsWith("trial.", StringComparison.Ordinal) ? Field["trial.".Length..] : Field)}={Show(Now)}";
+    public string FormatNew() =>
+        $"{(Field.StartsWith("trial.", StringComparison.Ordinal) ? Field["trial.".Length..] : Field)}={Show(Now)}";
 
     private static string Show(object? value) =>
         value switch

@@ -31,9 +31,16 @@ public sealed class SubmissionRulesTests
     {
         var longer = Submit("alice", trial => trial.Steps *= 2);
         Assert.Null(SubmissionRules.FindContinuationRefusal(_hers, _folder, longer));
-        Assert.NotNull(SubmissionRules.FindContinuationRefusal(_hers with { Phase = SweepPhase.Running }, _folder, longer));
-        Assert.NotNull(SubmissionRules.FindContinuationRefusal(_hers with { Hold = new() { StopsSweep = true } }, _folder, longer));
-        Assert.Mentions(SubmissionRules.FindContinuationRefusal(_hers, _folder, Submit("alice", trial => trial.Seed = 7))!, "seed");
+        Assert.NotNull(
+            SubmissionRules.FindContinuationRefusal(_hers with { Phase = SweepPhase.Running }, _folder, longer)
+        );
+        Assert.NotNull(
+            SubmissionRules.FindContinuationRefusal(_hers with { Hold = new() { StopsSweep = true } }, _folder, longer)
+        );
+        Assert.Mentions(
+            SubmissionRules.FindContinuationRefusal(_hers, _folder, Submit("alice", trial => trial.Seed = 7))!,
+            "seed"
+        );
     }
 
     [Fact]

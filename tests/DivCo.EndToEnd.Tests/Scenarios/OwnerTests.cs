@@ -49,7 +49,13 @@ public sealed class OwnerTests
         );
         var hers = await bob.GetAsync(new() { Id = "hers", WithCall = true }, cancellationToken: Cancellation);
         hers.Spec.Trial.Steps *= 2;
-        var longer = new SubmitRequest { Id = "hers", Spec = hers.Spec, Call = hers.Call, Continues = hers.Status.SubmittedAt };
+        var longer = new SubmitRequest
+        {
+            Id = "hers",
+            Spec = hers.Spec,
+            Call = hers.Call,
+            Continues = hers.Status.SubmittedAt,
+        };
         await MustBeRefused(() => bob.SubmitAsync(longer, cancellationToken: Cancellation).ResponseAsync);
         var listed = await scenario.Run("list", "--output", "json");
         var status = listed.Json.GetProperty("sweeps")[0].GetProperty("status");

@@ -13,7 +13,12 @@ namespace DivCo.Cli.Commands;
 /// The sweep that a command line describes: a sweep file, a folder of images or fields in braces, with the changes of <c>--set</c>.
 /// </summary>
 /// <param name="Proposal">The settings for a folder. Null for other sources.</param>
-internal sealed record SweepSource(ParseResult CommandLine, ResumeChoice Resume, SweepDraft Given, ImageProposal? Proposal)
+internal sealed record SweepSource(
+    ParseResult CommandLine,
+    ResumeChoice Resume,
+    SweepDraft Given,
+    ImageProposal? Proposal
+)
 {
     /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
     public static bool NamesImages(ParseResult arguments) => Directory.Exists(arguments.GetValue(Arguments.Source)!);

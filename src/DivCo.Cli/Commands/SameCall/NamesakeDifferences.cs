@@ -12,7 +12,10 @@ internal static class NamesakeDifferences
     private const int MaxLetters = 32;
 
     /// <summary>Returns a text for each sweep that has a namesake, by its id. It's compared with the one before it, and the first with the second.</summary>
-    public static async Task<Dictionary<string, string>> DescribeAsync(ClusterConnection connection, IEnumerable<Sweep> all)
+    public static async Task<Dictionary<string, string>> DescribeAsync(
+        ClusterConnection connection,
+        IEnumerable<Sweep> all
+    )
     {
         Dictionary<string, string> texts = [];
         var groups = all.Where(sweep => sweep.Spec?.Trial is not null)

@@ -6,7 +6,7 @@ namespace DivCo.Cli.Commands;
 
 /// <summary>The user's choice about earlier sweeps.</summary>
 /// <param name="Id">The sweep that the user has named. Null to find it by its name and settings.</param>
-internal sealed record ResumeChoice(Resume Resume, string? Id = null)
+internal sealed record ResumeChoice(Resume Mode, string? Id = null)
 {
     /// <exception cref="CommandException">Two options contradict each other.</exception>
     public static ResumeChoice Read(ParseResult arguments)

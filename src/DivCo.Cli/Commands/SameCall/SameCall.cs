@@ -28,12 +28,16 @@ internal static class SameCall
     {
         if (Choose(sweeps) is not { } old)
         {
-            return choice.Resume == Resume.Named
-                ? new(CallAction.Stop, Sweep: null, $"there is no sweep {choice.Id} to resume; divco list shows the ids")
+            return choice.Mode == Resume.Named
+                ? new(
+                    CallAction.Stop,
+                    Sweep: null,
+                    $"there is no sweep {choice.Id} to resume; divco list shows the ids"
+                )
                 : new(CallAction.Begin, Sweep: null, Reason: null);
         }
 
-        var action = (Classify(old, hasId: choice.Id is not null), choice.Resume) switch
+        var action = (Classify(old, hasId: choice.Id is not null), choice.Mode) switch
         {
             (Situation.NoWork, _) or (_, Resume.No) => CallAction.Begin,
             (Situation.SameUnfinished, _) => CallAction.Continue,
@@ -89,7 +93,7 @@ internal static class SameCall
                 $"To train anew, run divco stop {old.Id} first, or choose an id."
             ),
             CallAction.Stop => Stop($"{OfferToContinue(old)} To train anew, pass resume=False (--no-resume)."),
-            CallAction.Begin when old is { HasWork: true, IsFinished: true } && choice.Resume != Resume.No => new(
+            CallAction.Begin when old is { HasWork: true, IsFinished: true } && choice.Mode != Resume.No => new(
                 action,
                 old,
                 $"{facts}. {OfferToContinue(old)}"
@@ -122,6 +126,7 @@ internal static class SameCall
     private static string OfferToContinue(EarlierSweep old) =>
         old switch
         {
+            { Conflicts.Count: > 0, HasWork: false } => "So it's another training.",
             { Conflicts.Count: > 0 } =>
                 $"Its trials can't continue with {CountText.List(old.Conflicts, MostShownDifferences)}: "
                     + $"set that as before, or take its weights with start_from: {old.Id}.",

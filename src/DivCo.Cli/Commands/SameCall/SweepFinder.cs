@@ -31,7 +31,7 @@ internal sealed class SweepFinder(
     /// <summary>Returns the newest sweep that the call might continue or return. Null if there is none. It needs no check of the step.</summary>
     public async Task<RecordedSweep?> PredictAsync(SweepFile file) =>
         (await FindAsync(await RecordedSweep.ListAsync(sweeps, warnings: []), file))
-            .Where(old => source.Resume.Resume != Resume.No && (source.Resume.Resume != Resume.Default || !old.IsFinished))
+            .Where(old => source.Resume.Mode != Resume.No && (source.Resume.Mode != Resume.Default || !old.IsFinished))
             .MaxBy(old => old.Sweep.Status.SubmittedAt);
 
     /// <summary>Chooses the sweep, and prints how the call relates to earlier ones.</summary>
@@ -184,24 +184,14 @@ internal sealed class SweepFinder(
     /// <summary>Returns the names of the code and the data that differ. What can't be compared counts as different.</summary>
     private List<string> ListEdits(SweepFile file, SweepCall call, RecordedSweep old)
     {
-        var hasPythonData = PythonStepFields.HasPythonData(SweepDefaults.Apply(file.Spec).Trial);
-        if (old.Call == SweepCall.None && hasPythonData)
-        {
-            return ["the data, of which that sweep has no record"];
-        }
-
         if (old.Call == SweepCall.None)
         {
-            return
-            [
-                .. UploadFields
-                    .ListCode(file.Spec)
-                    .Except(UploadFields.ListCode(old.Sweep.Spec))
-                    .Select(one => one.Field),
-            ];
+            // Without code, a server compares all that counts.
+            return UploadFields.ListCode(file.Spec).Any() ? ["the code or the data, of which it has no record"] : [];
         }
 
         var names = call.ListDifferences(old.Call);
+        var hasPythonData = PythonStepFields.HasPythonData(SweepDefaults.Apply(file.Spec).Trial);
         if (names.Count == 0 && hasPythonData && call.Step is not { CanCompareData: true })
         {
             return ["the data, which divco can't compare (declare them with divco.Data(..., version=))"];
