@@ -62,10 +62,10 @@ public sealed class SweepIdTests : IDisposable
     {
         Write("a", steps: 4);
         Write("b", steps: 8);
-        Write("c", steps: 8, code: "2");
-        Write("d", steps: 8, code: "2", rows: "2");
-        Write("e", steps: 8, code: "2", rows: "2");
-        Assert.Mentions((await Call("list")).Out, "steps=4", "steps=8", "code", "data", "nothing");
+        Write("c", steps: 4, code: "2");
+        Write("d", steps: 4, rows: "2");
+        Write("e", steps: 4);
+        Assert.Mentions((await Call("list")).Out, "oldest", "steps=8", "code", "data", "nothing");
     }
 
     [Fact]

@@ -11,7 +11,7 @@ internal static class NamesakeDifferences
 {
     private const int MaxLetters = 32;
 
-    /// <summary>Returns a text for each sweep that has a namesake, by its id. It's compared with the one before it, and the first with the second.</summary>
+    /// <summary>Returns a text for each sweep that has a namesake, by its id. Each is compared with the oldest one.</summary>
     public static async Task<Dictionary<string, string>> DescribeAsync(
         ClusterConnection connection,
         IEnumerable<Sweep> all
@@ -23,15 +23,12 @@ internal static class NamesakeDifferences
             .GroupBy(sweep => (sweep.Spec.Name, sweep.Status.SubmittedBy));
         foreach (var group in groups.Where(group => group.Count() > 1))
         {
-            List<RecordedSweep> sweeps = [];
-            foreach (var sweep in group)
+            RecordedSweep? oldest = null;
+            foreach (var listed in group)
             {
-                sweeps.Add(new(sweep, await RecordedSweep.ReadCallAsync(connection, sweep.Id)));
-            }
-
-            foreach (var (sweep, other) in sweeps.Zip(sweeps.Prepend(sweeps[1])))
-            {
-                texts[sweep.Id] = Describe(sweep, other);
+                var sweep = new RecordedSweep(listed, await RecordedSweep.ReadCallAsync(connection, listed.Id));
+                texts[sweep.Id] = oldest is null ? "(oldest)" : Describe(sweep, oldest);
+                oldest ??= sweep;
             }
         }
 
@@ -39,7 +36,7 @@ internal static class NamesakeDifferences
     }
 
     /// <summary>Returns a text such as "code, steps=8". The values are those of the first sweep.</summary>
-    public static string Describe(RecordedSweep sweep, RecordedSweep other)
+    private static string Describe(RecordedSweep sweep, RecordedSweep other)
     {
         var settings = SettingChanges.List(other.Sweep.Spec, sweep.Sweep.Spec, isPlace: _ => false);
         var call = sweep.Call with { Step = settings.Count > 0 ? sweep.Call.Step?.WithoutComputed() : sweep.Call.Step };
