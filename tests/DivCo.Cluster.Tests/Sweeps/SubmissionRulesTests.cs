@@ -21,7 +21,7 @@ public sealed class SubmissionRulesTests
     public void An_id_is_refused_if_another_spec_has_it_or_if_it_looks_like_a_snapshot()
     {
         Assert.Null(SubmissionRules.FindConflict(_hers, _folder, Submit("alice")));
-        Assert.Mentions(SubmissionRules.FindConflict(_hers, _folder, Submit("bob", trial => trial.Seed = 7))!, "seed");
+        Assert.Mentions(SubmissionRules.FindConflict(_hers, _folder, Submit("bob", trial => trial.BatchSize *= 2))!, "batch_size");
         Assert.Null(SubmissionRules.FindConflict(new(), _folder, Submit("bob")));
         Assert.NotNull(SubmissionRules.FindConflict(new(), new("/nowhere/faces-before-1"), Submit("bob")));
     }
@@ -38,8 +38,8 @@ public sealed class SubmissionRulesTests
             SubmissionRules.FindContinuationRefusal(_hers with { Hold = new() { StopsSweep = true } }, _folder, longer)
         );
         Assert.Mentions(
-            SubmissionRules.FindContinuationRefusal(_hers, _folder, Submit("alice", trial => trial.Seed = 7))!,
-            "seed"
+            SubmissionRules.FindContinuationRefusal(_hers, _folder, Submit("alice", trial => trial.BatchSize *= 2))!,
+            "batch_size"
         );
     }
 
