@@ -6,7 +6,7 @@ namespace DivCo.Architecture.Tests;
 public sealed class PortableClientTests
 {
     /// <summary>The methods that check the operating system before they use Unix.</summary>
-    private static readonly string[] _guarded = ["FindLocalKey", "ThrowIfUntrustedUser", "OpenPart"];
+    private static readonly string[] _guarded = ["FindLocalKey", "ThrowIfUntrustedUser", "OpenPart", "IsSpecial"];
 
     [Fact]
     public void The_client_reaches_libc_and_Unix_modes_only_after_it_has_checked_the_system() =>

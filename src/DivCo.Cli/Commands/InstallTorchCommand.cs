@@ -3,6 +3,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
+using DivCo.Protocol;
 using DivCo.Training.Torch;
 
 namespace DivCo.Cli.Commands;
@@ -50,6 +51,7 @@ internal static class InstallTorchCommand
                     : [installer, "create", "-y", "-p", folder, .. _channel, $"libtorch=2.10={build}_mkl_*"];
             terminal.WriteInfo($"installing PyTorch 2.10; {SupportedGpus}");
             terminal.WriteInfo(string.Join(' ', command));
+            Environment.SetEnvironmentVariable(Programs.SafePathVariable, "1");
             if (await ForegroundProcess.RunAsync(command[0], command[1..], cancel) != ExitCode.Ok)
             {
                 throw new CommandException(

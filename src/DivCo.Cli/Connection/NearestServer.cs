@@ -160,8 +160,9 @@ internal sealed class NearestServer(
     {
         try
         {
+            // A stranger can note any address. With a key, the client checks that this user's own server listens there.
             var api = ReadyNote.Read(path)?.Api;
-            return api is { IsAbsoluteUri: true, IsLoopback: true } ? api : null;
+            return api is { IsAbsoluteUri: true, Scheme: "http" } && LocalKey.Find(api) is not null ? api : null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or JsonException)
         {

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using DivCo.Protocol;
 
 namespace DivCo.Cli.Connection;
 
@@ -7,5 +8,5 @@ namespace DivCo.Cli.Connection;
 internal sealed record ReadyNote(Uri? Api, Uri? Admin, int? Pid)
 {
     public static ReadyNote? Read(string path) =>
-        JsonSerializer.Deserialize<ReadyNote>(File.ReadAllText(path), JsonSerializerOptions.Web);
+        JsonSerializer.Deserialize<ReadyNote>(File.ReadAllText(FolderBounds.RequireRegular(path)), JsonSerializerOptions.Web);
 }

@@ -4,6 +4,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Settings;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -36,6 +37,13 @@ internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
         CancellationToken cancel
     )
     {
+        if (PythonStepFields.ListSteps(uploaded).Any())
+        {
+            // The user lets this cluster run the step, and so trusts the states that it trains.
+            var access = await server.Cluster.GetAccessAsync(new(), server.Deadline);
+            Trust.TryAddForUser(CodeInput.ForSigner(access.Signer));
+        }
+
         var request = new SubmitRequest
         {
             Spec = uploaded,

@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Globalization;
 using DivCo.Cli.Output;
+using DivCo.Protocol;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -120,7 +121,7 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
         try
         {
             using var squeue = Process.Start(
-                new ProcessStartInfo("squeue", ["--noheader", $"--jobs={Id}", "--format=%A %e"])
+                new ProcessStartInfo(Programs.Locate("squeue"), ["--noheader", $"--jobs={Id}", "--format=%A %e"])
                 {
                     RedirectStandardOutput = true,
                     Environment = { ["SLURM_TIME_FORMAT"] = "%s" },

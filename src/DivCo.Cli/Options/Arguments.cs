@@ -85,7 +85,7 @@ internal static class Arguments
     public static readonly Option<bool> TrustCode = new("--trust-code")
     {
         Description =
-            "Run a sweep whose code, arguments or stored files aren't yours, such as a downloaded one; divco remembers that you trust them",
+            "Run a sweep whose code, arguments, stored files or state aren't yours, such as a downloaded one; divco remembers that you trust them",
     };
     public static readonly Option<bool> Inexact = new("--inexact")
     {

@@ -4,7 +4,6 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
-using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Protocol;
@@ -28,16 +27,14 @@ internal static class CodePacker
 
     private const int ShownLines = 20;
     private const string Start =
-        "import sys; sys.path[0] = sys.argv.pop(); from divco._bundle import packing; packing.main()";
+        "import sys; sys.path[:] = sys.argv.pop(), *filter(None, sys.path); from divco._bundle import packing; packing.main()";
 
     /// <summary>Returns a copy of the draft that names its steps by their hashes, or that has the errors of the packing.</summary>
     /// <param name="file">The resolved draft. If it has other errors, nothing is packed.</param>
-    /// <param name="trustsCode">True if the user has allowed the code of a sweep that somebody else has written.</param>
     /// <remarks>Its arguments count as the user's own, so a file must come from <see cref="SweepTrust.ReadFile"/>.</remarks>
     public static async Task<SweepDraft> PackAsync(
         SweepDraft draft,
         SweepFile file,
-        bool trustsCode,
         Terminal terminal,
         CancellationToken cancel
     )
@@ -48,14 +45,13 @@ internal static class CodePacker
             return draft;
         }
 
-        SweepTrust.AcceptArguments(file.Spec, terminal);
+        SweepTrust.AcceptArguments(file.Spec);
         var unpacked = UploadFields.ListCode(file.Spec).Where(one => !UploadFields.IsUpload(one.Value));
         foreach (var (field, step) in unpacked.DistinctBy(one => one.Value))
         {
             var place = file.Places.GetValueOrDefault(field, new Place(1, 1));
             var folder = place.Kind == PlaceKind.File ? GetFolder(file.Path) : Environment.CurrentDirectory;
-            var isTrusted = trustsCode || place.Kind != PlaceKind.File;
-            var answer = await PackAsync(field, step, folder, cancel, isTrusted);
+            var answer = await PackAsync(field, step, folder, cancel);
             if (answer.Remark is { } remark)
             {
                 terminal.WriteRemark(remark);
@@ -82,21 +78,18 @@ internal static class CodePacker
     )
     {
         var draft = SweepTrust.ReadFile(path, arguments);
-        var trustsCode = arguments.GetValue(Arguments.TrustCode);
-        return (await PackAsync(draft, draft.Resolve(), trustsCode, terminal, cancel)).Resolve();
+        return (await PackAsync(draft, draft.Resolve(), terminal, cancel)).Resolve();
     }
 
     /// <summary>Packs one step, or another module.</summary>
     /// <param name="field">The field or the option that names it.</param>
     /// <param name="step">A file or a module, a colon, and a name in it.</param>
     /// <param name="folder">The folder to which the file is relative. The step works in this folder.</param>
-    /// <param name="isTrusted">False if a stranger may have chosen the name: see <c>divco/_bundle/trust.py</c>.</param>
     public static async Task<Answer> PackAsync(
         string field,
         string step,
         string folder,
-        CancellationToken cancel,
-        bool isTrusted = true
+        CancellationToken cancel
     )
     {
         var isStep = PythonStepFields.IsStepField(field);
@@ -123,7 +116,6 @@ internal static class CodePacker
         {
             ["step"] = module + step[colon..],
             ["is_step"] = isStep,
-            ["is_trusted"] = isTrusted,
             ["has_arguments"] = Environment.GetEnvironmentVariable(ArgumentsVariable) == "1",
             ["switches"] = Environment.GetEnvironmentVariable(SwitchesVariable),
         };
@@ -151,6 +143,7 @@ internal static class CodePacker
             CpuInstructions.Wanted
         );
         start.WorkingDirectory = folder;
+        start.Environment[Programs.SafePathVariable] = "1";
         start.Environment["DIVCO_STEPS"] = Trust.UserFolder;
         try
         {

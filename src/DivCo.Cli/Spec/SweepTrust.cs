@@ -22,11 +22,12 @@ internal static partial class SweepTrust
     /// <exception cref="CommandException">The file can't be read, or isn't trusted.</exception>
     public static SweepDraft ReadFile(string path, ParseResult arguments)
     {
-        var draft = SweepFile.ReadDraft(path);
-        var spec = draft.Resolve().Spec;
         var sweep = new SweepFolder(Path.GetDirectoryName(Path.GetFullPath(path))!);
+        var hasNameOfSpec = sweep.SpecPath == Path.GetFullPath(path);
+        var draft = SweepFile.ReadDraft(hasNameOfSpec ? FolderBounds.RequireRegular(path) : path);
+        var spec = draft.Resolve().Spec;
         var isOfSweep =
-            sweep.SpecPath == Path.GetFullPath(path)
+            hasNameOfSpec
             && (sweep.Id == arguments.GetValue(Arguments.Id) || File.Exists(sweep.IdentityPath));
         if (isOfSweep || UploadFields.ListCode(spec).Any(code => UploadFields.IsUpload(code.Value)))
         {
@@ -69,21 +70,31 @@ internal static partial class SweepTrust
         return BundleStore.LocateCode(trial.Step);
     }
 
-    /// <summary>Trusts the arguments that the user has given, and warns of those that hold a secret.</summary>
-    public static void AcceptArguments(SweepSpec given, Terminal terminal)
+    /// <summary>Trusts the state of a checkpoint if the command line has --trust-code.</summary>
+    public static void AcceptState(string checkpoint, ParseResult arguments)
+    {
+        if (arguments.GetValue(Arguments.TrustCode) && PythonCheckpoint.FindState(checkpoint) is { } state)
+        {
+            Trust.User.Add([state]);
+        }
+    }
+
+    /// <summary>Trusts the arguments that the user has given.</summary>
+    /// <exception cref="CommandException">One of them holds a secret.</exception>
+    public static void AcceptArguments(SweepSpec given)
     {
         var arguments = CodeInput.ListArguments(given).ToList();
         var secrets = ListSecrets().ToList();
-        var warnings =
+        var errors =
             from argument in arguments
             from leaf in ArgumentValue.ListLeaves(argument.Path, argument.Value)
             from secret in secrets
             where $"{leaf.Path} {leaf.Value.StringValue}".Contains(secret.Value, StringComparison.Ordinal)
-            select $"warning: {argument.Path} holds the value of {secret.Name}, so everybody who can read the results can read it; "
-                + "remove the argument, and take the value from os.environ inside the method that needs it";
-        foreach (var warning in warnings.Distinct())
+            select $"{argument.Path} holds the value of {secret.Name}, which everybody who can read the results could read; "
+                + $"remove the argument, and read os.environ[\"{secret.Name}\"] inside the method that needs it. If that is no secret, unset the variable";
+        if (errors.Any())
         {
-            terminal.WriteRemark(warning);
+            throw new CommandException(ExitCode.Usage, [.. errors.Distinct()]);
         }
 
         Trust.User.Add(CodeInput.ListValues(given));

@@ -1,3 +1,5 @@
+using DivCo.Protocol;
+
 namespace DivCo.Cluster.Results;
 
 /// <summary>
@@ -62,7 +64,8 @@ internal sealed class Heartbeat(string path, TimeProvider time)
     {
         try
         {
-            using var file = File.OpenHandle(path, share: FileShare.ReadWrite); // makes NFS fetch the time again
+            // Opening makes NFS fetch the time again.
+            using var file = File.OpenHandle(FolderBounds.RequireRegular(path), share: FileShare.ReadWrite);
             return File.GetLastWriteTimeUtc(file);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

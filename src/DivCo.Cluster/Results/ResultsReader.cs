@@ -133,12 +133,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
     internal Sweep? FindSweep(string id) => Ids(folder).Contains(id) ? Show(Read(id), withTrials: false) : null;
 
     /// <summary>Returns the checkpoints that a trial has on disk, oldest first. sweep.json needn't list the trial yet.</summary>
-    internal IReadOnlyList<Checkpoint> ListCheckpoints(Trial trial) =>
-        [
-            .. CheckpointEntry
-                .ToHistory(FindCheckpoints(trial).Intact)
-                .Select(GetFiles(TrialId.Parse(trial.Id)).Describe),
-        ];
+    internal IReadOnlyList<Checkpoint> ListCheckpoints(Trial trial) => ListCheckpoints(trial, FindCheckpoints(trial));
 
     /// <summary>Returns a trial as sweep.json has it. The object is cached, so don't change it.</summary>
     /// <exception cref="RpcException">There is no such trial.</exception>
@@ -304,10 +299,11 @@ public sealed class ResultsReader(string folder) : CallInvoker
             };
         }
 
-        var newest = CheckpointEntry.ToHistory(found.Intact).LastOrDefault();
+        var newest = ListCheckpoints(written, found).LastOrDefault();
+        var isOnDisk = found.Intact.Any(entry => entry.StateSha256 == newest?.StateSha256);
         return new Trial(written)
         {
-            Checkpoint = newest is null ? null : GetFiles(id).Describe(newest),
+            Checkpoint = isOnDisk ? newest : null,
             Deleted = isDeleted,
             Sample = isDeleted ? "" : written.Sample,
             Remark = isDeleted ? DeletedRemark : written.Remark,
@@ -316,6 +312,25 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 ? written.Reason
                 : written.Reason + found.Warning,
         };
+    }
+
+    /// <summary>
+    /// The list of a finished trial ends with its recorded checkpoint, as that of a server does. If that one is damaged, gone or replaced, opening
+    /// it fails, and no reader gets other weights in its place.
+    /// </summary>
+    private List<Checkpoint> ListCheckpoints(Trial trial, FoundCheckpoints found)
+    {
+        var id = TrialId.Parse(trial.Id);
+        var onDisk = CheckpointEntry.ToHistory(found.Intact).Select(GetFiles(id).Describe).ToList();
+        if (trial is not { State: State.Succeeded, Checkpoint: { } recorded } || IsDeleted(id))
+        {
+            return onDisk;
+        }
+
+        var path = GetFolders(id).GetCheckpoint(CheckpointName.Format(recorded.Step, recorded.Epoch));
+        var last = onDisk.Find(one => one.StateSha256 == recorded.StateSha256)
+            ?? new(recorded) { TrialId = trial.Id, Path = path };
+        return [.. onDisk.Where(one => one.Step < last.Step), last];
     }
 
     private bool IsDeleted(TrialId id) => _layout.GetSweep(id.Sweep).IsDeleted(id.Index);

@@ -95,7 +95,7 @@ internal sealed record RunFolder(string Root)
     {
         try
         {
-            using var free = File.OpenHandle(LockFile, FileMode.Open, FileAccess.Read, FileShare.Read);
+            using var free = File.OpenHandle(FolderBounds.RequireRegular(LockFile), share: FileShare.Read);
             return false;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

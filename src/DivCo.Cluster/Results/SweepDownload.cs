@@ -232,7 +232,7 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
     }
 
     private bool IsSent(string entry) =>
-        SweepFolder.IsResult(Path.GetRelativePath(sweep.Root, entry)) && !FolderBounds.IsLink(entry);
+        SweepFolder.IsResult(Path.GetRelativePath(sweep.Root, entry)) && !FolderBounds.IsIrregular(entry);
 
     /// <summary>Names the entries that aren't sent, except those of unfinished writes and deletions.</summary>
     private IEnumerable<DownloadItem> NameOthers(IEnumerable<string> entries) =>

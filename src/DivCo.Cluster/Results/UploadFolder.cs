@@ -111,7 +111,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
         foreach (
             var path in sweepFolders
                 .SelectMany(folder => ListMentions(new SweepFolder(folder)))
-                .Where(path => !FolderBounds.IsLink(path))
+                .Where(path => !FolderBounds.IsIrregular(path))
         )
         {
             try
@@ -134,7 +134,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
         var used = FindUsed([sweep.Root]).Union(named).Select(PathOf).Where(File.Exists).ToList();
         var lists = used.Where(path => Path.GetExtension(path) == UploadedImages.Ending && StoredFile.IsIntact(path));
         var packs = lists.SelectMany(StoredFile.ListPacks).Select(PathOf);
-        foreach (var path in packs.Union(used).Where(path => !FolderBounds.IsLink(path)))
+        foreach (var path in packs.Union(used).Where(path => !FolderBounds.IsIrregular(path)))
         {
             var own = sweep.GetUpload(Path.GetFileName(path));
             if (FileVersion.Of(own) != FileVersion.Of(path) && !StoredFile.IsIntact(own))

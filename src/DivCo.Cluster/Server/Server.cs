@@ -8,7 +8,6 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Training.Children;
-using DivCo.Training.Data.Folders;
 using DivCo.Training.Hardware;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
@@ -97,7 +96,7 @@ internal static class Server
         }
 
         var key = await LoadKey(options, records);
-        options = options with { Trust = await LoadTrust(options, records) };
+        options = options with { Trust = await LoadTrust(options, records, key) };
         progress.Begin(CreatingServices);
         var loading = LoadLibTorch(options, progress);
         await using var app = Build(options, certificates, key, records, progress);
@@ -168,17 +167,16 @@ internal static class Server
     private static async Task<ClusterKey> LoadKey(ServerOptions options, RedisRecords? records) =>
         options switch
         {
-            { OpensRecords: true } => ClusterKey.ReadOrCreate(options.Records),
+            { OpensRecords: true } => ClusterKey.ForRecords(options.Records, LocalKey.Folders()),
             { Tls: null } when records is not null => new(
                 await records.GetOrSet($"{options.Cluster}/{options.Cluster}/key", ClusterKey.CreateToken())
             ),
             _ => new(ClusterKey.CreateToken()),
         };
 
-    private static async Task<Trust> LoadTrust(ServerOptions options, RedisRecords? records)
+    private static async Task<Trust> LoadTrust(ServerOptions options, RedisRecords? records, ClusterKey key)
     {
         var isRun = options.Settings.AllowedSteps is not null;
-        var keyFile = Path.Combine(options.Records, ClusterKey.FileName);
         var secret = options switch
         {
             _ when records is not null => await records.GetOrSet(
@@ -189,10 +187,7 @@ internal static class Server
             // Each job has a new authority. Its machines may not share the user's home.
             { Job: not null, Tls: { } tls } => await File.ReadAllTextAsync(tls.Authority),
             _ when isRun => null,
-            _ when FolderBounds.IsLink(keyFile) || !File.Exists(keyFile) => ClusterKey.CreateToken(),
-
-            // The key itself travels with copied results, but its file's version only survives a move.
-            _ => $"{FileVersion.Of(keyFile)}",
+            _ => key.Token,
         };
         return secret is null ? Trust.User : Trust.ForCluster(options.Layout, secret, addsForUser: isRun);
     }

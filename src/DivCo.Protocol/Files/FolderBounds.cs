@@ -1,10 +1,9 @@
-using System.IO.Enumeration;
-
 namespace DivCo.Protocol;
 
 /// <summary>
 /// The rule for paths that come from a file, a server or a copied folder: they must stay in their folder. Neither their text nor a symbolic link on
-/// their way may lead elsewhere. The folder itself may be a link, because the user has chosen it.
+/// their way may lead elsewhere. The folder itself may be a link, because the user has chosen it. Nor may they lead to a pipe or a device,
+/// which an archive can hold, and which would block its reader.
 /// </summary>
 public static class FolderBounds
 {
@@ -19,11 +18,21 @@ public static class FolderBounds
         return !Path.IsPathRooted(path) && names.Count > 0 && names.TrueForAll(IsName);
     }
 
-    public static bool IsLink(string path) => new FileInfo(path).LinkTarget is not null;
+    /// <summary>Returns true for a link, a pipe, a socket or a device.</summary>
+    public static bool IsIrregular(string path) => IsLink(path) || IsSpecial(path);
+
+    /// <summary>Returns the path of a file that its caller is about to open. It may be a link, or missing.</summary>
+    /// <exception cref="OutsideFolderException">The path leads to a pipe, a socket or a device.</exception>
+    public static string RequireRegular(string path) =>
+        IsSpecial(path)
+            ? throw new OutsideFolderException(
+                $"{HiddenCharacters.Reveal(path)} is a pipe, a socket or a device; remove it, or restore the regular file"
+            )
+            : path;
 
     /// <summary>Returns the full path of something in a folder, which needn't exist.</summary>
     /// <param name="path">A path below the folder: relative to it, or starting with it.</param>
-    /// <exception cref="OutsideFolderException">The path leaves the folder, or has a link.</exception>
+    /// <exception cref="OutsideFolderException">The path leaves the folder, has a link, or is no regular file or folder.</exception>
     public static string Resolve(string folder, string path)
     {
         var root = Path.TrimEndingDirectorySeparator(Path.GetFullPath(folder));
@@ -45,31 +54,27 @@ public static class FolderBounds
             }
         }
 
-        return resolved;
+        return RequireRegular(resolved);
     }
 
-    /// <summary>Like <see cref="Resolve"/>, but also refuses a link anywhere below the path.</summary>
+    /// <summary>Like <see cref="Resolve"/>, but also checks everything below the path.</summary>
     /// <inheritdoc cref="Resolve" path="/param|/exception"/>
     public static string ResolveTree(string folder, string path)
     {
         var tree = Resolve(folder, path);
-        if (Directory.Exists(tree) && FindLink(tree) is { } link)
+        var options = new EnumerationOptions { RecurseSubdirectories = true, AttributesToSkip = FileAttributes.None };
+        var entries = Directory.Exists(tree) ? Directory.EnumerateFileSystemEntries(tree, "*", options) : [];
+        if (entries.FirstOrDefault(IsIrregular) is { } irregular)
         {
-            throw CreateRefusal(link, folder);
+            throw CreateRefusal(RequireRegular(irregular), folder);
         }
 
         return tree;
     }
 
-    private static string? FindLink(string tree)
-    {
-        var options = new EnumerationOptions { RecurseSubdirectories = true, AttributesToSkip = FileAttributes.None };
-        var links = new FileSystemEnumerable<string>(tree, (ref entry) => entry.ToFullPath(), options)
-        {
-            ShouldIncludePredicate = (ref entry) => entry.Attributes.HasFlag(FileAttributes.ReparsePoint),
-        };
-        return links.FirstOrDefault();
-    }
+    private static bool IsLink(string path) => new FileInfo(path).LinkTarget is not null;
+
+    private static bool IsSpecial(string path) => OperatingSystem.IsLinux() && PrivateFolder.IsSpecialFile(path);
 
     private static OutsideFolderException CreateRefusal(string link, string folder) =>
         new(

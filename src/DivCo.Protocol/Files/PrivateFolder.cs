@@ -55,17 +55,32 @@ public static class PrivateFolder
     /// <summary>Returns the effective user id of this process.</summary>
     public static uint UserId() => GetEffectiveUser();
 
+    /// <summary>Returns true if a path leads to a pipe, a socket or a device.</summary>
+    internal static bool IsSpecialFile(string path)
+    {
+        const int ModeAt = 28,
+            KindBits = 0xF000,
+            FolderKind = 0x4000,
+            RegularKind = 0x8000;
+        return ReadStatus(path, flags: 0) is { } status
+            && (BitConverter.ToUInt16(status, ModeAt) & KindBits) is not (FolderKind or RegularKind);
+    }
+
     private static uint? FindOwner(string path)
     {
+        const int NoFollow = 0x100,
+            OwnerAt = 20;
+        return ReadStatus(path, NoFollow) is { } status ? BitConverter.ToUInt32(status, OwnerAt) : null;
+    }
+
+    private static byte[]? ReadStatus(string path, int flags)
+    {
         const int CurrentFolder = -100,
-            NoFollow = 0x100,
-            ModeAndOwner = 0xA,
-            OwnerAt = 20,
+            KindModeAndOwner = 0xB,
             Size = 256;
         var status = new byte[Size];
-        return Status(CurrentFolder, Encoding.UTF8.GetBytes(path + "\0"), NoFollow, ModeAndOwner, status) == 0
-            ? BitConverter.ToUInt32(status, OwnerAt)
-            : null;
+        var code = Status(CurrentFolder, Encoding.UTF8.GetBytes(path + "\0"), flags, KindModeAndOwner, status);
+        return code == 0 ? status : null;
     }
 
     /// <summary>Returns a <c>struct passwd</c>, whose first field is the name. The next call overwrites it.</summary>

@@ -28,7 +28,8 @@ public sealed record RecordsLocation(string Folder, string Host, string Results)
     {
         try
         {
-            var marker = UntrustedJson.Parse<RecordsLocation>(File.ReadAllBytes(MarkerPath(results)), _options);
+            var json = File.ReadAllBytes(FolderBounds.RequireRegular(MarkerPath(results)));
+            var marker = UntrustedJson.Parse<RecordsLocation>(json, _options);
 
             // If the results folder was copied, the note belongs to the original folder, and the copy must not use its records. If the folder was
             // moved, the note is still valid.
@@ -50,7 +51,7 @@ public sealed record RecordsLocation(string Folder, string Host, string Results)
     }
 
     /// <summary>Returns true if the records have a copy of this note. A stranger's note can name any folder, but can't put a copy there.</summary>
-    public bool IsConfirmed() => File.Exists(CopyPath) && File.ReadAllText(CopyPath) == Encode();
+    public bool IsConfirmed() => File.Exists(CopyPath) && File.ReadAllText(FolderBounds.RequireRegular(CopyPath)) == Encode();
 
     private string Encode() => JsonSerializer.Serialize(this, _options) + "\n";
 

@@ -97,9 +97,9 @@ public sealed partial record SweepFolder(string Root)
             foreach (var entry in ListInfos(folder))
             {
                 var relative = Path.GetRelativePath(Root, entry.FullName);
-                if (entry.Attributes.HasFlag(FileAttributes.ReparsePoint) && Deletion.IsOfSweep(relative))
+                if (FolderBounds.IsIrregular(entry.FullName) && Deletion.IsOfSweep(relative))
                 {
-                    Resolve(relative); // throws the error that names the link
+                    Resolve(relative); // throws the error that names it
                 }
                 else if (entry is DirectoryInfo && IsResult(relative))
                 {

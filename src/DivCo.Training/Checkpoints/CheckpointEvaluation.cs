@@ -50,7 +50,7 @@ public sealed record CheckpointEvaluation(
         try
         {
             return
-                file is { Exists: true, Length: <= MaxBytes }
+                file is { Exists: true, Length: > 0 and <= MaxBytes }
                 && UntrustedJson.Parse<CheckpointEvaluation>(File.ReadAllBytes(file.FullName), _json) is var figures
                 && figures.ManifestSha256 == manifestSha256
                 ? figures

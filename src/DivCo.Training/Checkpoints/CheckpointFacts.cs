@@ -1,5 +1,6 @@
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Checkpoints;
 
@@ -45,4 +46,7 @@ public sealed record CheckpointFacts(
 
     /// <inheritdoc cref="CheckpointManifest.Approximation"/>
     public string? Approximation { get; init; }
+
+    /// <summary>Signs the state of a Python step. Null for a built-in task, whose state has only numbers.</summary>
+    public Trust? Trust { get; init; }
 }

@@ -437,7 +437,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             files[name] = DurableFiles.Write(Path.Combine(folder, name), bytes);
         }
 
-        return new CheckpointManifest(
+        var manifest = new CheckpointManifest(
             CheckpointManifest.CurrentFormatVersion,
             facts.TrialId,
             facts.TrialHash,
@@ -467,6 +467,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             RecentLoss = facts.RecentLoss,
             Approximation = facts.Approximation,
         };
+        return manifest with { Seal = facts.Trust?.Sign(manifest.DescribeState()) };
     }
 
     private WrittenCheckpoint Existing(string final, CheckpointManifest wanted)

@@ -112,6 +112,10 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? KeptFrom { get; init; }
 
+    /// <summary>The signature of the process that has trained the state of a Python step. Absent for a built-in task.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public Seal? Seal { get; init; }
+
     /// <summary>True if this release computes the same bits as the one that wrote the checkpoint, so that resuming is exact.</summary>
     [JsonIgnore]
     public bool HasCurrentArithmetic => Arithmetic == CurrentArithmetic;
@@ -139,6 +143,14 @@ public sealed record CheckpointManifest(
                 Encoding.ASCII.GetBytes($"weights={weightsSha256}\noptimizer={optimizerSha256}\nstep={step}\n")
             )
         );
+
+    /// <summary>Returns the part of the checkpoint that a step's Python may only decode with trust: all but the weights.</summary>
+    public CodeInput DescribeState()
+    {
+        var outline = Files.GetValueOrDefault(CheckpointReader.StepFile)?.Sha256;
+        var content = $"state {Files[CheckpointReader.OptimizerFile].Sha256} {outline}";
+        return new($"the state of {TrialId} at step {Step}", content) { Seal = Seal };
+    }
 
     /// <summary>Returns the manifest with <see cref="ContentSha256"/> filled in.</summary>
     internal CheckpointManifest WithContentHash() =>

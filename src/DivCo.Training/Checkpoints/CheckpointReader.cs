@@ -120,7 +120,7 @@ internal static class CheckpointReader
         try
         {
             using var file = new FileStream(
-                path,
+                FolderBounds.RequireRegular(path),
                 FileMode.Open,
                 FileAccess.Read,
                 FileShare.ReadWrite | FileShare.Delete,

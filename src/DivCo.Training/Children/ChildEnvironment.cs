@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Hardware;
 
@@ -73,8 +74,7 @@ public static class ChildEnvironment
         string? python = null
     )
     {
-        python ??= Python;
-        var program = python.Contains('/', StringComparison.Ordinal) ? Path.GetFullPath(python) : python;
+        var program = Programs.Locate(python ?? Python);
         var start = User?.CreateCommand(program, arguments) ?? new ProcessStartInfo(program, arguments);
         start.RedirectStandardInput = true;
         start.RedirectStandardOutput = true;

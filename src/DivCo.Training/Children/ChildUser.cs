@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Globalization;
+using DivCo.Protocol;
 
 namespace DivCo.Training.Children;
 
@@ -36,7 +37,7 @@ public sealed record ChildUser(string Name, uint Id, uint Group, string Home)
         string[] limits = ["--inh-caps=-all", "--ambient-caps=-all", "--no-new-privs"];
 
         // A process can use its working folder, even if it may not enter the folders above.
-        var start = new ProcessStartInfo("setpriv", [.. identity, .. limits, "--", program, .. arguments])
+        var start = new ProcessStartInfo(Programs.Locate("setpriv"), [.. identity, .. limits, "--", program, .. arguments])
         {
             WorkingDirectory = "/",
         };

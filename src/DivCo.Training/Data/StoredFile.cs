@@ -21,6 +21,7 @@ public static class StoredFile
     /// <exception cref="StoredFileException">The stored file is missing or damaged. Reading the stream can throw this too.</exception>
     public static Stream OpenRead(string path)
     {
+        FolderBounds.RequireRegular(path);
         if (!IsStored(path))
         {
             return File.OpenRead(path);
@@ -61,7 +62,7 @@ public static class StoredFile
     {
         try
         {
-            using var file = File.OpenRead(path);
+            using var file = File.OpenRead(FolderBounds.RequireRegular(path));
             return ComputeHash(file, path) == Path.GetFileNameWithoutExtension(path);
         }
         catch (Exception e) when (e is InvalidDataException or FileNotFoundException or DirectoryNotFoundException)

@@ -54,6 +54,7 @@ internal sealed class CheckpointRecorder : IDisposable
             Timeline = history.Timeline,
             RecentLoss = history.RecentLoss,
             PixelsSha256 = run.Replica.Dataset?.PixelsSha256,
+            Trust = run.Replica.Config.Step?.Trust,
         };
 
     /// <summary>Copies the current state and queues it for writing. The caller has made sure that it has no <see cref="Divergence"/>.</summary>

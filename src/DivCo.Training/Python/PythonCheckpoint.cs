@@ -1,6 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
@@ -10,6 +11,31 @@ public static class PythonCheckpoint
 {
     /// <summary>Returns true if a folder has the checkpoint of a Python step.</summary>
     public static bool Exists(string folder) => File.Exists(Path.Combine(folder, CheckpointReader.StepFile));
+
+    /// <summary>Throws unless a step may decode a checkpoint's state. Call it before a step's Python gets the optimizer's file.</summary>
+    /// <exception cref="ChildException">The state isn't trusted. Unlike damage, that never makes a trial go back to an earlier checkpoint.</exception>
+    internal static void RequireTrust(CheckpointManifest manifest, TrainingConfig config)
+    {
+        if (config.Step!.Trust.FindRefusal([manifest.DescribeState()]) is { } refusal)
+        {
+            throw ChildException.Missing(refusal);
+        }
+    }
+
+    /// <summary>Returns the state of the checkpoint in a folder. Null if it's no readable checkpoint of a Python step.</summary>
+    public static CodeInput? FindState(string folder)
+    {
+        try
+        {
+            return Exists(folder)
+                ? CheckpointReader.ReadManifest(folder, trialHash: null, anyName: true).Manifest.DescribeState()
+                : null;
+        }
+        catch (CheckpointException)
+        {
+            return null;
+        }
+    }
 
     /// <exception cref="CheckpointException">The checkpoint's step.json is missing or damaged.</exception>
     public static TrainedNetworks ReadNetworks(WrittenCheckpoint checkpoint)

@@ -283,7 +283,7 @@ public sealed class PythonReplica : Replica
     {
         using var files = checkpoint is null
             ? PythonStepCheckpoint.Share(Step, _state.ListFrozen(), FetchFiles())
-            : PythonStepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest);
+            : PythonStepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest, Config);
         return checkpoint is null ? _state.LendFiles(Use, abort) : Use();
 
         T Use() => PythonStepSampler.Use(Python, files, new(Config, _host, example, abort), use);
@@ -339,6 +339,7 @@ public sealed class PythonReplica : Replica
         var folder = Path.GetFullPath(path, checkpoints.Root);
         var outline = PythonStepOutline.Read(folder, manifest);
         using var files = StateFiles.Read(folder, manifest, _state.Copies);
+        PythonCheckpoint.RequireTrust(manifest, Config);
 
         if (WaitsForShards)
         {

@@ -19,6 +19,7 @@ internal sealed class PythonSource(string folder, string origin, TrainingConfig 
     /// <summary>Copies the checkpoint's values into a state that has its initial values. Returns a message that says which tensors it took.</summary>
     public string CopyTo(PythonState state)
     {
+        PythonCheckpoint.RequireTrust(Manifest, Config);
         using var files = StateFiles.Read(Folder, Manifest, state.Copies);
         var tensors = state.ListTensors(files);
         var history = Continue(tensors, state.Python.Settings.GetOptimizer);

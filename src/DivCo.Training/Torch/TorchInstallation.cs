@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
+using DivCo.Protocol;
 using DivCo.Training.Hardware;
 
 namespace DivCo.Training.Torch;
@@ -22,7 +23,8 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     private const string Main = "libtorch_cpu.so";
     private const string Advice = "run 'divco install-torch', which installs PyTorch 2.10 only for divco";
     private const string FindTorchCode =
-        "import importlib.util as u; s = u.find_spec('torch'); print(s.submodule_search_locations[0] if s else '')";
+        "import sys; sys.path[:] = filter(None, sys.path); "
+        + "import importlib.util as u; s = u.find_spec('torch'); print(s.submodule_search_locations[0] if s else '')";
     private const int BindNow = 2;
 
     // TorchSharp's native library was compiled with the headers of this version, and this folder's classes rely on its internals.
@@ -315,8 +317,9 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
         try
         {
             using var process = Process.Start(
-                new ProcessStartInfo("python3", ["-c", FindTorchCode])
+                new ProcessStartInfo(Programs.Locate("python3"), ["-c", FindTorchCode])
                 {
+                    Environment = { [Programs.SafePathVariable] = "1" },
                     RedirectStandardOutput = true,
                     RedirectStandardError = true,
                 }

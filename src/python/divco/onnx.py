@@ -51,7 +51,9 @@ _LARGER = (2, 3, 4)  # a factor for each axis; they differ, so that the exporter
 
 
 @switches.default_to_host()
-def export(folder: str | os.PathLike[str], step: nn.Module | None = None) -> list[pathlib.Path]:
+def export(
+    folder: str | os.PathLike[str], step: nn.Module | None = None, *, trust_code: bool = False
+) -> list[pathlib.Path]:
     """Writes ONNX files into a folder from `divco export`, and returns their paths.
 
     A built-in task gives generator.onnx, or a_to_b.onnx and b_to_a.onnx. The batch size is free. So are height and
@@ -61,6 +63,7 @@ def export(folder: str | os.PathLike[str], step: nn.Module | None = None) -> lis
         step: For a trial with your own step, a module like the trained one. It stays as it was. Each network that
             its method `sample` calls gives a file such as G.onnx, with the folder's weights and state, as `sample`
             uses them. See `export_network`.
+        trust_code: As for `divco.load_export`.
 
     Raises ValueError if the folder isn't such an export, and RuntimeError if ONNX Runtime computes other images than
     PyTorch.
@@ -75,7 +78,7 @@ def export(folder: str | os.PathLike[str], step: nn.Module | None = None) -> lis
                 f"{folder} has the weights of your own step, but not its code; "
                 f"in Python, call divco.onnx.export({str(folder)!r}, step)"
             )
-        return _export_step(folder, step)
+        return _export_step(folder, step, trust_code)
     if step is not None:
         raise ValueError(f"{folder} is the export of a built-in task; remove the argument step")
 
@@ -136,8 +139,8 @@ class _Use:
     weights: dict[str, Tensor]
 
 
-def _export_step(folder: pathlib.Path, step: nn.Module) -> list[pathlib.Path]:
-    export = Export(folder, str(folder))
+def _export_step(folder: pathlib.Path, step: nn.Module, trust_code: bool) -> list[pathlib.Path]:
+    export = Export(folder, str(folder), trust_code)
     with borrow(step), export.load([step], networks={}, searched={}):
         with borrow(step):
             uses = _watch_sample(step.eval(), export.facts["row"])

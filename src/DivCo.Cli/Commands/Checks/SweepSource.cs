@@ -60,8 +60,7 @@ internal sealed record SweepSource(ParseResult CommandLine, SweepDraft Given, Im
     )
     {
         var source = await ReadAsync(arguments, terminal, cancel, foundStep);
-        var trustsCode = arguments.GetValue(Arguments.TrustCode);
-        var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), trustsCode, terminal, cancel);
+        var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), terminal, cancel);
         return source with { Given = packed };
     }
 

@@ -4,6 +4,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
@@ -171,6 +172,7 @@ internal static class AnyStep
             }
             else if (source is not null)
             {
+                SweepTrust.AcceptState(source, trial.CommandLine);
                 recomputation.StartFrom(source, spec.Origin);
             }
 

@@ -83,6 +83,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                         terminal.WriteRemark(warning);
                     }
 
+                    SweepTrust.AcceptState(folder, arguments);
                     use(checkpoint with { Sweep = sweep, DownloadedReads = reads, Warn = terminal.WriteRemark });
                     return ExitCode.Ok;
                 },
@@ -140,7 +141,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             }
 
             // Don't rely on the trial's settings until Verify has checked this file against the manifest.
-            var (trial, unknown) = TrialFile.ReadKnown(File.ReadAllText(file));
+            var (trial, unknown) = TrialFile.ReadKnown(File.ReadAllText(FolderBounds.RequireRegular(file)));
             var checkpoints = new CheckpointFolder(Path.GetDirectoryName(folder)!);
             var hash = unknown is null ? TrialHash.Of(trial) : null;
             var manifest = checkpoints.Verify(folder, hash, anyName: true);

@@ -160,6 +160,7 @@ internal sealed class OfflineTrial(
             await transfer.DownloadReadsAsync(Sweep.Id, path, _downloads);
         }
 
+        SweepTrust.AcceptState(path, arguments);
         return new CheckpointFolder(path).Find(path, Trial.TrialHash);
     }
 

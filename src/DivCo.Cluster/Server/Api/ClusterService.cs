@@ -75,7 +75,8 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
     public override Task<Access> GetAccess(GetAccessRequest request, ServerCallContext context)
     {
         var caller = AccessGate.CallerOf(context.GetHttpContext());
-        return Task.FromResult(new Access { Name = caller.Name, Role = caller.Role.ToString().ToLowerInvariant() });
+        var role = caller.Role.ToString().ToLowerInvariant();
+        return Task.FromResult(new Access { Name = caller.Name, Role = role, Signer = options.Trust.Signer });
     }
 
     private static QueuedTrial Describe(WaitingTrial trial) =>

@@ -38,7 +38,7 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
         }
 
         var source = sent is null
-            ? await Verify((await Find(trial.StartFrom)).Choose().Path)
+            ? await Verify((await Find(trial.StartFrom)).Choose())
             : await Assemble(sent, trial.StartFrom);
         var origin = SourceCheckpoint.OriginOf(source.Manifest);
         if (trial.HasOrigin && trial.Origin != origin)
@@ -66,6 +66,14 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
         {
             throw Refuse(e.Message);
         }
+    }
+
+    private static async Task<WrittenCheckpoint> Verify(Checkpoint listed)
+    {
+        var found = await Verify(listed.Path);
+        return found.Manifest.StateSha256 == listed.StateSha256
+            ? found
+            : throw Refuse($"{listed.Path} isn't the checkpoint that {listed.TrialId} wrote; restore it, or name another step");
     }
 
     private static async Task<WrittenCheckpoint> Verify(string checkpoint, string advice = "")

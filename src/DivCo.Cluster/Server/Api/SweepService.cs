@@ -5,6 +5,7 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Python;
 using DivCo.Training.Settings;
 using Grpc.Core;
 
@@ -68,6 +69,14 @@ internal sealed class SweepService(
         }
 
         options.Trust.Admit(CodeInput.List(spec));
+
+        // Only somebody who may run code can vouch for a state.
+        var vouches = spec.Trial.HasStep && (sent is not null || request.TrustCode);
+        if (vouches && source is not null && PythonCheckpoint.FindState(source) is { } state)
+        {
+            options.Trust.Add([state]);
+        }
+
         Traces.Name($"submit {id}");
         var submitted = await GetCoordinator(id)
             .Submit(known, requester, Traces.Current, request.Inexact, source, call?.Encode());

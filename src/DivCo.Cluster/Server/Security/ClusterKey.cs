@@ -3,17 +3,18 @@ using System.Security.Cryptography;
 using System.Text;
 using DivCo.Cluster.Storage;
 using DivCo.Protocol;
+using DivCo.Training.Data.Folders;
 
 namespace DivCo.Cluster.Server;
 
 /// <summary>
-/// The cluster's secret key, created when the cluster starts for the first time. Other users of the same machine can reach loopback ports too, so
+/// The cluster's secret key. Other users of the same machine can reach loopback ports too, so
 /// only somebody who can read the key counts as the cluster's owner. Servers use the key to authenticate to each other. Clients use it to
 /// authenticate to an API that only the server's own user can access.
 /// </summary>
 internal sealed class ClusterKey(string token)
 {
-    public const string FileName = "key";
+    private const string FileName = "servers";
 
     private readonly byte[] _header = Encoding.UTF8.GetBytes($"Bearer {token}");
 
@@ -22,35 +23,16 @@ internal sealed class ClusterKey(string token)
     public static string CreateToken() => AccessToken.Create(RandomNumberGenerator.GetBytes(32));
 
     /// <summary>
-    /// Reads the key in a records folder, and creates a key if the folder has none. If several servers start at once, all use the same key.
+    /// Returns the key of this user's servers with some records. It comes from a secret among the user's keys, so the records can't supply it. A
+    /// moved folder keeps its inode, and so its key, but a copy gets another.
     /// </summary>
-    public static ClusterKey ReadOrCreate(string folder)
+    /// <param name="keyFolders">See <see cref="LocalKey.Folders"/>.</param>
+    public static ClusterKey ForRecords(string records, IEnumerable<string> keyFolders)
     {
-        var path = Path.Combine(folder, FileName);
-        if (!File.Exists(path))
-        {
-            try
-            {
-                AtomicFile.Write(path, CreateToken() + "\n", AtomicFile.Private, overwrite: false);
-            }
-            catch (IOException) when (File.Exists(path))
-            {
-                // Another server was faster.
-            }
-        }
-
-        if (File.GetUnixFileMode(path) != AtomicFile.Private)
-        {
-            File.SetUnixFileMode(path, AtomicFile.Private);
-        }
-
-        // Anybody could guess an empty or cut-off key.
-        var token = File.ReadAllText(path).Trim();
-        return token.Length >= CreateToken().Length
-            ? new ClusterKey(token)
-            : throw new FolderStoreException(
-                $"the key in {path} is damaged: it has only {token.Length} characters; stop all servers and remove the file, then they create a new key"
-            );
+        // If the user can keep no secret, only this server has the key.
+        var secret = keyFolders.Select(TryReadSecret).FirstOrDefault(found => found is not null) ?? CreateToken();
+        var inode = BitConverter.GetBytes(FileVersion.Of(records).Inode);
+        return new(AccessToken.Create(HMACSHA256.HashData(Encoding.UTF8.GetBytes(secret), inode)));
     }
 
     /// <summary>Returns whether a call comes from this machine and has the key.</summary>
@@ -79,6 +61,40 @@ internal sealed class ClusterKey(string token)
     {
         var refusals = LocalKey.Folders().Select(folder => SaveIn(folder, port)).ToList();
         return refusals.Contains(null) ? null : string.Join("; ", refusals);
+    }
+
+    /// <summary>Reads the secret in a folder of keys, and creates it if it's missing. Null if the folder can't be used.</summary>
+    private static string? TryReadSecret(string folder)
+    {
+        var path = Path.Combine(folder, FileName);
+        try
+        {
+            LocalKey.CreateFolder(folder);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+
+        try
+        {
+            if (!File.Exists(path))
+            {
+                AtomicFile.Write(path, CreateToken() + "\n", AtomicFile.Private, overwrite: false);
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The folder is read-only, or another server was faster.
+        }
+
+        // Anybody could guess an empty or cut-off secret.
+        var secret = File.Exists(path) ? File.ReadAllText(path).Trim() : null;
+        return secret?.Length < CreateToken().Length
+            ? throw new FolderStoreException(
+                $"the key in {path} is damaged: it has only {secret.Length} characters; stop all servers and remove the file, then they create a new key"
+            )
+            : secret;
     }
 
     private string? SaveIn(string folder, int port)

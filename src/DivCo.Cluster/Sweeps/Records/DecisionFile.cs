@@ -33,7 +33,7 @@ internal sealed class DecisionFile(SweepFolder folder, ILogger log)
     {
         try
         {
-            using var file = File.OpenHandle(_path, share: FileShare.ReadWrite | FileShare.Delete);
+            using var file = File.OpenHandle(FolderBounds.RequireRegular(_path), share: FileShare.ReadWrite | FileShare.Delete);
             var length = RandomAccess.GetLength(file);
             var end = new byte[Math.Min(length, EndBytes)];
             RandomAccess.Read(file, end, length - end.Length);
@@ -57,7 +57,7 @@ internal sealed class DecisionFile(SweepFolder folder, ILogger log)
     public SweepBatch? ReadLast()
     {
         // A killed server may leave an unfinished last line.
-        var lines = File.Exists(_path) && !FolderBounds.IsLink(_path) ? File.ReadLines(_path).TakeLast(2) : [];
+        var lines = File.Exists(_path) && !FolderBounds.IsIrregular(_path) ? File.ReadLines(_path).TakeLast(2) : [];
         return lines.Reverse().Select(TryParse).FirstOrDefault(batch => batch is not null);
     }
 
@@ -72,9 +72,9 @@ internal sealed class DecisionFile(SweepFolder folder, ILogger log)
 
         try
         {
-            if (FolderBounds.IsLink(_path))
+            if (FolderBounds.IsIrregular(_path))
             {
-                throw new InvalidDataException("it's a link");
+                throw new InvalidDataException("it's a link, a pipe or a device");
             }
 
             return File.Exists(_path) && ReadBatches() is [_, ..] batches ? Combine(batches) : null;

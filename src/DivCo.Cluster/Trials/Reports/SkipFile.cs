@@ -12,7 +12,7 @@ internal static class SkipFile
     /// <summary>Reads the skips. Empty if the file is missing, a link or too large. Leaves out damaged lines.</summary>
     public static IReadOnlyList<TrialSkip> Read(string path)
     {
-        if (new FileInfo(path) is not { Exists: true, LinkTarget: null, Length: <= MaxBytes })
+        if (new FileInfo(path) is not { Exists: true, LinkTarget: null, Length: > 0 and <= MaxBytes })
         {
             return [];
         }

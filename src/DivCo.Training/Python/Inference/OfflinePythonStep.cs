@@ -41,7 +41,7 @@ public sealed class OfflinePythonStep : IDisposable
             where tensor.Shape.Aggregate(1.0, (values, side) => values * side) <= MaxValues
             select new TensorField(tensor.Name, [.. tensor.Shape], IsInteger: false),
         ];
-        _checkpoint = PythonStepCheckpoint.Read(folder, manifest);
+        _checkpoint = PythonStepCheckpoint.Read(folder, manifest, config);
         try
         {
             _step = PythonStep.Open(config, host, loadsData, host.Kill);

@@ -1,12 +1,13 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
 
 /// <summary>A state of a Python step from which to make samples, with its verified weights in memory.</summary>
 /// <param name="Step">Number of completed steps.</param>
 /// <param name="Frozen">The checksums of the tensors that the training hasn't changed. <paramref name="Weights"/> may lack them.</param>
-/// <param name="OpenOptimizer">Returns the file with the extra state. It may throw a <see cref="CheckpointException"/>.</param>
+/// <param name="OpenOptimizer">Returns the file with the extra state. It may throw a <see cref="CheckpointException"/>, and needs trust.</param>
 internal sealed record PythonStepCheckpoint(
     int Step,
     IReadOnlyDictionary<string, string> Frozen,
@@ -15,12 +16,16 @@ internal sealed record PythonStepCheckpoint(
 ) : IDisposable
 {
     /// <exception cref="CheckpointException">A file is missing or damaged.</exception>
-    public static PythonStepCheckpoint Read(string folder, CheckpointManifest manifest) =>
+    public static PythonStepCheckpoint Read(string folder, CheckpointManifest manifest, TrainingConfig config) =>
         new(
             manifest.Step,
             PythonStepOutline.Read(folder, manifest).Frozen,
             TensorFile.Read(folder, CheckpointReader.WeightsFile, manifest),
-            () => TensorFile.Read(folder, CheckpointReader.OptimizerFile, manifest)
+            () =>
+            {
+                PythonCheckpoint.RequireTrust(manifest, config);
+                return TensorFile.Read(folder, CheckpointReader.OptimizerFile, manifest);
+            }
         );
 
     /// <summary>Returns a state in memory. Its files must stay open until the result is disposed.</summary>

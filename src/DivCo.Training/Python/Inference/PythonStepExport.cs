@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using DivCo.Protocol;
@@ -61,6 +62,13 @@ public sealed partial record PythonStepExport(
         }
 
         var names = parts.Select(file => file.Key).ToList();
+        if (parts.Contains(StateFile) && Trust.User.FindRefusal([manifest.DescribeState()]) is null)
+        {
+            // Without this mark, weights.py loads only the tensors.
+            using var state = File.OpenRead(Path.Combine(folder, $"{StateFile}.safetensors"));
+            Trust.TryAddForUser(new(StateFile, $"exported {Convert.ToHexStringLower(SHA256.HashData(state))}"));
+        }
+
         var facts = new Facts(
             PythonStepSettings.ListNumbers(config.Spec),
             outline.Numbers,

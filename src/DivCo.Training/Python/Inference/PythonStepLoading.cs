@@ -21,6 +21,11 @@ public static class PythonStepLoading
     )
     {
         var outline = PythonStepOutline.Read(checkpoint, manifest);
+        if (outline.HasDeclaredState)
+        {
+            PythonCheckpoint.RequireTrust(manifest, config);
+        }
+
         using var bundle = File.OpenHandle(config.Step!.File);
         var loading = new
         {

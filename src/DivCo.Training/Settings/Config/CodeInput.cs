@@ -4,11 +4,17 @@ using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Training.Settings;
 
-/// <summary>A part of a sweep that decides what it runs: a bundle, an argument of its step, or a stored file. The last two can name any function.</summary>
+/// <summary>A part of a sweep that decides what it runs: a bundle, an argument of its step, a stored file, or the state in a checkpoint.</summary>
 /// <param name="Title">Its name in a message.</param>
 /// <param name="Content">The text that <see cref="Trust"/> remembers. For a bundle, its hash. Null for code that only has a name, which is never trusted.</param>
 public sealed record CodeInput(string Title, string? Content)
 {
+    /// <summary>The signature of the content's writer. Null if it has none.</summary>
+    public Seal? Seal { get; init; }
+
+    /// <summary>Returns the input that stands for all states with the seal of a signer.</summary>
+    public static CodeInput ForSigner(string signer) => new("a signer", $"signer {signer}");
+
     /// <summary>Lists the code, the arguments and the Python of a spec, both fixed and searched. All other settings only reach divco's own code, or are numbers.</summary>
     public static IEnumerable<CodeInput> List(SweepSpec spec)
     {

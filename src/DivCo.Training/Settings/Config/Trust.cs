@@ -6,7 +6,8 @@ namespace DivCo.Training.Settings;
 
 /// <summary>
 /// The <see cref="CodeInput"/>s that may run: those that a user has given or allowed, and the files that their steps have read. Each is an empty
-/// file that's named after a hash of its content. So a sweep stays trusted wherever it goes, until somebody changes it.
+/// file that's named after a hash of its content. A checkpoint's state has a <see cref="Seal"/> instead, whose signer has such a file.
+/// So a sweep stays trusted wherever it goes, until somebody changes it.
 /// </summary>
 public sealed record Trust
 {
@@ -20,7 +21,12 @@ public sealed record Trust
 
     public static Trust User { get; } = new();
 
+    /// <summary>The public key in the seals of this process. All servers of a cluster have the same, unless they belong to a run.</summary>
+    public string Signer => Seal.Create(SigningSecret, text: "").Signer;
+
     private static Marks UserMarks => new(Path.Combine(UserFolder, "trusted"), Secret: "");
+
+    private string SigningSecret { get; init; } = RandomNumberGenerator.GetHexString(64);
 
     private Marks? ClusterMarks { get; init; }
 
@@ -30,13 +36,18 @@ public sealed record Trust
     /// <param name="secret">A text that the cluster's servers share, and that copied results can't bring along.</param>
     /// <param name="addsForUser">False if others can submit sweeps, which the server's user must not trust.</param>
     public static Trust ForCluster(ResultsLayout results, string secret, bool addsForUser) =>
-        new() { ClusterMarks = new(results.GetUpload("trusted"), secret), AddsForUser = addsForUser };
+        new()
+        {
+            ClusterMarks = new(results.GetUpload("trusted"), secret),
+            AddsForUser = addsForUser,
+            SigningSecret = addsForUser ? User.SigningSecret : secret, // a killed job leaves its secret in the results
+        };
 
     public static string GetBundlePath(string sha256) => Path.Combine(UserFolder, $"{sha256}.zip");
 
     /// <summary>Returns why the first untrusted input must not run. Null if all are trusted.</summary>
     public string? FindRefusal(IEnumerable<CodeInput> inputs) =>
-        inputs.Distinct().FirstOrDefault(input => input.Content is null || !Has(input.Content)) is { } untrusted
+        inputs.Distinct().FirstOrDefault(input => !Has(input)) is { } untrusted
             ? $"{Violation.Shorten(HiddenCharacters.Reveal(untrusted.Title))} isn't known to be yours, and could run any code; "
                 + "if you trust all who had this sweep, open or resume it with --trust-code (in Python: trust_code=True)"
             : null;
@@ -56,6 +67,23 @@ public sealed record Trust
     /// <summary>Like <see cref="Add"/>, but only for the cluster's servers.</summary>
     public void Admit(IEnumerable<CodeInput> inputs) => ClusterMarks?.Add(inputs);
 
+    /// <summary>Signs a state that this process has trained. From now on, its user and its cluster trust all that it signs.</summary>
+    public Seal Sign(CodeInput state)
+    {
+        var seal = Seal.Create(SigningSecret, state.Content!);
+        ClusterMarks?.TryAdd(CodeInput.ForSigner(seal.Signer));
+        TryAddForUser(CodeInput.ForSigner(seal.Signer));
+        return seal;
+    }
+
+    /// <summary>Trusts an input unless the user's folder can't be written. That must not cost trained work, and --trust-code makes up for it.</summary>
+    public static void TryAddForUser(CodeInput input) => UserMarks.TryAdd(input);
+
+    private bool Has(CodeInput input) =>
+        input.Content is { } content && (Has(content) || (input.Seal is { } seal && Has(seal) && seal.Covers(content)));
+
+    private bool Has(Seal seal) => Has(CodeInput.ForSigner(seal.Signer).Content!) || seal.Signer == Signer;
+
     private bool Has(string content) =>
         (UploadName.IsHash(content) && File.Exists(GetBundlePath(content)))
         || UserMarks.Has(content)
@@ -72,6 +100,15 @@ public sealed record Trust
                 Directory.CreateDirectory(Folder, AtomicFile.Private | UnixFileMode.UserExecute);
                 AtomicFile.Write(GetPath(content), "");
             }
+        }
+
+        public void TryAdd(CodeInput input)
+        {
+            try
+            {
+                Add([input]);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException) { }
         }
 
         private string GetPath(string content)

@@ -31,7 +31,7 @@ from torch import nn
 from divco._bundle import command_line, digests, pickling, script_names
 from divco._bundle.module_variables import compare_variables, describe_variables
 from divco._bundle.reads import Reads
-from divco._bundle.sources import BundledSources, is_own, remember_lines
+from divco._bundle.sources import BundledSources, hide_modules, is_own, list_owners, remember_lines
 from divco._core import messages, switches
 from divco._core.arguments import decode_all
 from divco._core.errors import MissingError, StepError
@@ -175,6 +175,23 @@ class Bundle:
         folder = self._contents["folder"]
         return self.reads.project + text.removeprefix(folder) if f"{text}/".startswith(f"{folder}/") else text
 
+    def _is_original(self, folder: str) -> bool:
+        """Returns False if a folder is gone, or if another user has put one in its place, as anybody can below /tmp."""
+        owners = {0, os.geteuid(), *self._contents.get("owners", [])}
+        return os.access(folder, os.R_OK | os.X_OK) and list_owners(folder) <= owners
+
+    def _list_foreign(self) -> set[str]:
+        """Returns the folders that stand in for those of the project, and all above them.
+
+        A download can look like a project. So they supply data, but no module, unless the user has them on sys.path.
+        """
+        contents = self._contents
+        packed = {contents["folder"], *contents["path"], *map(os.path.dirname, contents["sources"])}
+        found = [pathlib.Path(self._relocate(one)).resolve() for one in packed if not self._is_original(one)]
+        foreign = {str(one) for folder in found for one in (folder, *folder.parents)}
+        chosen = [*filter(os.path.isabs, sys.path), *filter(self._is_original, packed)]
+        return foreign - set(map(os.path.realpath, chosen))
+
     def _install(self) -> None:
         contents = self._contents
         texts = {path: self._archive.read(f"sources/{index}") for index, path in enumerate(contents["sources"])}
@@ -187,12 +204,18 @@ class Bundle:
             for name, module in contents["modules"].items()
         }
         placed = {places.find_file(path): text for path, text in texts.items()}
-        BundledSources(placed, modules, self.reads.add_source).install()
+        foreign = self._list_foreign()
+        hide_modules(foreign)
+
+        def admit(path: str) -> bool:
+            return os.path.realpath(os.path.dirname(path)) not in foreign and self.reads.add_source(path)
+
+        BundledSources(placed, modules, admit).install()
         for index, file in enumerate(contents["cells"]):
             remember_lines(self._relocate(file), self._archive.read(f"cells/{index}").decode())
 
-        sys.path[:0] = [places.find_folder(folder) for folder in contents["path"]]
-        sys.path += contents.get("fallback_path", [])
+        sys.path[:0] = [one if self._is_original(one) else places.find_copy(one) for one in contents["path"]]
+        sys.path += filter(self._is_original, contents.get("fallback_path", []))
         folder = places.find_folder(contents["folder"])
         os.makedirs(folder, exist_ok=True)
         os.chdir(folder)
@@ -307,7 +330,7 @@ def _find_project(folder: str, files: Iterable[str], results: str | None) -> str
     """Returns the place of the folder in which a step was packed. None if this machine doesn't have it.
 
     If it has moved, it's the nearest folder above the results with one of its files, or else the working folder.
-    The step imports modules from there, and a download can look like a project. So the user must be working in it.
+    The step reads files there, and a download can look like a project. So the user must be working in it.
     """
     if os.access(folder, os.R_OK | os.X_OK):
         return folder
@@ -344,8 +367,10 @@ class _Places:
         return os.path.join(self.find_folder(folder), name)
 
     def find_folder(self, path: str) -> str:
-        if os.access(self._relocate(path), os.R_OK | os.X_OK):
-            return self._relocate(path)
+        relocated = self._relocate(path)
+        return relocated if os.access(relocated, os.R_OK | os.X_OK) else self.find_copy(path)
+
+    def find_copy(self, path: str) -> str:
         self._copy = self._copy or self._write_copy()
         return self._copy + path
 

@@ -76,6 +76,13 @@ def find_cache() -> str:
     return os.path.abspath(os.environ.get("DIVCO_CACHE") or os.path.join(caches, "divco"))
 
 
+def find_store() -> pathlib.Path:
+    """Returns the folder with all that the user trusts: see Trust.cs."""
+    data = os.environ.get("XDG_DATA_HOME", "")
+    data = data if os.path.isabs(data) else os.path.expanduser("~/.local/share")
+    return pathlib.Path(os.path.abspath(os.environ.get("DIVCO_STEPS") or f"{data}/divco/steps"))
+
+
 def hash_libraries(names: Iterable[str]) -> dict[str, str]:
     """Returns a digest of each library outside Python's own, without importing it."""
     return {name: _hash_library(name) for name in sorted(set(names) - sys.stdlib_module_names)}

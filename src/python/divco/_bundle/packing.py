@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import functools
+import importlib.util
 import json
 import linecache
 import os
@@ -28,8 +29,8 @@ from typing import IO, Any
 import torch
 from torch import nn
 
-from divco._bundle import bundle, command_line, pickling, sources, trust
-from divco._bundle.digests import hash_libraries, hash_stream, hash_value
+from divco._bundle import bundle, command_line, pickling, sources
+from divco._bundle.digests import find_store, hash_libraries, hash_stream, hash_value
 from divco._bundle.identity import CODE, DATA_TENSORS, Identity
 from divco._bundle.module_variables import describe_variables
 from divco._bundle.own_modules import OwnModules
@@ -67,7 +68,6 @@ class Request:
         data: The Dataset or divco.Data that goes into the bundle.
         is_step: False for a metric or a network for features, which is packed in the same way.
         has_arguments: True if the caller of divco.run has arguments on its command line.
-        is_trusted: False if a sweep file has named the step, and the user hasn't added --trust-code.
         switches: The switches of the caller of divco.run, as JSON. None for those of this process.
     """
 
@@ -75,7 +75,6 @@ class Request:
     data: Any = None
     is_step: bool = True
     has_arguments: bool = False
-    is_trusted: bool = True
     switches: str | None = None
 
 
@@ -100,8 +99,6 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             if imported_files is None:
                 stack.enter_context(_sparing_caller())
             with command_line.guard(request.has_arguments):
-                if not request.is_trusted:
-                    trust.check_target(request.step, module, request.is_step)
                 target = bundle.import_target(module, attribute, name)
             identity.add("step", f"{module}:{attribute}")
             identity.modules.add(module)
@@ -129,6 +126,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "folder": folder,
         "path": [folder for folder in path if not _is_of_environment(folder)],
         "fallback_path": [folder for folder in path if _is_of_environment(folder)],
+        "owners": sorted({owner for place in (folder, *path, *own.texts) for owner in sources.list_owners(place)}),
         "module": module,
         "attribute": attribute,
         "modules": own.modules,
@@ -159,16 +157,20 @@ def _name(step: Any) -> str:
 
 @contextlib.contextmanager
 def _extended_path(step: Any) -> Iterator[tuple[str | None, str | None]]:
-    """Makes the module of a step such as /home/me/train.py:Step importable. Yields its name and the attribute."""
+    """Makes the module of a step such as /home/me/train.py:Step importable. Yields its name and the attribute.
+
+    The working folder may hold a stranger's files. So it only supplies modules if the step is one of its own.
+    """
     if not isinstance(step, str):
         yield None, None
         return
 
     module, _, attribute = step.rpartition(":")
     before = list(sys.path)
-    sys.path.insert(0, os.getcwd())
     if module.endswith(".py"):
         file = pathlib.Path(module)
+        if file.resolve().is_relative_to(os.getcwd()):
+            sys.path.insert(0, os.getcwd())
         root = file.parent
         while (root / "__init__.py").is_file() and root.name.isidentifier():
             root = root.parent
@@ -176,10 +178,16 @@ def _extended_path(step: Any) -> Iterator[tuple[str | None, str | None]]:
         sys.path.insert(0, str(root))
         sys.path.append(str(file.parent))
         _check_module_name(module, file)
+    elif not _is_installed(module.partition(".")[0]):
+        sys.path.insert(0, os.getcwd())
     try:
         yield module, attribute
     finally:
         sys.path[:] = before
+
+
+def _is_installed(package: str) -> bool:
+    return package in sys.modules or importlib.util.find_spec(package) is not None
 
 
 @contextlib.contextmanager
@@ -299,9 +307,7 @@ class _Store:
     """The bundles that this user has packed. The program runs a bundle from here without asking."""
 
     def __init__(self) -> None:
-        data = os.environ.get("XDG_DATA_HOME", "")
-        data = data if os.path.isabs(data) else os.path.expanduser("~/.local/share")
-        self.folder = pathlib.Path(os.path.abspath(os.environ.get("DIVCO_STEPS") or f"{data}/divco/steps"))
+        self.folder = find_store()
 
     def find(self, key: str) -> str | None:
         """Returns the SHA-256 of the bundle with a key. None if there is none, or if it's damaged."""

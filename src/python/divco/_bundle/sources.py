@@ -11,7 +11,7 @@ import os
 import pathlib
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from types import CodeType, FrameType
 from typing import Any
 
@@ -51,6 +51,28 @@ def _has_installed_packages(folder: str) -> bool:
         return any(name.endswith(".dist-info") for name in os.listdir(folder)) and not os.path.samefile(folder, ".")
     except OSError:
         return False
+
+
+def list_owners(path: str) -> set[int]:
+    """Returns the users who own a path, or a folder or a link on the way to it."""
+    ways = (pathlib.Path(path), pathlib.Path(os.path.realpath(path)))
+    return {part.lstat().st_uid for way in ways for part in (way, *way.parents) if os.path.lexists(part)}
+
+
+def hide_modules(folders: Collection[str]) -> None:
+    """Makes Python find no module in some folders, even if a step's code puts them on sys.path.
+
+    Args:
+        folders: Absolute paths without links.
+    """
+
+    def create_finder(folder: str) -> importlib.machinery.FileFinder:
+        if os.path.realpath(folder) not in folders:
+            raise ImportError  # Python then asks its next hook
+        return importlib.machinery.FileFinder(folder)  # it has no loaders
+
+    sys.path_hooks.insert(0, create_finder)
+    sys.path_importer_cache.clear()
 
 
 class Caller(enum.Enum):
@@ -147,4 +169,4 @@ class BundledSources:
 
     def _is_generated(self, path: str) -> bool:
         """Some libraries write a module into a temporary folder, and then import it."""
-        return os.path.exists(path) and os.path.getmtime(path) >= self._installed_at - 1  # file times are coarse
+        return os.path.exists(path) and os.path.getctime(path) >= self._installed_at - 1  # file times are coarse

@@ -156,6 +156,8 @@ def preserve_process(device: str) -> Iterator[None]:
 
         stack.callback(os.chdir, os.getcwd())
         stack.callback(_refill, sys.path, list(sys.path))
+        stack.callback(sys.path_importer_cache.clear)
+        stack.callback(_refill, sys.path_hooks, list(sys.path_hooks))
         stack.callback(_refill, sys.meta_path, list(sys.meta_path))
         stack.enter_context(mock.patch.dict(os.environ))
         stack.enter_context(mock.patch.dict(steps.trial_numbers, clear=True))

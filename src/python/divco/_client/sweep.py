@@ -380,7 +380,7 @@ class Trial:
             self._sweep._call("export", self._address(at_step), *options)
             arguments = [path for path in self.parameters if path.startswith("arguments.")]
             searched = {path.removeprefix("arguments."): self.parameters[path] for path in arguments}
-            Export(folder, self.id).load(modules, networks, searched)
+            Export(folder, self.id, trust_code).load(modules, networks, searched)
 
     @suggest(step="at_step")
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:

@@ -1,11 +1,12 @@
 """Loads the files of `divco export` into a user's modules.
 
-The files may be a stranger's. So their names only select among what a module has registered or declared.
+The files may be a stranger's. So their names only select among a module's tensors, and all other state needs trust.
 """
 
 from __future__ import annotations
 
 import contextlib
+import hmac
 import pathlib
 import warnings
 from collections.abc import Mapping, Sequence
@@ -14,6 +15,7 @@ from typing import Any, TypeVar
 import safetensors.torch
 from torch import Tensor, nn
 
+from divco._bundle import digests
 from divco._client import comparison
 from divco._core import tensors
 from divco._core.compiled import join, name_buffers, unwrap
@@ -36,9 +38,13 @@ _IN_RECIPES = {"generator": "G", "discriminator": "D"}
 _Value = TypeVar("_Value")
 
 
-def load_export(folder: AnyPath, /, *modules: Any, **networks: Any) -> None:
-    """Loads a folder from `Trial.export` into your modules, as `Trial.load_into` does. It runs no code from there."""
-    Export(folder, str(folder)).load(modules, networks, searched={})
+def load_export(folder: AnyPath, /, *modules: Any, trust_code: bool = False, **networks: Any) -> None:
+    """Loads a folder from `Trial.export` into your modules, as `Trial.load_into` does. It imports nothing from there.
+
+    If somebody else has trained or exported it, the modules only get their tensors, and you get a warning about any
+    other state. That state can change what your code calls, so it needs `trust_code=True`.
+    """
+    Export(folder, str(folder), trust_code).load(modules, networks, searched={})
 
 
 class Export:
@@ -48,10 +54,11 @@ class Export:
         facts: The content of step.json: see PythonStepExport.cs. Empty for a built-in task.
     """
 
-    def __init__(self, folder: AnyPath, trial: str):
+    def __init__(self, folder: AnyPath, trial: str, trust_code: bool = False):
         paths = sorted(path for path in pathlib.Path(folder).iterdir() if path.is_file())
         self._trial = trial
         self._files = {file.stem: file for file in paths if file.suffix == ".safetensors"}
+        self._is_trusted = trust_code or _STATE not in self._files or _is_marked(self._files[_STATE])
         self._state = read_file(self._files.pop(_STATE)) if _STATE in self._files else {}
         self.facts: Json = next((read_facts(file) for file in paths if file.name == FACTS), {})
 
@@ -70,6 +77,11 @@ class Export:
                 remarks += self._load_tensors(module, place, undo)
                 remarks += self._load_numbers(module, place, undo)
                 remarks += self._load_state(module, place, undo)
+            if not self._is_trusted and _TREE in self._state:
+                remarks.append(
+                    f"only the weights of {self._trial} were loaded, because its declared and extra state isn't known "
+                    "to be yours; if you trust all who had it, add trust_code=True"
+                )
             if self.facts:
                 differences = comparison.compare_attributes(self._trial, targets, self.facts, comparison.BUILD_ALIKE)
                 remarks += differences or comparison.explain_searched(self._trial, targets, searched)
@@ -172,7 +184,7 @@ class Export:
             with refusing_damage():
                 for name, stored in _select(self._state, join("buffer", place)).items():
                     buffers[name].data.copy_(stored)
-                return self._load_declared(module, place, undo) if _TREE in self._state else []
+                return self._load_declared(module, place, undo) if self._is_trusted and _TREE in self._state else []
         except StepError as error:
             raise RuntimeError(
                 f"{type(module).__name__} can't take the state of {self._trial}: {error}. {comparison.BUILD_ALIKE}"
@@ -193,6 +205,13 @@ class Export:
             f"{type(module).__name__} didn't get {format_names(left_out)} of {self._trial}, because it doesn't "
             "declare that state itself; load the whole step"
         ]
+
+
+def _is_marked(file: pathlib.Path) -> bool:
+    """Returns True if this user has exported the file from a trusted checkpoint: see Trust.cs."""
+    with file.open("rb") as stream:
+        content = f"exported {digests.hash_stream(stream)}"
+    return (digests.find_store() / "trusted" / hmac.new(b"", content.encode(), "sha256").hexdigest()).exists()
 
 
 def _preserve(tensor: Tensor, undo: contextlib.ExitStack) -> None:

@@ -4,7 +4,7 @@ import contextlib
 import dataclasses
 import json
 import marshal
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import torch
@@ -79,19 +79,6 @@ def refusing_damage() -> Iterator[None]:
         if shortages.is_shortage(error) or isinstance(error, torch.AcceleratorError):
             raise
         raise ChangedError(f"the stored state doesn't fit the step: {summarize(error):.300}") from error
-
-
-def read_once(read: Callable[[str], Tensor]) -> Callable[[str], Tensor]:
-    """Returns a reader that refuses to repeat a tensor. Otherwise, a small file could fill the memory."""
-    used = set()
-
-    def read_new(name: str) -> Tensor:
-        if name in used:
-            raise ValueError(f"the tensor {name} is used twice")
-        used.add(name)
-        return read(name).detach()
-
-    return read_new
 
 
 def is_same_tree(one: Any, other: Any) -> bool:

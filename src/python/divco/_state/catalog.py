@@ -1,8 +1,7 @@
 """The objects that every new copy of a step has, and the rule for what a state may hold.
 
-A state is data: numbers, strings, tensors, arrays and plain containers. All else is *fixed*: the user's objects,
-functions, layers, and the containers around them. A fixed object can only be where the constructor has put it. So a
-file can change its data, but can't create it, or put it where other code would call it.
+A state holds data: numbers, strings, tensors, arrays and plain containers. It can refer to the objects and functions
+that the constructor has created, and change their data. It can't create any other.
 """
 
 import collections
@@ -21,7 +20,6 @@ from divco._state.places import PER_SHARD, REPLICATED
 LAYER_INTERNALS = frozenset({*vars(nn.Module()), *MARKS})
 
 _HOOKS = LAYER_INTERNALS - {"training", "_parameters", "_buffers", "_modules"}
-_MOVABLE = (Tensor, numpy.ndarray, enum.Enum, *objects.GENERATORS)
 
 
 class Names:
@@ -55,23 +53,14 @@ class Catalog:
         self.links = Names()
         self.hidden: dict[int, frozenset[str]] = {}
         self.wrappers: dict[int, nn.Module] = {}
-        self._first_names: dict[int, frozenset[str]] = {}
-        self._fixed: set[int] = set()
-        self._homes: dict[int, dict[tuple[int, object], object]] = {}
-        """For the id of each object, its holders by their ids and its labels there. That also keeps them alive."""
         self._memories: set[int] = set()
         for factory in objects.FACTORIES:
             self.links.add(f"class {factory.__name__}", factory)
         for path, layer in layers.items():
-            self.add_holder(path, layer)
+            self.links.add(path, layer)
             for key, tensor in [*layer.named_parameters(recurse=False), *layer.named_buffers(recurse=False)]:
                 self.links.add(f"{path}.{key}", tensor)
                 self._memories.add(_identify_memory(tensor))
-
-    def add_holder(self, path: str, holder: object) -> None:
-        """Adds an object that has declared attributes, but isn't declared itself."""
-        self.links.add(path, holder)
-        self._fix(holder)
 
     def hide(self, holder: object, keys: frozenset[str]) -> None:
         self.hidden[id(holder)] = self.get_hidden(holder) | keys
@@ -79,54 +68,24 @@ class Catalog:
     def get_hidden(self, holder: object) -> frozenset[str]:
         return self.hidden.get(id(holder), frozenset())
 
-    def add_home(self, holder: object, label: object, value: object) -> None:
-        """Notes that the constructor has put a value into an attribute or an item."""
-        kind = type(value)
-        if kind in objects.ATOMS or kind in values.TYPES or _is_factory(holder, label, value):
-            return
-        for form in (value, unwrap(value)):
-            self._homes.setdefault(id(form), {})[id(holder), label] = holder
-        if self.is_fixed(value):
-            self._fix(holder)
+    def add_members(self, value: object) -> None:
+        """Lets a state have all members of an Enum, if the constructor has used one of them."""
         if isinstance(value, enum.Enum):
             for name, member in type(value).__members__.items():
-                self.links.add(f"member {objects.name_class(kind)}.{name}", member)
-
-    def is_fixed(self, value: object) -> bool:
-        kind = type(value)
-        if kind in objects.DATA_CLASSES:
-            return id(value) in self._fixed
-        if issubclass(kind, _MOVABLE):
-            return callable(value)
-        return kind not in objects.ATOMS and kind not in values.TYPES
-
-    def has_fixed_container(self, items: list[Any]) -> bool:
-        return not self._fixed.isdisjoint(map(id, items))
-
-    def may_hold(self, holder: object, label: object, value: object) -> bool:
-        """Returns True if a state may have a value in an attribute or an item. Saving and loading both ask this."""
-        if not self.is_fixed(value) or _is_factory(holder, label, value):
-            return True
-        return (id(holder), label) in self._homes.get(id(value), ())
-
-    def may_assign(self, holder: object, name: str) -> bool:
-        """Returns True if a state may give an object an attribute of this name."""
-        return name in self._first_names.get(id(holder), ()) or objects.may_add(holder, name)
+                self.links.add(f"member {objects.name_class(type(value))}.{name}", member)
 
     def enter(self, path: str, value: Any) -> list[tuple[str, Any]]:
         """Notes the attributes and items of an object, and returns them with their paths."""
         if isinstance(value, nn.Module):
             self.hide(value, _HOOKS | {PER_SHARD, REPLICATED})
         attributes = objects.read_attributes(value, self.get_hidden(value))
-        self._first_names[id(value)] = frozenset(attributes)
-        parts: list[tuple[object, Any]] = [(objects.Label(name), part) for name, part in attributes.items()]
+        parts: list[tuple[object, Any]] = list(attributes.items())
         if isinstance(value, objects.CONTAINERS):
             keys, items = objects.read_items(value)
-            self._first_names[id(value)] |= set(objects.list_attribute_keys(value, keys))
             parts += zip(objects.label_items(keys), items)
             parts += zip(objects.label_keys(), keys or ())
-        for label, part in parts:
-            self.add_home(value, label, part)
+        for _, part in parts:
+            self.add_members(part)
         return [(f"{path}.{label}", part) for label, part in parts]
 
     def survey(self, roots: dict[str, Any], foreign: Names) -> Names:
@@ -150,24 +109,10 @@ class Catalog:
                 waiting += self.enter(path, value)
         return originals
 
-    def _fix(self, value: object) -> None:
-        """Fixes an object and all that hold it."""
-        waiting = [value]
-        while waiting:
-            key = id(waiting.pop())
-            if key not in self._fixed:
-                self._fixed.add(key)
-                waiting += self._homes.get(key, {}).values()
-
     def _is_constant(self, value: object) -> bool:
         if not isinstance(value, Tensor):
             return isinstance(value, (*objects.CONSTANTS, *objects.GENERATORS))  # divco seeds these before each use
         return hasattr(value, "divco_number") or _identify_memory(value) in self._memories
-
-
-def _is_factory(holder: object, label: object, value: object) -> bool:
-    is_place = type(holder) is collections.defaultdict and label == objects.Label("default_factory")
-    return is_place and any(value is one for one in objects.FACTORIES)
 
 
 def _identify_memory(tensor: Tensor) -> int:

@@ -20,34 +20,24 @@ _RULES = (REPLICATED, PER_SHARD)
 _ABSENT_NODE = {"absent": True}
 
 
+@dataclasses.dataclass
 class _Attribute:
-    """If the holder is declared too, a file can replace it. So a value's home is the first holder, not the path."""
-
-    def __init__(self, place: Place):
-        self.place = place
-        self._label = objects.Label(place.keys[-1], "declared")
-        self._holder_class = type(place.holder)
+    place: Place
 
     def list_values(self, path: str, catalog: Catalog) -> dict[str, Any]:
         value = self.place.read()
         if value is ABSENT:
             return {}
-        catalog.add_home(self.place.holder, self._label, value)
+        catalog.add_members(value)
         return {path: value}
 
     def encode(self, encoder: Encoder, path: str) -> Any:
         value = self.place.read()
-        return _ABSENT_NODE if value is ABSENT else encoder.encode(value, path, self.place.holder, self._label)
+        return _ABSENT_NODE if value is ABSENT else encoder.encode(value, path)
 
     def decode(self, decoder: Decoder, node: Any) -> None:
-        if decoder.is_kept(node):
-            return
-        holder = self.place.holder
-        value = ABSENT if node == _ABSENT_NODE else decoder.decode(node, holder, self._label)
-        is_alike = type(holder) is self._holder_class or type(holder) in objects.DATA_CLASSES
-        if not is_alike or self.place.holder is not holder:  # decoding can change the objects on the path
-            raise ValueError(f"it would replace the object that has {join(*self.place.keys)}")
-        self.place.write(value)
+        if not decoder.is_kept(node):
+            self.place.write(ABSENT if node == _ABSENT_NODE else decoder.decode(node))
 
 
 @dataclasses.dataclass
@@ -239,7 +229,7 @@ class DeclaredState:
             name = join(*keys[:length])
             if name in self.paths:
                 return
-            self._catalog.add_holder(name, holder)
+            self._catalog.links.add(name, holder)
 
     def _survey(self, saved: set[int]) -> dict[str, Names]:
         """An object that both rules reach is replicated, unless `per_shard` names it."""

@@ -1,10 +1,7 @@
-"""Reverses `encoding.py`. The JSON may come from a stranger, so this creates only data, and calls none of the user's
-code. `catalog.py` has the rule.
-"""
+"""Reverses `encoding.py`. It creates only data, but may move the user's objects, so its JSON must be trusted."""
 
 import collections
-import itertools
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 
 import numpy
@@ -13,9 +10,9 @@ from torch import Tensor, nn
 from divco._core import tensors
 from divco._core.compiled import respell
 from divco._state import objects
-from divco._state.captured import is_same_form, read_once
+from divco._state.captured import is_same_form
 from divco._state.catalog import Catalog, Names
-from divco._state.encoding import MOST_PACKED, Node
+from divco._state.encoding import Node
 from divco._state.values import CONVERTERS, NUMBERS
 
 _PARSERS: dict[str, Any] = {kind.__name__: parse for kind, (_, parse) in CONVERTERS.items()} | NUMBERS
@@ -28,18 +25,14 @@ class Decoder:
     def __init__(self, catalog: Catalog, originals: Names, read: Callable[[str], Tensor]):
         self._catalog = catalog
         self._originals = originals
-        self._read = read_once(read)
+        self._read = read
         self._by_id: dict[int, Any] = {}
         self._packs: dict[int, list[Any]] = {}
-        self._packed = 0
 
-    def decode(self, node: Any, holder: object = None, label: object = None) -> Any:
-        """Returns the value for a place: see `Catalog.may_hold`. Without a place, it's data."""
+    def decode(self, node: Any) -> Any:
         if type(node) in objects.ATOMS:
             return node
         value = self._decode(node)
-        if not self._catalog.may_hold(holder, label, value):
-            raise ValueError(f"it has a {objects.name_class(type(value))} where __init__ hasn't put it")
         return value if "is_unwrapped" in node else self._catalog.wrappers.get(id(value), value)
 
     def _decode(self, node: Node) -> Any:
@@ -62,10 +55,8 @@ class Decoder:
         stored = {key[1:]: part for key, part in node.items() if key.startswith(".")}
         attributes = {}
         for name, part in stored.items():
-            if not self._catalog.may_assign(value, name):
-                raise ValueError(f"it would replace {name!r:.100} of {objects.name_class(type(value))}")
             if not self.is_kept(part):
-                attributes[name] = self.decode(part, value, objects.Label(name))
+                attributes[name] = self.decode(part)
             elif name in present:
                 attributes[name] = present[name]
         objects.write_attributes(value, attributes, self._catalog.get_hidden(value))
@@ -88,38 +79,23 @@ class Decoder:
         if value is None or objects.name_class(kind) != node["class"]:
             kind = _find_data_class(node["class"])
             if issubclass(kind, (tuple, frozenset)):
-                # These get no id. Otherwise, a few tuples that hold each other twice could take years to hash.
-                _, items = self._decode_content(node, kind())
-                return kind(items)
+                return kind(self._decode_items(node["items"]))
             value = kind((), node["maxlen"]) if kind is collections.deque else kind()
-        elif not objects.is_plain(kind):
-            raise ValueError(f"it would change a {objects.name_class(kind)}")
 
         self._remember(node, value)
         if objects.find_container(kind):
-            keys, items = self._decode_content(node, value)
+            keys = respell(self._decode_items(node["keys"]), dict.keys(value)) if issubclass(kind, dict) else None
+            items = self._decode_items(node["items"])
             if not issubclass(kind, (tuple, frozenset)):
                 objects.write_items(value, keys, items)
         self.decode_attributes(node, value)
         return value
 
-    def _decode_content(self, node: Node, container: Any) -> tuple[list[Any] | None, list[Any]]:
-        """Reverses `objects.read_items`."""
-        kind = type(container)
-        keys = self._decode_items(node["keys"], container, objects.label_keys()) if issubclass(kind, dict) else None
-        items = self._decode_items(node["items"], container, objects.label_items(keys))
-        if not objects.has_plain_keys(kind, keys, items):
-            raise ValueError("it has keys with their own __hash__ or __eq__")
-        for name in objects.list_attribute_keys(container, keys):
-            if not self._catalog.may_assign(container, name):
-                raise ValueError(f"it would replace {name!r:.100} of {objects.name_class(kind)}")
-        return keys and respell(keys, dict.keys(container)), items
-
-    def _decode_items(self, items: Any, holder: object, labels: Iterable[object]) -> list[Any]:
+    def _decode_items(self, items: Any) -> list[Any]:
         if type(items) is list:
             if set(map(type, items)) <= objects.ATOMS:
                 return items
-            return [self.decode(item, holder, label) for label, item in zip(labels, items)]
+            return list(map(self.decode, items))
         if "value" in items:
             return list(map(NUMBERS[items["value"]], items["content"]))
         unpacked = self._unstack(items) if "tensor" in items else self._decode_records(items)
@@ -128,9 +104,7 @@ class Decoder:
         return unpacked
 
     def _decode_records(self, node: Node) -> list[Any]:
-        columns = [self._decode_items(column, None, itertools.count()) for column in node["items"]]
-        self._count_packed(len(columns[0]))
-        rows = zip(*columns)
+        rows = zip(*map(self._decode_items, node["items"]))
         if node["records"] == "tuple":
             return list(rows)
         if node["records"] == "list":
@@ -139,13 +113,7 @@ class Decoder:
 
     def _unstack(self, node: Node) -> list[Tensor]:
         stacked = self._decode_tensor(node, None)
-        self._count_packed(len(stacked))
         return [row.data for row in stacked.unbind()]  # unlike views, these have their own versions for autograd
-
-    def _count_packed(self, count: int) -> None:
-        self._packed += count
-        if self._packed > MOST_PACKED:
-            raise ValueError(f"it has {self._packed} packed items, but at most {MOST_PACKED} are allowed")
 
     def _decode_tensor(self, node: Node, original: Any) -> Tensor:
         device = self._catalog.device if node["is_on_device"] else "cpu"

@@ -35,9 +35,6 @@ Node = dict[str, Any]
 PREFIX = "declared."
 """The start of the names of all tensors."""
 
-MOST_PACKED = 1 << 20
-"""The number of tensors and records that a state may have in packed form. Each takes far more memory than in a file."""
-
 _FEWEST_RECORDS = 16
 _read_form = operator.attrgetter("shape", "dtype", "device", "layout")
 
@@ -46,8 +43,8 @@ class UnstorableError(StepError):
     def __init__(self, path: str, found: str):
         super().__init__(
             f"{path} is {found}, which divco can't store. A checkpoint holds data: numbers, strings, tensors, arrays, "
-            "lists, tuples, sets and dictionaries. Create other objects in __init__, leave them in their places, and "
-            "change only their data. Or list only the attributes that change, or convert them in get_extra_state"
+            "lists, tuples, sets and dictionaries. Create other objects in __init__, and change only their data. "
+            "Or list only the attributes that change, or convert them in get_extra_state"
         )
 
 
@@ -67,21 +64,14 @@ class Encoder:
         self._seen: dict[int, tuple[Any, Node]] = {}
         self._packs: list[tuple[dict[int, Any], Node]] = []
         self._ids = 0
-        self._packed = 0
 
     def list_objects(self) -> list[Any]:
         """Returns the mutable objects whose content has been encoded."""
         packed = [item for items, _ in self._packs for item in items.values()]
         return [value for value, _ in self._seen.values()] + packed
 
-    def encode(self, value: Any, path: str, holder: object = None, label: object = None) -> Any:
-        """Raises UnstorableError for a value that a checkpoint can't hold. `path` names it, and its tensors.
-
-        Args:
-            holder, label: The value's place: see `Catalog.may_hold`. Without one, it must be data.
-        """
-        if not self._catalog.may_hold(holder, label, value):
-            raise UnstorableError(path, f"a {objects.name_class(type(value))} that __init__ hasn't put there")
+    def encode(self, value: Any, path: str) -> Any:
+        """Raises UnstorableError for a value that a checkpoint can't hold. `path` names it, and its tensors."""
         wrappers = self._catalog.wrappers
         if wrappers and value is not None and wrappers.get(id(unwrap(value))) is value:
             return self._encode(unwrap(value), path)
@@ -102,7 +92,7 @@ class Encoder:
             return reference
 
         node: Node = {"origin": None}
-        if not isinstance(value, (tuple, frozenset)) or self._catalog.is_fixed(value):
+        if not isinstance(value, (tuple, frozenset)) or kind not in objects.DATA_CLASSES:
             node["origin"] = self._originals.by_id.get(id(value))
             self._seen[id(value)] = (value, node)
         if isinstance(value, Tensor):
@@ -115,13 +105,7 @@ class Encoder:
 
     def encode_attributes(self, value: object, path: str) -> Node:
         attributes = objects.read_attributes(value, self._catalog.get_hidden(value))
-        for name in attributes:
-            if not self._catalog.may_assign(value, name):
-                raise UnstorableError(f"{path}.{name}", "a new attribute with the name of a method or a layer")
-        return {
-            f".{name}": self.encode(part, f"{path}.{name}", value, objects.Label(name))
-            for name, part in attributes.items()
-        }
+        return {f".{name}": self.encode(part, f"{path}.{name}") for name, part in attributes.items()}
 
     def encode_copy(self, value: Any, path: str) -> Any:
         """Encodes the result of `get_extra_state`. Even its live objects are decoded to new ones."""
@@ -157,23 +141,18 @@ class Encoder:
             node["maxlen"] = value.maxlen
         if isinstance(value, objects.CONTAINERS):
             keys, items = objects.read_items(value)
-            if not objects.has_plain_keys(kind, keys, items):
-                raise UnstorableError(path, f"a {name} whose keys have their own __hash__ or __eq__")
-            for key in objects.list_attribute_keys(value, keys):
-                if not self._catalog.may_assign(value, key):
-                    raise UnstorableError(f"{path}.{key}", "a new attribute with the name of a method")
             if keys is not None:
-                node["keys"] = self._encode_items(keys, path, value, objects.label_keys())
-            node["items"] = self._encode_items(items, path, value, objects.label_items(keys))
+                node["keys"] = self._encode_items(keys, path, objects.label_keys())
+            node["items"] = self._encode_items(items, path, objects.label_items(keys))
         return node | self.encode_attributes(value, path)
 
-    def _encode_items(self, items: list[Any], path: str, holder: object, labels: Iterable[object]) -> Any:
+    def _encode_items(self, items: list[Any], path: str, labels: Iterable[object]) -> Any:
         kinds = set(map(type, items))
         if kinds <= objects.ATOMS:
             return items
         if len(kinds) == 1 and (packed := self._pack(items, path)):
             return packed
-        return [self.encode(item, f"{path}.{label}", holder, label) for label, item in zip(labels, items)]
+        return [self.encode(item, f"{path}.{label}") for label, item in zip(labels, items)]
 
     def _pack(self, items: list[Any], path: str) -> Node | None:
         """Returns one node for items of one type. None if their forms differ, or if one of them has a name already."""
@@ -182,10 +161,7 @@ class Encoder:
             return {"value": items[0].dtype.name, "content": numpy.array(items).tolist()}
         if not (self._can_stack(items) if kind is Tensor else _are_records(items)):
             return None
-        if self._packed + len(items) > MOST_PACKED or self._catalog.has_fixed_container(items):
-            return None
 
-        self._packed += len(items)
         node: Node = {}
         if kind is not tuple:
             by_id = dict(zip(map(id, items), items))
@@ -201,8 +177,7 @@ class Encoder:
             fields = list(items[0] if kind is dict else range(len(items[0])))
             columns = {field: list(map(operator.itemgetter(field), items)) for field in fields}
             encoded = [
-                self._encode_items(column, f"{path}.{field}", None, itertools.count())
-                for field, column in columns.items()
+                self._encode_items(column, f"{path}.{field}", itertools.count()) for field, column in columns.items()
             ]
             node |= {"records": kind.__name__, "keys": fields, "items": encoded}
         return node

@@ -14,14 +14,13 @@ import sys
 import types
 import weakref
 from collections.abc import Collection, Iterable
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy
 import torch
 from torch.utils.data import DataLoader, Dataset
 
 from divco._core.compiled import strip_key
-from divco._state import values
 
 ATOMS = frozenset({type(None), bool, int, float, str})
 GENERATORS = (random.Random, torch.Generator, numpy.random.Generator, numpy.random.RandomState)
@@ -84,33 +83,12 @@ def find_member(kind: type, name: str) -> Any:
     return next((vars(owner)[name] for owner in kind.__mro__ if name in vars(owner)), None)
 
 
-def may_add(value: object, name: str) -> bool:
-    """Returns False if a new attribute would hide a method, a property, a weight or a layer."""
-    member = find_member(type(value), name)
-    is_storage = isinstance(member, (types.MemberDescriptorType, functools.cached_property))
-    is_code = callable(member) or (hasattr(type(member), "__get__") and not is_storage)
-    return not is_code and not name.startswith("__") and find_registry(value, name) is None
-
-
 def find_registry(value: object, name: str) -> dict[str, Any] | None:
     """Returns the dictionary in which a module has registered a name. None if it hasn't."""
     if not issubclass(type(value), torch.nn.Module):
         return None
     registries = map(_get_dictionary(value).get, ("_parameters", "_buffers", "_modules"))
     return next((one for one in registries if isinstance(one, dict) and name in one), None)
-
-
-def has_plain_keys(kind: type, keys: list[Any] | None, items: list[Any]) -> bool:
-    """Returns True if a container can take its content without calling the user's `__hash__` or `__eq__`."""
-    hashed = items if issubclass(kind, (set, frozenset)) else keys or ()
-    return set(map(type, hashed)) <= ATOMS or all(map(_is_plain_key, hashed))
-
-
-def _is_plain_key(key: Any) -> bool:
-    if issubclass(type(key), tuple) and not all(map(_is_plain_key, tuple.__iter__(key))):
-        return False
-    comparing = [owner for owner in type(key).__mro__ if vars(owner).keys() & {"__hash__", "__eq__"}]
-    return all(is_standard(owner.__module__) for owner in comparing)
 
 
 @functools.cache
@@ -143,40 +121,16 @@ def write_items(value: Any, keys: list[Any] | None, items: list[Any]) -> None:
         base.extend(value, items)
 
 
-class Label(NamedTuple):
-    """A place in an object. Paths show only its name, which an attribute, a key and an item may share."""
-
-    name: object
-    identity: object = "attribute"
-
-    def __str__(self) -> str:
-        return str(self.name)
-
-
-def _identify_key(key: Any) -> object:
-    if type(key) in (tuple, torch.Size):
-        return tuple(map(_identify_key, key))
-    if type(key) is frozenset:
-        return frozenset(map(_identify_key, key))
-    return type(key), (key if type(key) in ATOMS or type(key) in values.TYPES else id(key))
-
-
 def label_items(keys: list[Any] | None) -> Iterable[object]:
     """Returns a name for each item that's the same in all processes."""
     if keys is None:
         return itertools.count()
-    return (strip_key(key) if type(key) in ATOMS else Label(at, _identify_key(key)) for at, key in enumerate(keys))
+    return (strip_key(key) if type(key) in ATOMS else at for at, key in enumerate(keys))
 
 
-def label_keys() -> Iterable[Label]:
+def label_keys() -> Iterable[str]:
     """Like `label_items`, for the keys of a dictionary."""
-    return (Label(f"keys.{at}", "key") for at in itertools.count())
-
-
-def list_attribute_keys(value: object, keys: list[Any] | None) -> list[str]:
-    """Returns the keys that are attributes too, because a config is its own __dict__."""
-    is_own = type(value).__dictoffset__ and object.__getattribute__(value, "__dict__") is value
-    return [key for key in keys or () if type(key) is str] if is_own else []
+    return (f"keys.{at}" for at in itertools.count())
 
 
 def read_attributes(value: object, hidden: Collection[str] = ()) -> dict[str, Any]:

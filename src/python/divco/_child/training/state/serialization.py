@@ -1,7 +1,4 @@
-"""The `state_dict` of an optimizer or a scheduler as JSON and named tensors, without pickle.
-
-The JSON may come from a stranger. So it holds only data, and `check_attributes` keeps that away from code.
-"""
+"""The `state_dict` of an optimizer or a scheduler as JSON and named tensors, without pickle."""
 
 import collections
 import dataclasses
@@ -15,7 +12,7 @@ from divco._child.training.state.object_graph import numpy
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
 from divco._state import objects
-from divco._state.captured import Captured, read_once, refusing_damage
+from divco._state.captured import Captured, refusing_damage
 from divco._state.values import DTYPES
 
 _MAPPINGS = {kind.__name__: kind for kind in (dict, collections.OrderedDict, collections.Counter)}
@@ -131,7 +128,6 @@ def decode(
     Args:
         read: Returns a tensor by its name, which is copied only if it must move.
     """
-    read = read_once(read)
 
     def visit(value: Any, path: tuple[object, ...]) -> Any:
         if type(value) in objects.ATOMS:
@@ -167,39 +163,3 @@ def decode(
 
     with refusing_damage():
         return visit(tree, (path,))
-
-
-def check_attributes(live: Any, own: Any, stored: Any) -> None:
-    """Raises ValueError if a stored `state_dict` has an attribute that the live object doesn't save.
-
-    Most `load_state_dict` copy all keys into `__dict__`, also into that of an inner scheduler or a function.
-
-    Args:
-        own: The live object's `state_dict`.
-    """
-    if isinstance(live, (list, tuple)) and isinstance(own, (list, tuple)) and any(map(_has_attributes, live)):
-        for parts in zip(live, own, stored, strict=True):
-            check_attributes(*parts)
-    elif isinstance(live, dict) and isinstance(own, dict) and any(map(_has_attributes, live.values())):
-        for key in live.keys() & own.keys() & stored.keys():
-            check_attributes(live[key], own[key], stored[key])
-    elif _has_attributes(live) and own is None and stored is not None:
-        raise ValueError(f"it would change a {type(live).__name__} that has no state")
-    elif _has_attributes(live) and isinstance(own, dict):
-        attributes = objects.read_attributes(live)
-        for key, part in stored.items():
-            if key in own:
-                for inner in [attributes[key]] if key in attributes else _list_owners(attributes, own[key]):
-                    check_attributes(inner, own[key], part)
-            elif attributes.get(key) is not None or not objects.may_add(live, str(key)):
-                raise ValueError(f"it would replace {key!r:.100} of {type(live).__name__}")
-
-
-def _list_owners(attributes: Mapping[str, Any], state: object) -> list[Any]:
-    """Returns the inner objects that have such a `state_dict`. A wrapper may save it under any name."""
-    saving = [one for one in attributes.values() if objects.find_member(type(one), "state_dict")]
-    return [one for one in saving if isinstance(state, dict) and one.state_dict().keys() == state.keys()]
-
-
-def _has_attributes(value: object) -> bool:
-    return hasattr(value, "__dict__") and not isinstance(value, (Tensor, dict))

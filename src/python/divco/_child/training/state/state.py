@@ -27,7 +27,7 @@ from divco._core import messages, tensors
 from divco._core.compiled import join
 from divco._core.errors import ChangedError, StepError, format_names
 from divco._state import descriptions
-from divco._state.captured import Captured, format_tree, parse_tree, refusing_damage
+from divco._state.captured import Captured, format_tree, parse_tree
 
 TREE = "state.json"
 ITERATION = "+iteration"
@@ -461,16 +461,10 @@ def _read_scheduler(scheduler: Any, entry: Entry) -> dict[str, Any]:
 
 def load_schedulers(entry: Entry, states: list[dict[str, Any]]) -> None:
     for scheduler, state in zip(entry.schedulers, states):
-        own = _read_scheduler(scheduler, entry)
-        with refusing_damage():
-            serialization.check_attributes(scheduler, own, state)
         scheduler.load_state_dict(state)
 
 
 def load_optimizer(entry: Entry, step: Step, rest: dict[str, Any], states: Mapping[str, dict[str, Any]]) -> None:
-    own = dict(entry.optimizer.state_dict())
-    with refusing_damage():
-        serialization.check_attributes(entry.optimizer, own, rest)
     by_position = {position: states[name] for position, name in enumerate(entry.weights) if name in states}
     entry.optimizer.load_state_dict(rest | {"state": rest["state"] | by_position})
 
