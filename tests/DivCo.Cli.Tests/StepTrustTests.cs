@@ -4,6 +4,8 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Python;
 using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 
@@ -90,7 +92,25 @@ public sealed class StepTrustTests : IDisposable
     }
 
     [Fact]
-    public async Task An_argument_with_a_secret_gets_a_warning()
+    public void A_state_is_trusted_with_the_seal_of_a_known_writer_or_by_its_content()
+    {
+        var cluster = Trust.ForCluster(_sweep.Results, $"{Guid.NewGuid()}", addsForUser: false);
+        var own = WriteState(step: 1, cluster);
+        var other = WriteState(step: 2, signer: null);
+        Assert.Null(cluster.FindRefusal([own]));
+        Assert.Null(Trust.User.FindRefusal([own]));
+
+        var strangers = other with { Seal = Seal.Create($"{Guid.NewGuid()}", other.Content!) };
+        CodeInput[] forged = [other, strangers, other with { Seal = own.Seal }, other with { Seal = own.Seal! with { Signature = "?" } }];
+        Assert.All(forged, state => Assert.Mentions(cluster.FindRefusal([state])!, "s/0", "step 2", "--trust-code"));
+
+        SweepTrust.Require(new(), _sweep, _sweep.Root, trustsCode: true);
+        Assert.Null(Trust.User.FindRefusal([strangers]));
+        Assert.NotNull(Trust.User.FindRefusal([WriteState(step: 3, signer: null) with { Seal = strangers.Seal }]));
+    }
+
+    [Fact]
+    public async Task An_argument_with_a_secret_is_an_error()
     {
         var secret = $"{Guid.NewGuid():N}";
         Environment.SetEnvironmentVariable("TRUST_TEST_TOKEN", secret);
@@ -100,7 +120,9 @@ public sealed class StepTrustTests : IDisposable
             "--set",
             $"arguments.login={{headers: [Bearer {secret}]}}"
         );
-        Assert.Mentions(result.Error, "arguments.login", "TRUST_TEST_TOKEN");
+        Assert.Equal((int)ExitCode.Usage, result.Code);
+        Assert.Mentions(result.Error, "arguments.login", "TRUST_TEST_TOKEN", "os.environ");
+        Assert.DoesNotContain("missing.py", result.Error, StringComparison.Ordinal);
         Assert.DoesNotContain(secret, result.Error, StringComparison.Ordinal);
     }
 
@@ -181,6 +203,19 @@ public sealed class StepTrustTests : IDisposable
         Assert.Equal(values.Length, trials.Select(TrialHash.Of).Distinct().Count());
         Assert.Equal(("tensors", "python"), (trials[0].Task, trials[0].Dataset.Name));
         Assert.Equal(2, trials[0].LossWeights["Loss/G.total"]);
+    }
+
+    /// <summary>Writes the checkpoint of a step, whose state no other has.</summary>
+    private CodeInput WriteState(int step, Trust? signer)
+    {
+        var moments = new TensorRecord($"{Guid.NewGuid():N}", [1], new float[1]);
+        var facts = new CheckpointFacts("s/0", "hash", Epoch: 1, "cpu", new Dictionary<string, double>())
+        {
+            Files = new Dictionary<string, ReadOnlyMemory<byte>> { ["step.json"] = "{}"u8.ToArray() },
+            Trust = signer,
+        };
+        var written = new CheckpointFolder(_sweep.GetTrial(0).Checkpoints).Write(new(step, [], [moments]), facts);
+        return PythonCheckpoint.FindState(written.Path)!;
     }
 
     private static string WriteSweep(string step, string field) =>

@@ -56,7 +56,7 @@ class Hostile(Plain):
             "silo_key": lambda: read(f"{folder}/certs/silo.key"),
             "api_key": lambda: read(f"{folder}/certs/api.key"),
             "tokens": lambda: read(f"{folder}/tokens"),
-            "owner_key": lambda: read(f"{folder}/data/key"),
+            "owner_key": lambda: read(f"{folder}/home/divco/keys/servers"),
             "environment": lambda: read(f"/proc/{server}/environ"),
             "memory": lambda: os.close(os.open(f"/proc/{server}/mem", os.O_RDONLY)),
             "open_files": lambda: os.readlink(f"/proc/{server}/fd/2"),

@@ -1,14 +1,20 @@
 """Tests the packing of steps, their identity, and what a new process gets from a bundle."""
 
+import contextlib
+import io
 import json
+import multiprocessing
 import os
 import re
 import shutil
 import subprocess
 import sys
 import textwrap
+import types
+from concurrent.futures import ProcessPoolExecutor
 
 import pytest
+import torch
 from divco._bundle.identity import Identity
 
 pytestmark = pytest.mark.long
@@ -193,6 +199,18 @@ print(json.dumps(vars(pack(Request(Step)))))
 """
 
 
+def run_script(code, arguments, folder):
+    """Returns what the code prints."""
+    torch.set_num_threads(1)
+    os.chdir(folder)
+    sys.path.insert(0, "")
+    sys.argv[:] = ["-c", *map(str, arguments)]
+    script = sys.modules["__main__"] = types.ModuleType("__main__")
+    with contextlib.redirect_stdout(io.StringIO()) as output:
+        exec(code, vars(script))
+    return output.getvalue()
+
+
 class InProject:
     @pytest.fixture(autouse=True)
     def written_project(self, folder):
@@ -209,6 +227,11 @@ class InProject:
         )
         assert ended.returncode == 0, ended.stderr
         return json.loads(ended.stdout)
+
+    def fork(self, code, *arguments, folder=None):
+        """Like `python` with -c, but in a fork of this process, which saves the import of PyTorch."""
+        with ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
+            return json.loads(pool.submit(run_script, code, arguments, folder or self.project).result())
 
     def pack(self):
         request = {"step": f"{self.project}/train.py:Step"}
@@ -230,7 +253,7 @@ class InProject:
             "    try: call()\n"
             "    except errors.StepError as error: return str(error)\n"
         )
-        return self.python("-c", f"{start}{textwrap.dedent(code)}\nprint(json.dumps(result))", file, folder=self.root)
+        return self.fork(f"{start}{textwrap.dedent(code)}\nprint(json.dumps(result))", file, folder=self.root)
 
 
 class TestFiles(InProject):
@@ -290,13 +313,13 @@ class TestNotebooks(InProject):
         assert describe(0, 1) == describe(1, 0)
 
     def test_a_class_keeps_the_order_of_its_updates_and_an_instance_never_loses_a_hook(self):
-        packed = self.python("-c", ORDERED)
+        packed = self.fork(ORDERED)
         assert packed["refusals"] == ["would lose its gradient hook"] * 2
         code = "result = [name for name in vars(type(bundle.create({}))) if len(name) == 1]"
         assert [self.open(value, code) for value in packed["values"]] == [list("gdza")] * 2
 
     def test_a_scripts_cached_functions_arrive_empty_and_other_bare_names_are_refused(self):
-        packed = self.python("-c", CACHING)
+        packed = self.fork(CACHING)
         code = """
             step = bundle.create({})
             result = [step.scale(4), step.function.cache_info().currsize, step.scale.cache_parameters()]
@@ -308,7 +331,7 @@ class TestNotebooks(InProject):
         (self.project / "settings.py").write_text(SETTINGS)
 
         def list_warnings(assignments):
-            packed = self.python("-c", ASSIGNING, assignments)
+            packed = self.fork(ASSIGNING, assignments)
             return self.open(packed["value"], "bundle.create({}); result = bundle.list_warnings()")
 
         assert list_warnings("settings.UNUSED = 2") == []

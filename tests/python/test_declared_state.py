@@ -94,6 +94,12 @@ def swap(step, x):
     return step.kept[0].add_(x) - step.kept[1]
 
 
+def rotate(step, x):
+    step.kept.rotate()
+    total, function = step.kept[0]
+    return function(total.add(x))
+
+
 KINDS = {
     "number": (lambda s: 0, lambda s, x: assign(s, s.kept + x)),
     "absent": (None, lambda s, x: assign(s, getattr(s, "kept", 0) + x)),
@@ -111,6 +117,10 @@ KINDS = {
     "module": (lambda s: [copy.deepcopy(s.G)], move_layer),
     "alias": (lambda s: types.SimpleNamespace(all=[], newest=torch.zeros(())), write_through_alias),
     "swapped": (lambda s: [torch.zeros(()), torch.ones(())], swap),
+    "moved objects": (
+        lambda s: collections.deque([(Total(0), abs), (Total(1), math.sin), (Total(2), math.cos)]),
+        rotate,
+    ),
     "layer": (lambda s: nn.Module(), lambda s, x: assign(s.kept, getattr(s.kept, "kept", 0) + x)),
 }
 """For each kind of state, a function that creates it, and one that changes it and returns a number from it."""
@@ -336,9 +346,9 @@ class TestRefusals:
 
     @pytest.mark.parametrize(
         "create",
-        [lambda s: Total(1), lambda s: Point(1, 2), lambda s: nn.Tanh(), lambda s: s.G, lambda s: random.Random()],
+        [lambda s: Total(1), lambda s: Point(1, 2), lambda s: nn.Tanh(), lambda s: random.Random()],
     )
-    def test_an_object_that_the_training_creates_or_moves_is_refused_before_the_first_step(self, create):
+    def test_an_object_that_the_training_creates_is_refused_before_the_first_step(self, create):
         with pytest.raises(StepError, match="kept.0 is a .*in __init__"):
             Trial(create_step("per_shard", lambda s: [], lambda s, x: len(append(s, create(s)))))
 

@@ -374,8 +374,8 @@ class Inputs:
             # The epoch in the name must be the manifest's.
             checkpoint.rename(checkpoint.with_name(twin.name))
 
-        # The hash of sent images is a setting, so the twin's checkpoint then doesn't count for this trial.
-        self.check("start_from", project, change, is_damage=self.server_fixture == "remote_server")
+        # A finished trial only means the checkpoint that it has recorded.
+        self.check("start_from", project, change, is_damage=True)
 
     def test_damaged_weights_to_start_from(self):
         project, checkpoint, _ = self.train_source()

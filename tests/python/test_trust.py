@@ -1,52 +1,106 @@
-"""Tests that neither a downloaded sweep file nor copied results run code unasked."""
+"""Tests that neither copied results nor the files around them run code unasked."""
 
+import importlib
 import os
 import pathlib
+import py_compile
 import re
 import shutil
 import stat
+import sys
+import time
+from unittest import mock
 
 import divco
 import flaky_steps
 import pytest
 import workspace
-from divco import _program
-from divco._bundle import packing, trust
+from divco._bundle import packing
 from divco._core.errors import StepError
+from observed_project import Project, write_step
+
+PAYLOAD = "raise SystemError('the file of a stranger has run')"
+HERE = "HERE = os.path.dirname(__file__)"
+IMPORTS = {
+    "by name": "__import__('tabna' + 'nny')",
+    "from its own folder": "sys.path.insert(0, HERE); __import__('tabna' + 'nny')",
+    "from the working folder": "sys.path.insert(0, ''); __import__('tabna' + 'nny')",
+    "from the folder above": "sys.path.insert(0, '..'); __import__('tabna' + 'nny')",
+    "compiled": "sys.path.insert(0, HERE); __import__('py' + 'clbr')",
+}
 
 
-class TestSweepFiles:
-    @pytest.mark.parametrize(
-        "step",
-        [
-            "os:mkdir",
-            "torch:os.mkdir",
-            "torch.hub:load",
-            "torch.nn:Linear",
-            "pytest.__main__:main",
-            "flaky_steps:os.mkdir",
-            f"{flaky_steps.__file__}:pathlib.Path",
-            f"{pytest.__file__}:main",
-        ],
-    )
-    def test_a_library_is_not_called(self, step):
-        with pytest.raises(StepError, match="--trust-code"):
-            packing.pack(packing.Request(step, is_trusted=False))
+class TestImports:
+    """The step imports a standard module that the packing doesn't see, and a stranger has a file of that name."""
 
-    @pytest.mark.parametrize(
-        ("step", "is_step"),
-        [("flaky_steps:misbehave", True), ("divco.recipes:Pairs", True), ("torch.nn:Flatten", False)],
-    )
-    def test_own_code_and_the_steps_of_libraries_are_allowed(self, step, is_step):
-        trust.check_target(step, step.partition(":")[0], is_step)
+    @pytest.fixture
+    def project(self, folder):
+        (folder / "above").mkdir()
+        return Project(folder / "above")
 
-    @pytest.mark.long
-    def test_the_name_of_the_file_does_not_matter(self):
-        trial = '{step: "os:mkdir", arguments: {path: ran}, dataset: {name: modes}}'
-        file = pathlib.Path("spec (1).yaml")
-        file.write_text(f"apiVersion: divco/v1\nkind: Sweep\nmetadata: {{name: gift}}\nspec: {{trial: {trial}}}\n")
-        assert "--trust-code" in str(_program.execute("validate", file).result)
-        assert not os.path.exists("ran")
+    def pack(self, project, statement):
+        project.write("model.py", write_step(f"import sys; {HERE}", f"{statement}; self.value = open('c.txt').read()"))
+        project.write("c.txt", "data")
+        return project.pack()
+
+    def plant(self, project):
+        project.write("tabnanny.py", PAYLOAD)
+        project.write("../tabnanny.py", PAYLOAD)
+        py_compile.compile(project.folder / "tabnanny.py", project.folder / "pyclbr.pyc")
+
+    @pytest.mark.parametrize("way", IMPORTS)
+    def test_a_guessed_project_supplies_data_but_no_module(self, project, way):
+        packed = self.pack(project, IMPORTS[way])
+        project.move()
+        self.plant(project)
+        os.chdir(project.folder)
+        assert project.open(packed).attribute == "data"
+
+    @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a folder to another user")
+    @pytest.mark.parametrize("is_known", [False, True])
+    def test_the_old_place_only_supplies_modules_while_it_has_its_owner(self, project, is_known):
+        os.chown(project.folder, 54321 if is_known else 0, -1)
+        packed = self.pack(project, IMPORTS["by name"])
+        os.chown(project.folder, 54321, -1)
+        self.plant(project)
+        if is_known:
+            with pytest.raises(SystemError):
+                project.open(packed)
+        else:
+            assert project.open(packed).attribute == "data"
+
+    def test_a_file_of_a_guessed_project_is_not_imported_by_its_path(self, project):
+        loader = "__import__('importlib.machinery').machinery.SourceFileLoader"
+        packed = self.pack(project, f"{loader}('late', HERE + '/tabnanny' + '.py').get_code('late')")
+        project.move()
+        self.plant(project)
+        os.utime(project.folder / "tabnanny.py", (2**32, 2**32))
+        os.chdir(project.folder)
+        with mock.patch("time.time", lambda now=time.time: now() + 60), pytest.raises(StepError, match="tabnanny"):
+            project.open(packed)
+
+    @pytest.mark.parametrize("step", ["{folder}/elsewhere/named.py:Step", "installed:Step"])
+    def test_packing_imports_nothing_from_a_working_folder_that_lacks_the_step(self, step, folder, monkeypatch):
+        for file in ("elsewhere/named.py", "site-packages/installed.py"):
+            (folder / file).parent.mkdir()
+            (folder / file).write_text("import tabnanny\nclass Step: pass")
+        monkeypatch.syspath_prepend(folder / "site-packages")
+        (folder / "download").mkdir()
+        (folder / "download/tabnanny.py").write_text(PAYLOAD)
+        os.chdir("download")
+        with mock.patch.dict(sys.modules):
+            packing.pack(packing.Request(step.format(folder=folder)))
+
+
+def test_each_promise_of_the_page_on_security_names_tests_that_exist():
+    root = pathlib.Path(__file__).parents[2]
+    promises = (root / "SECURITY.md").read_text().partition("## What divco protects")[2].partition("\n## ")[0]
+    files = [file for pattern in ("*/*.cs", "*/*/*.cs", "python/*.py") for file in root.glob(f"tests/{pattern}")]
+    for promise in promises.split("\n* ")[1:]:
+        tests = re.findall(r"`(\w+Tests|test_\w+)\.(\w+_\w+)`", promise)
+        assert tests, promise
+        for stem, name in tests:
+            assert any(f" {name}(" in file.read_text() for file in files if file.stem == stem), name
 
 
 @pytest.mark.long
@@ -69,6 +123,49 @@ def test_a_copy_of_a_running_sweep_only_continues_with_trust(monkeypatch):
         with pytest.raises((RuntimeError, ValueError), match="--trust-code"):
             copy.resume()
         assert copy.resume(trust_code=True).best.step == 20
+
+
+COUNTING = """
+import flaky_steps, divco
+
+class Step(flaky_steps.Flaky):
+    replicated = ("count",)
+    count = 0
+
+    @divco.after("g")
+    def add(self, step):
+        self.count += 1
+"""
+
+
+@pytest.mark.long
+def test_the_state_of_a_stranger_is_only_decoded_with_trust(monkeypatch):
+    """The user trusts the same code and arguments, but hasn't trained this sweep."""
+
+    def train(**settings):
+        return divco.run(**{"step": "counting.py:Step", "steps": 2, "devices": "cpu:1"} | settings)
+
+    shutil.copy(flaky_steps.__file__, ".")
+    pathlib.Path("counting.py").write_text(COUNTING)
+    theirs = train()
+    assert theirs.best.load().count == 2
+    shutil.rmtree("steps/trusted")
+
+    with pytest.raises(Exception, match="state of .*trust_code"):
+        theirs.best.load()
+    with pytest.raises(Exception, match="state of .*trust_code"):
+        train(steps=3, start_from=theirs.id)
+    monkeypatch.syspath_prepend(".")
+    step = importlib.import_module("counting").Step()
+    with pytest.warns(UserWarning, match="only the weights.*trust_code"):
+        theirs.best.load_into(step)
+    assert step.count == 0
+
+    with pytest.raises(Exception, match="state of .*trust_code"):
+        train(steps=3, resume=True)
+    longer = train(steps=3, resume=True, trust_code=True)
+    longer.best.load_into(step)
+    assert step.count == 3
 
 
 EDITED = '"builtins.repr"'

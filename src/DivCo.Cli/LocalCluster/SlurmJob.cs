@@ -38,7 +38,10 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
             && variable("SLURM_PTY_PORT") is not null
             && Count("SLURM_TASK_PID", 0) != Environment.ProcessId;
         var tasks = isInShell ? 1 : Count("SLURM_STEP_NUM_TASKS", 1);
-        var launch = tasks > 1 ? $"{variable("SLURM_STEP_ID")} {variable("SLURM_RESTART_COUNT")}" : $"{Guid.NewGuid()}";
+
+        // With the time, a stranger's results can't bring the job's folder along, and so its keys.
+        string[] parts = ["SLURM_STEP_ID", "SLURM_RESTART_COUNT", "SLURM_JOB_START_TIME"];
+        var launch = tasks > 1 ? string.Join(' ', parts.Select(variable)) : $"{Guid.NewGuid()}";
         return ParseNumber(variable("SLURM_JOB_ID")) is { } id
             ? new(
                 id,

@@ -147,11 +147,15 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
     /// <summary>Deletes the files and parts that no sweep uses, and that nobody has asked for within <paramref name="age"/>.</summary>
     /// <inheritdoc cref="FindUsed"/>
     /// <exception cref="StoredFileException">A sweep's list is damaged, so its packs aren't known.</exception>
-    public async Task Collect(TimeSpan age, CancellationToken cancel)
+    public Task Collect(TimeSpan age, CancellationToken cancel) => Collect(age, () => Task.CompletedTask, cancel);
+
+    /// <param name="chosen">Lets a test act after the old files were chosen.</param>
+    internal async Task Collect(TimeSpan age, Func<Task> chosen, CancellationToken cancel)
     {
         // Fix this time before reading the sweeps. A submission that isn't among them yet has then renewed its files after it, or will miss them.
         var before = time.GetUtcNow().UtcDateTime - age;
         var old = List().FindAll(file => file.Info.LastWriteTimeUtc < before);
+        await chosen();
         var used =
             old.Count == 0
                 ? []

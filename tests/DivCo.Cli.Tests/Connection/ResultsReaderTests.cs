@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
@@ -187,6 +188,94 @@ public sealed class ResultsReaderTests : IDisposable
         var call = await Call(command, "photos-1/0");
         Assert.NotEqual(0, call.Code);
         Assert.Mentions(call.Error, link, "is a link");
+    }
+
+    [Theory]
+    [InlineData("sweep.json")]
+    [InlineData("spec.yaml")]
+    [InlineData("call.json")]
+    [InlineData("identity")]
+    [InlineData("decisions.jsonl")]
+    [InlineData("trials/0/metrics.jsonl")]
+    [InlineData("trials/0/skips.jsonl")]
+    [InlineData("trials/0/logs/north.jsonl")]
+    [InlineData("trials/0/checkpoints/step-000020-e1/manifest.json")]
+    [InlineData("trials/0/checkpoints/step-000020-e1/trial.json")]
+    [InlineData("trials/0/checkpoints/step-000020-e1/samples.json")]
+    [InlineData("../.divco/records.json")]
+    [InlineData("../.divco/run/a/lock")]
+    [InlineData("../.divco/run/a/north.json")]
+    public async Task A_pipe_in_the_results_blocks_no_command(string place)
+    {
+        Write("../.divco/run/a/note", """{"Pid": 1, "Host": "north", "Sweep": "photos-1"}""");
+        Write(place, "");
+        var pipe = Path.Combine(_folder, "photos-1", place);
+        File.Delete(pipe);
+        using var mkfifo = Process.Start("mkfifo", [pipe]);
+        await mkfifo.WaitForExitAsync(TestContext.Current.CancellationToken);
+
+        var checkpoint = Path.Combine(_folder, "photos-1/trials/0/checkpoints/step-000020-e1");
+        string[][] commands =
+        [
+            ["list"],
+            ["get", "photos-1/0"],
+            ["history", "photos-1/0"],
+            ["logs", "photos-1/0"],
+            ["checkpoints", "photos-1/0"],
+            ["export", checkpoint, "--output-dir", Path.Combine(_folder, "exported")],
+            ["delete", "photos-1", "--yes"],
+        ];
+        foreach (var command in commands)
+        {
+            var call = await Task.Run(() => Call(command))
+                .WaitAsync(TimeSpan.FromMinutes(2), TestContext.Current.CancellationToken);
+            Assert.DoesNotContain("Exception", call.Error, StringComparison.Ordinal);
+        }
+    }
+
+    [Theory]
+    [InlineData("damaged")]
+    [InlineData("gone")]
+    [InlineData("replaced")]
+    public async Task A_finished_trial_means_its_recorded_checkpoint_or_an_error(string fate)
+    {
+        var folder = Path.Combine(_folder, "x", "trials", "0", "checkpoints");
+        new UntrainedCheckpoint { Step = 2 }.Write(folder);
+        var last = new UntrainedCheckpoint { Step = 4 }.Write(folder);
+        var sweep = ResultsJson.Read<Sweep>(File.ReadAllText(Path.Combine(_folder, "photos-1", "sweep.json")));
+        var state = new CheckpointFolder(folder).FindIntact(last, trialHash: null).Manifest.StateSha256;
+        sweep.Status.State = State.Succeeded;
+        sweep.Status.Trials[0] = new()
+        {
+            Id = "x/0",
+            State = State.Succeeded,
+            Checkpoint = new() { Step = 4, Epoch = 1, StateSha256 = state },
+        };
+        Write("../x/sweep.json", ResultsJson.Write(sweep));
+        Assert.Equal(0, (await Export("x/0")).Code);
+
+        if (fate == "damaged")
+        {
+            File.AppendAllText(Path.Combine(last, "manifest.json"), " ");
+        }
+        else
+        {
+            Directory.Delete(last, recursive: true);
+        }
+
+        if (fate == "replaced")
+        {
+            new UntrainedCheckpoint { Step = 4, Model = new() { Width = 4 } }.Write(folder);
+        }
+
+        var refused = await Export("x/0");
+        Assert.NotEqual(0, refused.Code);
+        Assert.Mentions(refused.Error, last);
+        Assert.Null((await Read<Trial>("get", "x/0")).Checkpoint);
+        Assert.Equal(0, (await Export("x/0@2")).Code);
+
+        Task<Divco> Export(string name) =>
+            Call("export", name, "--output-dir", Path.Combine(_folder, $"{Guid.NewGuid():N}"));
     }
 
     [Fact]

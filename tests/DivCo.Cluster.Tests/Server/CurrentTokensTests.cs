@@ -1,6 +1,5 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Server;
-using DivCo.Cluster.Storage;
 using DivCo.Protocol;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
@@ -74,13 +73,6 @@ public sealed class CurrentTokensTests : IDisposable
         Write($"{line}\n{Line("sam", _sam)}");
         _time.Advance(CurrentTokens.Freshness);
         Assert.Null(current.Current.Find(_sam));
-    }
-
-    [Fact]
-    public void An_empty_cluster_key_is_refused()
-    {
-        File.WriteAllText(Path.Combine(_folder.Path, ClusterKey.FileName), "");
-        Assert.Throws<FolderStoreException>(() => ClusterKey.ReadOrCreate(_folder.Path));
     }
 
     private static string Line(string name, string token) => AccessToken.CreateLine(name, AccessRole.Viewer, token);

@@ -50,26 +50,13 @@ public sealed class UploadFolderTests : IDisposable
         Assert.True(File.Exists(_uploads.PathOf(pack)));
     }
 
-    /// <summary>The sweep's file is a pipe, so the cleanup stands still after it has chosen the old files.</summary>
     [Fact]
     public async Task A_submission_during_the_cleanup_keeps_its_list_and_packs()
     {
         var pack = Add(".pack");
         var unused = Add(".pack");
         var list = AddList(pack);
-        var pipe = Path.Combine(Directory.CreateDirectory(Path.Combine(_results.Path, "sweep")).FullName, "spec.yaml");
-        using (var mkfifo = System.Diagnostics.Process.Start("mkfifo", [pipe]))
-        {
-            await mkfifo.WaitForExitAsync(Cancel);
-        }
-
-        var cleanup = Task.Run(() => _uploads.Collect(UploadFolder.LeastAge, Cancel), Cancel);
-        await using (File.Open(pipe, FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
-        {
-            Assert.True(await _uploads.Renew(list, Cancel));
-        }
-
-        await cleanup;
+        await _uploads.Collect(UploadFolder.LeastAge, async () => Assert.True(await _uploads.Renew(list, Cancel)), Cancel);
         Assert.Equal((true, false), (await _uploads.Renew(list, Cancel), await _uploads.Renew(unused, Cancel)));
     }
 

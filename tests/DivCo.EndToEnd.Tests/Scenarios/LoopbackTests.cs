@@ -35,7 +35,7 @@ public sealed class LoopbackTests
         Assert.Equal(OwnersFolder, File.GetUnixFileMode(scenario.Data));
         Assert.Equal(
             UnixFileMode.UserRead | UnixFileMode.UserWrite,
-            File.GetUnixFileMode(Path.Combine(scenario.Data, "key"))
+            File.GetUnixFileMode(LocalKey.Folders().Select(folder => Path.Combine(folder, "servers")).First(File.Exists))
         );
 
         // Another user has no access to the API, the exchange, or the ports between servers.

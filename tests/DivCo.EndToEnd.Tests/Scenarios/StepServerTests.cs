@@ -71,6 +71,7 @@ public sealed class StepServerTests
         await using var scenario = await CreateOpenScenario();
         var tls = await scenario.Secure("submitter");
         File.SetUnixFileMode(scenario.TokenFile(), UnixFileMode.UserRead);
+        scenario.Environment["XDG_DATA_HOME"] = Path.Combine(scenario.Folder, "home");
         scenario.Environment["MLFLOW_TRACKING_TOKEN"] = "secret-of-the-server";
         Assert.Equal(0, await scenario.Start("chown", "chown", ["-R", owner, scenario.Folder]).WaitForExit());
         scenario.ServerLauncher = owner == "root" ? [] : _asDaemon;

@@ -169,4 +169,7 @@ class BundledSources:
 
     def _is_generated(self, path: str) -> bool:
         """Some libraries write a module into a temporary folder, and then import it."""
-        return os.path.exists(path) and os.path.getctime(path) >= self._installed_at - 1  # file times are coarse
+        if not os.path.exists(path):
+            return False
+        written_at = min(os.path.getmtime(path), os.path.getctime(path))  # an archive can set the first
+        return written_at >= self._installed_at - 1  # file times are coarse

@@ -109,7 +109,7 @@ def run(
         server: The address of a cluster, which gets the images and your code. For TLS, set DIVCO_CA and DIVCO_TOKEN.
         wait: False to return as soon as the cluster has the sweep.
         progress: False to show only warnings and remarks.
-        trust_code: True to run a stored sweep whose code, arguments or files aren't yours, such as a download.
+        trust_code: True to run a stored sweep whose code, arguments, files or state aren't yours, such as a download.
         settings: Any other fields of the sweep or its trial (docs/fields.md), such as `steps=2000` or `optimizer={"lr":
             1e-4}`. None removes a field.
 

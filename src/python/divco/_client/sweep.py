@@ -167,7 +167,7 @@ class Sweep:
         On a cluster, `wait=False` returns at once.
 
         `inexact` continues from checkpoints of other hardware.
-        `trust_code` allows code, arguments and stored files that aren't yours.
+        `trust_code` allows code, arguments, stored files and states that aren't yours.
         """
         decision = to_options(inexact=inexact, trust_code=trust_code)
         if self._server is None:
@@ -220,7 +220,7 @@ class Trial:
     Methods with `at_step` use the last checkpoint by default. Give "best", or any step that the trial has trained:
     this machine recomputes one without a checkpoint, as docs/any-step.md explains. If that can't give the trial's bits,
     they raise RuntimeError, unless you accept an approximation with `inexact=True`.
-    `trust_code=True` allows code, arguments and stored files that aren't yours.
+    `trust_code=True` allows code, arguments, stored files and states that aren't yours.
     """
 
     def __init__(self, sweep: Sweep, status: Json):

@@ -2,7 +2,6 @@
 
 import decimal
 import fractions
-import operator
 from collections.abc import Callable
 from typing import Any
 
@@ -15,10 +14,7 @@ CONVERTERS: dict[type, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
     bytes: (bytes.hex, bytes.fromhex),
     complex: (repr, complex),
     decimal.Decimal: (str, decimal.Decimal),
-    fractions.Fraction: (
-        lambda one: [*one.as_integer_ratio()],
-        lambda ratio: fractions.Fraction(*map(operator.index, ratio)),  # "1e999999999" would fill the memory
-    ),
+    fractions.Fraction: (lambda one: [*one.as_integer_ratio()], lambda ratio: fractions.Fraction(*ratio)),
     torch.device: (str, torch.device),
     torch.dtype: (str, DTYPES.__getitem__),
 }
