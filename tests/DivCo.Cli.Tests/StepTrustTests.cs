@@ -101,7 +101,19 @@ public sealed class StepTrustTests : IDisposable
         Assert.Null(Trust.User.FindRefusal([own]));
 
         var strangers = other with { Seal = Seal.Create($"{Guid.NewGuid()}", other.Content!) };
-        CodeInput[] forged = [other, strangers, other with { Seal = own.Seal }, other with { Seal = own.Seal! with { Signature = "?" } }];
+        CodeInput[] forged =
+        [
+            other,
+            strangers,
+            other with
+            {
+                Seal = own.Seal,
+            },
+            other with
+            {
+                Seal = own.Seal! with { Signature = "?" },
+            },
+        ];
         Assert.All(forged, state => Assert.Mentions(cluster.FindRefusal([state])!, "s/0", "step 2", "--trust-code"));
 
         SweepTrust.Require(new(), _sweep, _sweep.Root, trustsCode: true);

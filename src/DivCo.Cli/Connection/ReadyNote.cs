@@ -8,5 +8,8 @@ namespace DivCo.Cli.Connection;
 internal sealed record ReadyNote(Uri? Api, Uri? Admin, int? Pid)
 {
     public static ReadyNote? Read(string path) =>
-        JsonSerializer.Deserialize<ReadyNote>(File.ReadAllText(FolderBounds.RequireRegular(path)), JsonSerializerOptions.Web);
+        JsonSerializer.Deserialize<ReadyNote>(
+            File.ReadAllText(FolderBounds.RequireRegular(path)),
+            JsonSerializerOptions.Web
+        );
 }

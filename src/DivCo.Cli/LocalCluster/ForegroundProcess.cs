@@ -16,7 +16,9 @@ internal static class ForegroundProcess
         Func<Process, Task>? wait = null
     )
     {
-        using var process = Process.Start(new ProcessStartInfo(Programs.Locate(executable), arguments) { UseShellExecute = false })!;
+        using var process = Process.Start(
+            new ProcessStartInfo(Programs.Locate(executable), arguments) { UseShellExecute = false }
+        )!;
         try
         {
             await (wait?.Invoke(process) ?? process.WaitForExitAsync(cancel));

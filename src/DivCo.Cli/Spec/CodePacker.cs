@@ -85,12 +85,7 @@ internal static class CodePacker
     /// <param name="field">The field or the option that names it.</param>
     /// <param name="step">A file or a module, a colon, and a name in it.</param>
     /// <param name="folder">The folder to which the file is relative. The step works in this folder.</param>
-    public static async Task<Answer> PackAsync(
-        string field,
-        string step,
-        string folder,
-        CancellationToken cancel
-    )
+    public static async Task<Answer> PackAsync(string field, string step, string folder, CancellationToken cancel)
     {
         var isStep = PythonStepFields.IsStepField(field);
         var colon = step.LastIndexOf(':');

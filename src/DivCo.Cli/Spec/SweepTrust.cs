@@ -27,8 +27,7 @@ internal static partial class SweepTrust
         var draft = SweepFile.ReadDraft(hasNameOfSpec ? FolderBounds.RequireRegular(path) : path);
         var spec = draft.Resolve().Spec;
         var isOfSweep =
-            hasNameOfSpec
-            && (sweep.Id == arguments.GetValue(Arguments.Id) || File.Exists(sweep.IdentityPath));
+            hasNameOfSpec && (sweep.Id == arguments.GetValue(Arguments.Id) || File.Exists(sweep.IdentityPath));
         if (isOfSweep || UploadFields.ListCode(spec).Any(code => UploadFields.IsUpload(code.Value)))
         {
             Require(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode));

@@ -51,7 +51,8 @@ public sealed record RecordsLocation(string Folder, string Host, string Results)
     }
 
     /// <summary>Returns true if the records have a copy of this note. A stranger's note can name any folder, but can't put a copy there.</summary>
-    public bool IsConfirmed() => File.Exists(CopyPath) && File.ReadAllText(FolderBounds.RequireRegular(CopyPath)) == Encode();
+    public bool IsConfirmed() =>
+        File.Exists(CopyPath) && File.ReadAllText(FolderBounds.RequireRegular(CopyPath)) == Encode();
 
     private string Encode() => JsonSerializer.Serialize(this, _options) + "\n";
 

@@ -37,7 +37,10 @@ public sealed record ChildUser(string Name, uint Id, uint Group, string Home)
         string[] limits = ["--inh-caps=-all", "--ambient-caps=-all", "--no-new-privs"];
 
         // A process can use its working folder, even if it may not enter the folders above.
-        var start = new ProcessStartInfo(Programs.Locate("setpriv"), [.. identity, .. limits, "--", program, .. arguments])
+        var start = new ProcessStartInfo(
+            Programs.Locate("setpriv"),
+            [.. identity, .. limits, "--", program, .. arguments]
+        )
         {
             WorkingDirectory = "/",
         };

@@ -249,7 +249,12 @@ public sealed class ResultsReaderTests : IDisposable
         {
             Id = "x/0",
             State = State.Succeeded,
-            Checkpoint = new() { Step = 4, Epoch = 1, StateSha256 = state },
+            Checkpoint = new()
+            {
+                Step = 4,
+                Epoch = 1,
+                StateSha256 = state,
+            },
         };
         Write("../x/sweep.json", ResultsJson.Write(sweep));
         Assert.Equal(0, (await Export("x/0")).Code);
@@ -265,7 +270,11 @@ public sealed class ResultsReaderTests : IDisposable
 
         if (fate == "replaced")
         {
-            new UntrainedCheckpoint { Step = 4, Model = new() { Width = 4 } }.Write(folder);
+            new UntrainedCheckpoint
+            {
+                Step = 4,
+                Model = new() { Width = 4 },
+            }.Write(folder);
         }
 
         var refused = await Export("x/0");

@@ -56,7 +56,11 @@ public sealed class UploadFolderTests : IDisposable
         var pack = Add(".pack");
         var unused = Add(".pack");
         var list = AddList(pack);
-        await _uploads.Collect(UploadFolder.LeastAge, async () => Assert.True(await _uploads.Renew(list, Cancel)), Cancel);
+        await _uploads.Collect(
+            UploadFolder.LeastAge,
+            async () => Assert.True(await _uploads.Renew(list, Cancel)),
+            Cancel
+        );
         Assert.Equal((true, false), (await _uploads.Renew(list, Cancel), await _uploads.Renew(unused, Cancel)));
     }
 

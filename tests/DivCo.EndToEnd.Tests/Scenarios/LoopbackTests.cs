@@ -35,7 +35,9 @@ public sealed class LoopbackTests
         Assert.Equal(OwnersFolder, File.GetUnixFileMode(scenario.Data));
         Assert.Equal(
             UnixFileMode.UserRead | UnixFileMode.UserWrite,
-            File.GetUnixFileMode(LocalKey.Folders().Select(folder => Path.Combine(folder, "servers")).First(File.Exists))
+            File.GetUnixFileMode(
+                LocalKey.Folders().Select(folder => Path.Combine(folder, "servers")).First(File.Exists)
+            )
         );
 
         // Another user has no access to the API, the exchange, or the ports between servers.

@@ -76,7 +76,14 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
     {
         var caller = AccessGate.CallerOf(context.GetHttpContext());
         var role = caller.Role.ToString().ToLowerInvariant();
-        return Task.FromResult(new Access { Name = caller.Name, Role = role, Signer = options.Trust.Signer });
+        return Task.FromResult(
+            new Access
+            {
+                Name = caller.Name,
+                Role = role,
+                Signer = options.Trust.Signer,
+            }
+        );
     }
 
     private static QueuedTrial Describe(WaitingTrial trial) =>

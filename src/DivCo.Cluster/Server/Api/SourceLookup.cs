@@ -73,7 +73,9 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
         var found = await Verify(listed.Path);
         return found.Manifest.StateSha256 == listed.StateSha256
             ? found
-            : throw Refuse($"{listed.Path} isn't the checkpoint that {listed.TrialId} wrote; restore it, or name another step");
+            : throw Refuse(
+                $"{listed.Path} isn't the checkpoint that {listed.TrialId} wrote; restore it, or name another step"
+            );
     }
 
     private static async Task<WrittenCheckpoint> Verify(string checkpoint, string advice = "")

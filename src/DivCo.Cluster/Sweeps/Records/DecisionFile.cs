@@ -33,7 +33,10 @@ internal sealed class DecisionFile(SweepFolder folder, ILogger log)
     {
         try
         {
-            using var file = File.OpenHandle(FolderBounds.RequireRegular(_path), share: FileShare.ReadWrite | FileShare.Delete);
+            using var file = File.OpenHandle(
+                FolderBounds.RequireRegular(_path),
+                share: FileShare.ReadWrite | FileShare.Delete
+            );
             var length = RandomAccess.GetLength(file);
             var end = new byte[Math.Min(length, EndBytes)];
             RandomAccess.Read(file, end, length - end.Length);

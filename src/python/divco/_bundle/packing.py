@@ -169,7 +169,7 @@ def _extended_path(step: Any) -> Iterator[tuple[str | None, str | None]]:
     before = list(sys.path)
     if module.endswith(".py"):
         file = pathlib.Path(module)
-        if file.resolve().is_relative_to(os.getcwd()):
+        if os.getcwd() in map(os.path.realpath, pathlib.Path(os.path.abspath(file)).parents):
             sys.path.insert(0, os.getcwd())
         root = file.parent
         while (root / "__init__.py").is_file() and root.name.isidentifier():
