@@ -111,7 +111,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
         foreach (
             var path in sweepFolders
                 .SelectMany(folder => ListMentions(new SweepFolder(folder)))
-                .Where(path => !FolderBounds.IsLink(path))
+                .Where(path => !FolderBounds.IsIrregular(path))
         )
         {
             try
@@ -134,7 +134,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
         var used = FindUsed([sweep.Root]).Union(named).Select(PathOf).Where(File.Exists).ToList();
         var lists = used.Where(path => Path.GetExtension(path) == UploadedImages.Ending && StoredFile.IsIntact(path));
         var packs = lists.SelectMany(StoredFile.ListPacks).Select(PathOf);
-        foreach (var path in packs.Union(used).Where(path => !FolderBounds.IsLink(path)))
+        foreach (var path in packs.Union(used).Where(path => !FolderBounds.IsIrregular(path)))
         {
             var own = sweep.GetUpload(Path.GetFileName(path));
             if (FileVersion.Of(own) != FileVersion.Of(path) && !StoredFile.IsIntact(own))
@@ -147,11 +147,15 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
     /// <summary>Deletes the files and parts that no sweep uses, and that nobody has asked for within <paramref name="age"/>.</summary>
     /// <inheritdoc cref="FindUsed"/>
     /// <exception cref="StoredFileException">A sweep's list is damaged, so its packs aren't known.</exception>
-    public async Task Collect(TimeSpan age, CancellationToken cancel)
+    public Task Collect(TimeSpan age, CancellationToken cancel) => Collect(age, () => Task.CompletedTask, cancel);
+
+    /// <param name="chosen">Lets a test act after the old files were chosen.</param>
+    internal async Task Collect(TimeSpan age, Func<Task> chosen, CancellationToken cancel)
     {
         // Fix this time before reading the sweeps. A submission that isn't among them yet has then renewed its files after it, or will miss them.
         var before = time.GetUtcNow().UtcDateTime - age;
         var old = List().FindAll(file => file.Info.LastWriteTimeUtc < before);
+        await chosen();
         var used =
             old.Count == 0
                 ? []

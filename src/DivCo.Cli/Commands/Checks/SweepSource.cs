@@ -59,8 +59,7 @@ internal sealed record SweepSource(
     )
     {
         var source = await ReadAsync(arguments, terminal, cancel, foundStep);
-        var trustsCode = arguments.GetValue(Arguments.TrustCode);
-        var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), trustsCode, terminal, cancel);
+        var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), terminal, cancel);
         return source with { Given = packed };
     }
 
