@@ -1,5 +1,6 @@
 """Steps whose weights would depend on the number of workers. `named` has the words that must be in the refusal."""
 
+import collections
 import functools
 import itertools
 import random
@@ -180,6 +181,19 @@ class LateCounter(Base):
         return super().loss(x, y, batch) * (2 if self.calls > 14 else 1)
 
 
+class LateObject(Base):
+    """Counts in an object that __init__ hasn't created."""
+
+    named = "step.calls"
+
+    calls = None
+
+    def loss(self, x, y, batch):
+        self.calls = self.calls or collections.UserList()
+        self.calls.append(1)
+        return super().loss(x, y, batch) * (2 if len(self.calls) > 14 else 1)
+
+
 class LooseMean(Base):
     named = "step.mean"
 
@@ -284,3 +298,7 @@ RARE_CASES = [BranchOnMeanOfLog, RareBranch]
 """Their state matters only in some steps, and the usual audits miss those."""
 
 CASES = [case for case in Base.__subclasses__() if hasattr(case, "named") and case not in RARE_CASES]
+
+NOT_DATA = [LazyGenerator, LateObject]
+DATA_CASES = [case for case in CASES if case.named.startswith("step.") and case not in NOT_DATA]
+"""Checkpoints hold their state, unless several shards of an update change it."""

@@ -153,7 +153,8 @@ class Trial:
         shard: The shard whose rows the checks get.
         probed: The first worker's answer to `probe`.
         records: The last worker's numbers of each update so far.
-        remark: The last worker's remark on undeclared state.
+        remark: The last worker's remark on state that checkpoints don't hold.
+        lost: The names of that state in the last audit.
         changed_bytes: The length of the changes to the shards' state, for each update so far.
     """
 
@@ -174,6 +175,7 @@ class Trial:
         self.accumulation = accumulation
         self.step = 0
         self.remark: str | None = None
+        self.lost: list[str] = []
         self.records: list[messages.ChildRecord] = []
         self.changed_bytes: list[int] = []
         self.children = [
@@ -228,6 +230,7 @@ class Trial:
     def send_audit(self, may_train: bool) -> messages.AuditResult:
         result = self.rehearse(functools.partial(self.children[-1].worker.checks.audit, may_train=may_train))
         self.remark = result["carried"]["remark"] if result["carried"] else None
+        self.lost = result["carried"]["names"] if result["carried"] else self.lost
         if result["failure"]:
             raise StepError(result["failure"])
         return result
@@ -242,9 +245,8 @@ class Trial:
         stored, rest = checkpoint or self.save()
         batch: messages.SampledRows = {"indexes": [0], "is_held_out": False, "later": [], "parts": []}
         with create_files(3) as (weights, optimizer, results):
-            entries = write_file(weights, stored)
-            if send(worker.begin_sampling, weights_file=weights, weights=entries, frozen={}, step=0)["has_extra_state"]:
-                send(worker.sampling.load_extra_state, optimizer_file=optimizer, entries=write_file(optimizer, rest))
+            entries = messages.StateEntries(weights=write_file(weights, stored), optimizer=write_file(optimizer, rest))
+            begin_sampling(worker, weights, optimizer, entries, lost=self.lost)
             send(worker.sampling.probe_sample, rows_file=-1, batch=batch, count=1, measures=True)
             fields: dict[str, Any] = {"count": 1, "seed": 0, "series": 0, "first": 0, "measured": 1, "names": None}
             [row] = send(worker.sampling.sample, rows_file=-1, results_file=results, batch=batch, **fields)
@@ -347,6 +349,19 @@ class Trial:
             return send(self.worker.dataset.list_batches, first=self.step * count + number, count=1)[0]
         indexes, epoch = choose_rows(rows["count"], count, self.step, number)
         return {"indexes": indexes, "draws": [epoch] * ROWS, "epoch": epoch}
+
+
+def begin_sampling(
+    worker: Worker,
+    weights: int | None,
+    optimizer: int | None,
+    entries: messages.StateEntries,
+    frozen: dict[str, str] | None = None,
+    lost: Collection[str] = (),
+    step: int = 0,
+) -> None:
+    files: dict[str, Any] = {"weights_file": weights, "optimizer_file": optimizer, "entries": entries}
+    send(worker.begin_sampling, **files, frozen=frozen or {}, lost=list(lost), step=step)
 
 
 def pair_up(first: int, count: int) -> messages.SumOrder:

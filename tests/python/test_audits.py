@@ -8,7 +8,6 @@ from unittest import mock
 import divco
 import hidden_steps
 import pytest
-import test_carried
 import torch
 from divco._core.errors import ShortageError, StepError
 from ordinary_steps import Base
@@ -20,12 +19,11 @@ pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarni
 AUDITS = (0, 1, 2, 4, 8, 16)
 NOT_FOR_ITERATIONS = [
     hidden_steps.CachingDataset,
-    hidden_steps.SchedulerAsAnnealer,
-    hidden_steps.ClearedAfterEachUpdate,
     hidden_steps.InitialisesFromData,
     hidden_steps.NormalisesWeights,
+    *hidden_steps.DATA_CASES,
 ]
-"""Other checks refuse the first two, and an iteration with one shard may do what the rest do."""
+"""Another check refuses the first, and an iteration with one shard may do what the rest do."""
 
 
 class Gan(Base):
@@ -112,15 +110,15 @@ def test_chance_in_a_single_audited_step_is_refused(step, place):
 
 def test_a_value_that_only_the_first_step_passes_between_its_updates_is_refused():
     class Step(Base):
-        scale = 1.0
+        scale = None
 
         def loss(self, x, y, batch):
-            self.scale = x.std().item()
+            self.scale = torch.distributions.Normal(x.std(), 1)
             return super().loss(x, y, batch)
 
         @divco.update("G")
         def shrink(self, batch):
-            return self.G(batch["x"]).square() * (self.scale if batch["step"] == 0 else 1)
+            return self.G(batch["x"]).square() * (self.scale.mean if self.scale and batch["step"] == 0 else 1)
 
     with pytest.raises(StepError, match="step 0.*shrink.*step.scale"):
         Trial(Step, shards=1).train(1, AUDITS)
@@ -167,7 +165,7 @@ class RaisesLate(Gan):
 
 @pytest.mark.parametrize(
     ("case", "step", "error"),
-    [(hidden_steps.LateCounter, 16, StepError), (test_carried.EpochEnd, 7, StepError), (RaisesLate, 4, AssertionError)],
+    [(hidden_steps.LateObject, 16, StepError), (RaisesLate, 4, AssertionError)],
 )
 def test_a_failed_audit_leaves_the_state_before_its_step(case, step, error):
     trial = Trial(case, shards=1).train(step, AUDITS)

@@ -1,4 +1,4 @@
-"""Tests that undeclared state is named with the line that saves it, and that scratch values and caches are not."""
+"""Tests the undeclared state of steps with updates. What several shards change gets the line that saves it."""
 
 import copy
 import itertools
@@ -12,7 +12,7 @@ import torch
 from assertions import assert_mentions
 from composed_steps import Meter, find_line, paste
 from divco._core.errors import StepError
-from hidden_steps import LateCounter
+from hidden_steps import LateObject
 from ordinary_steps import Base
 from stand_in import Trial
 from torch import nn
@@ -41,7 +41,6 @@ class Quiet(Base):
 
 
 class OwnAverage(Quiet):
-    line = 'replicated = ("ema",)'
     goal = {"error": "minimize"}
 
     def setup(self):
@@ -57,7 +56,6 @@ class OwnAverage(Quiet):
 
 
 class EpochEnd(Quiet):
-    line = 'replicated = ("present_rate",)'
     optimizers = {}
     present_rate = 0.2
     period = 4
@@ -81,7 +79,7 @@ class FlagOfAnUpdate(Quiet):
 
 
 class InsideATrainer(Quiet):
-    line = 'per_shard = ("other", "model.meter"); replicated = ("model.steps",)'
+    line = 'per_shard = ("other", "model.meter")'
     per_shard = ("other",)
     other = 0
 
@@ -128,7 +126,6 @@ class PrintsItsMean(Quiet):
 class FadeIn(Quiet):
     """Each step overwrites the value, but samples need it."""
 
-    line = 'replicated = ("alpha",)'
     alpha = 0.0
 
     def move(self, step):
@@ -142,7 +139,6 @@ class FadeIn(Quiet):
 class Threshold(Quiet):
     """Its change doesn't show in the result of most rows."""
 
-    line = 'per_shard = ("threshold",)'
     threshold = 50.0
     unread = None
 
@@ -154,8 +150,6 @@ class Threshold(Quiet):
 
 
 class AverageOnAWeight(Quiet):
-    line = 'replicated = ("G.0.bias.average",)'
-
     def setup(self):
         self.G[0].bias.average = torch.zeros(16)
 
@@ -164,8 +158,6 @@ class AverageOnAWeight(Quiet):
 
 
 class Queue(Quiet):
-    line = 'replicated = ("queue",)'
-
     def setup(self):
         self.queue = queue.Queue()
 
@@ -284,8 +276,16 @@ class TestRemarks:
     def test_the_printed_line_silences_the_remark(self, case):
         remark = train(case).remark
         assert find_line(remark) == case.line
-        assert train(case, shards=1).remark == remark
         assert train(paste(case, remark)).remark is None
+        assert train(case, shards=1).remark is None
+
+    @pytest.mark.parametrize("case", [OwnAverage, EpochEnd, FadeIn, AverageOnAWeight])
+    def test_what_a_method_after_an_update_changes_needs_no_line(self, case):
+        whole = train(case)
+        assert whole.remark is None
+        continued = Trial(case, workers=2).load(5, whole.save())
+        assert continued.measure() == whole.measure()
+        assert continued.train(8).hash() == whole.train(8).hash()
 
     @pytest.mark.parametrize("case", [CacheByShape, GrowingTable, Clock, LazyScratch, SetsItsMode, Teacher])
     @pytest.mark.parametrize("shards", [1, 2])
@@ -293,16 +293,13 @@ class TestRemarks:
         assert train(case, shards=shards).remark is None
 
     def test_the_first_audit_after_a_change_names_it(self):
-        trial = Trial(EpochEnd).train(4, AUDITS)
+        trial = Trial(FlagOfAnUpdate).train(4, AUDITS)
         assert trial.remark is None
         trial.audit()
-        assert "step.present_rate" in trial.remark
+        assert "step.is_warm" in trial.remark
 
-    @pytest.mark.usefixtures("huge_tensors")
-    def test_tensors_without_a_copy_are_named(self):
-        remark = train(OwnAverage).remark
-        assert find_line(remark) == OwnAverage.line
-        assert train(paste(OwnAverage, remark)).remark is None
+    def test_a_queue_for_threads_is_named(self):
+        assert "step.queue" in train(Queue).remark
 
     def test_globals_closures_and_iterators_get_advice_instead_of_a_line(self):
         calls = 0
@@ -317,7 +314,7 @@ class TestRemarks:
                 SEEN.append(next(self.counter))
 
         remark = train(Step).remark
-        assert_mentions(remark, "To save calls, test_carried.SEEN", "attribute", "per_shard", "step.counter", "numbers")
+        assert_mentions(remark, "test_carried.SEEN", "To save calls", "attribute", "step.counter", "numbers")
         assert find_line(remark) is None
 
     def test_times_and_replaced_modules_get_advice_instead_of_a_line(self):
@@ -391,19 +388,12 @@ class TestMeasuring:
         average = trial.worker.step.module.ema.network[0].bias.sum().item()
         assert trial.measure() == Trial(SwapsInEval).measure(trial.save()) == {"error": average}
 
-    @pytest.mark.long
-    def test_loading_has_the_same_order(self):
-        best = divco.run(step=SwapsInEval, steps=3, batch_size=8).best
-        step = SwapsInEval()
-        best.load_into(step)
-        assert best.load().G[0].bias.sum().item() == pytest.approx(best.value)
-        assert step.ema.network[0].bias.sum().item() == pytest.approx(best.value)
-
     @pytest.mark.parametrize("is_exact", [True, False])
-    def test_undeclared_state_is_named_and_never_measured(self, is_exact):
-        trial = Trial(OwnAverage, is_exact=is_exact).train(3)
-        assert trial.measure() == Trial(OwnAverage).measure(trial.save())
-        assert "step.ema" in trial.remark
+    def test_a_metric_that_reads_what_several_shards_change_is_refused_with_the_line(self, is_exact):
+        with pytest.raises(StepError) as raised:
+            Trial(Threshold, is_exact=is_exact).train(3).measure()
+        assert find_line(str(raised.value)) == 'per_shard = ("threshold",)'
+        assert train(paste(Threshold, str(raised.value))).remark is None
 
     @pytest.mark.parametrize("case", [Teacher, CopiedTeacher])
     @pytest.mark.parametrize("is_huge", [False, True])
@@ -444,35 +434,30 @@ class TestMeasuring:
             Trial(Step).measure()
 
 
+class LazyLimit(Quiet):
+    """Its object isn't data, and only the last step's audit sees it matter."""
+
+    limit = None
+
+    def loss(self, x, y, batch):
+        self.limit = self.limit or Meter()
+        self.limit.add(0)
+        return super().loss(x * (self.limit.count if batch["step"] == 19 else 1), y, batch)
+
+
 @pytest.mark.long
-class TestProgram:
-    def run(self, step, steps, shards=2):
-        return divco.run(step=step, steps=steps, batch_size=8, shards={"data": shards}, resources={"workers": shards})
-
-    def test_one_shard_keeps_the_steps_before_a_failed_audit(self, folder):
-        with pytest.raises(RuntimeError, match="step 16.*step.calls"):
-            self.run(LateCounter, 20, shards=1)
-        assert [path.name[:11] for path in folder.glob("results/*/trials/0/checkpoints/step-*")] == ["step-000016"]
-
-    def test_one_remark_reaches_the_user_the_results_and_the_loaded_step(self, capsys):
-        trial = self.run(OwnAverage, 6)[0]
-        assert OwnAverage.line in "".join(capsys.readouterr())
-        assert trial.remark.count(OwnAverage.line) == 1
-        assert not trial.inexact
-        with pytest.warns(UserWarning, match="step.ema"):
-            trial.load_into(OwnAverage())
-
-    def test_a_trial_that_fails_its_last_audit_keeps_its_weights(self, folder):
-        with pytest.raises(RuntimeError) as raised:
-            self.run(SlowEpochEnd, 20)
-        assert_mentions(raised.value, "step 19", EpochEnd.line)
-        [results] = folder.glob("results/*/trials")
-        trial = divco.Sweep(results.parent)[0]
-        assert trial.inexact
-        assert [path.name[:11] for path in results.glob("0/checkpoints/step-*")] == ["step-000020"]
-        with pytest.warns(UserWarning, match="step.present_rate"):
-            trial.load()
+def test_one_shard_keeps_the_steps_before_a_failed_audit(folder):
+    with pytest.raises(RuntimeError, match="step 16.*step.calls"):
+        divco.run(step=LateObject, steps=20, batch_size=8)
+    assert [path.name[:11] for path in folder.glob("results/*/trials/0/checkpoints/step-*")] == ["step-000016"]
 
 
-class SlowEpochEnd(EpochEnd):
-    period = 10
+@pytest.mark.long
+def test_a_trial_that_fails_its_last_audit_keeps_its_weights(folder):
+    with pytest.raises(RuntimeError) as raised:
+        divco.run(step=LazyLimit, steps=20, batch_size=8, shards={"data": 2}, resources={"workers": 2})
+    assert_mentions(raised.value, "step 19", "step.limit")
+    [results] = folder.glob("results/*/trials")
+    trial = divco.Sweep(results.parent)[0]
+    assert trial.inexact
+    assert [path.name[:11] for path in results.glob("0/checkpoints/step-*")] == ["step-000020"]

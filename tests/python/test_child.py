@@ -52,13 +52,14 @@ class TestOrdinaryCode:
     def test_one_shard_trains_as_a_plain_loop(self, case, precision):
         trial = Trial(case, shards=1, precision=precision).train(6, audits=[0, 2])
         assert_as_in_pytorch(trial, case, precision=precision)
-        assert bool(trial.remark) == hasattr(case, "line"), trial.remark
-        if trial.remark:
-            assert find_line(trial.remark) == case.line
-            assert assert_one_hash(paste(case, trial.remark), precision=precision).remark is None
+        assert trial.remark is None
 
     def test_two_new_workers_continue_with_the_hash_of_one(self, case, precision):
-        assert bool(assert_one_hash(case, precision=precision).remark) == hasattr(case, "line")
+        remark = assert_one_hash(case, precision=precision).remark
+        assert bool(remark) == hasattr(case, "line")
+        if remark:
+            assert find_line(remark) == case.line
+            assert assert_one_hash(paste(case, remark), precision=precision).remark is None
 
 
 class TestOtherNames:
@@ -125,19 +126,23 @@ class TestHiddenState:
     def test_it_is_refused_by_name(self, case):
         assert_refused(case, case.named)
 
-    @pytest.mark.parametrize(
-        "case", [one for one in hidden_steps.CASES if one is not hidden_steps.ClearedAfterEachUpdate]
-    )
-    def test_so_it_is_with_one_shard_unless_it_only_passes_between_shards(self, case):
+    @pytest.mark.parametrize("case", [one for one in hidden_steps.CASES if one not in hidden_steps.DATA_CASES])
+    def test_so_it_is_with_one_shard_unless_it_is_data(self, case):
         with pytest.raises(StepError) as raised:
             Trial(case, shards=1).train(17, [*AUDITS, 16])
         assert_mentions(raised.value, case.named)
 
-    @pytest.mark.parametrize("shards", [1, 2])
+    @pytest.mark.parametrize("case", hidden_steps.DATA_CASES + hidden_steps.RARE_CASES)
+    def test_one_shard_saves_data(self, case):
+        whole = Trial(case, shards=1).train(5, audits=[1])
+        continued = Trial(case, shards=1).load(5, whole.save())
+        assert continued.train(8).hash() == whole.train(8).hash()
+        assert whole.remark is None
+
     @pytest.mark.parametrize("case", hidden_steps.RARE_CASES)
-    def test_state_that_matters_only_in_some_steps_is_named_if_one_of_them_has_an_audit(self, case, shards):
+    def test_state_that_matters_only_in_some_steps_is_named_if_one_of_them_has_an_audit(self, case):
         with pytest.raises(StepError, match=case.named):
-            Trial(case, shards).train(20, audits=range(20))
+            Trial(case).train(20, audits=range(20))
 
     def test_an_inexact_trial_may_write_to_its_weights(self):
         Trial(hidden_steps.NormalisesWeights, is_exact=False).train(2)

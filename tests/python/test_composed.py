@@ -1,4 +1,4 @@
-"""Lets Hypothesis compose steps. Each obeys the three laws, or gets a line with which it does."""
+"""Lets Hypothesis compose steps. Each obeys the three laws. Only with several shards may it need a line for that."""
 
 import pytest
 from composed_steps import EPOCH, KINDS, PLACES, Piece, compose, find_line, paste
@@ -59,6 +59,7 @@ def assert_laws(whole, create, stop):
     assert continued.measure() == results
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("divco._child.evaluation.pause.Pause.rewind", lambda *_: None)
+        patch.setattr("divco._child.training.state.found_state.install", lambda *_: None)
         assert whole.measure() == results, "the step's own objects give other results than its checkpoint"
 
 
@@ -72,9 +73,9 @@ def check(chosen, shards, stop):
             assert_laws(trial, create, stop)
         if message is None:
             return
+        assert shards > 1, message
         if not find_line(message):
             # No line helps if a method for all shards changes what differs between them.
-            assert shards > 1, message
             assert any(is_mixed(piece) and name in message for name, piece in create.pieces.items()), message
             return
         create = paste(create, message)

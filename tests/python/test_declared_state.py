@@ -283,8 +283,8 @@ class TestRules:
     def test_one_line_fixes_a_step_with_a_hidden_attribute(self, case):
         path = case.named.removeprefix("step.") or "scheduler"
         declared = type("Declared", (case,), {"per_shard": (path,)})
-        if case is hidden_steps.LazyGenerator:
-            with pytest.raises(StepError, match="rng.*in __init__"):
+        if case in hidden_steps.NOT_DATA:
+            with pytest.raises(StepError, match=f"{path}.*in __init__"):
                 Trial(declared)
         else:
             assert_one_hash(declared, steps=8)

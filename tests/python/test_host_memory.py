@@ -1,5 +1,6 @@
 """The workers of a server share one copy of their state on the host."""
 
+import collections
 import os
 from unittest import mock
 
@@ -14,7 +15,7 @@ from divco._child.training import construction
 from divco._core import tensors
 from divco._core.errors import LostStateError, StepError
 from shard_steps import Gan
-from stand_in import Trial, send
+from stand_in import Trial, begin_sampling, send
 from test_budgets import MATRIX_BYTES, Wide, WithAfter, WithState, counting
 from torch import nn
 
@@ -42,14 +43,15 @@ class TestLentCopy:
                 trial.train(step + 1, audits=[step])
         assert trial.hash() == other.train(4).hash()
 
-    def test_an_audit_still_names_undeclared_state(self):
+    def test_an_audit_still_names_state_that_is_no_data(self):
         class Counting(Gan):
-            calls = 0
+            calls = None
 
             @divco.iteration
             def run(self, batch):
-                self.calls += 1
-                return super().run({**batch, "x": batch["x"] * self.calls})
+                self.calls = self.calls or collections.UserList()
+                self.calls.append(1)
+                return super().run({**batch, "x": batch["x"] * len(self.calls)})
 
         trial = Trial(Counting, shards=1).train(1)
         with trial.lending(trial.save()), pytest.raises(StepError, match="step.calls"):
@@ -71,7 +73,7 @@ class TestLentCopy:
         saved = trial.save()
         weight = trial.worker.step.parameters["G.2.weight"]
         with trial.lending(saved) as (file, entries), mock.patch.object(tensors, "read", side_effect=AssertionError):
-            send(trial.worker.begin_sampling, weights_file=file, weights=entries, frozen={}, step=2)
+            begin_sampling(trial.worker, file, None, {"weights": entries, "optimizer": []}, step=2)
             assert weight.equal(saved[0]["G.2.weight.average"])
             weight.data.zero_()
             send(trial.worker.end_sampling)

@@ -170,13 +170,12 @@ class TestRefusals:
             Trial(Bare)
         assert_mentions(error.value, "`self.netG = self.model.netG; self.critics_0 = self.model.critics[0]`")
 
-    def test_an_undeclared_pool_gets_its_line(self):
+    def test_an_undeclared_pool_is_saved(self):
         class Undeclared(steps.WithTrainer):
             per_shard = ()
 
-        with pytest.raises(StepError) as error:
-            Trial(Undeclared).train(5, audits=[2, 4])
-        assert_mentions(error.value, 'per_shard = ("model.pool",)')
+        whole = Trial(Undeclared).train(3, audits=[2])
+        assert Trial(Undeclared).load(3, whole.save()).train(5).hash() == whole.train(5).hash()
 
     @pytest.mark.parametrize(
         ("change", "words"),

@@ -67,10 +67,11 @@ def measure(trial, checkpoint):
     batch = {"indexes": [0, 1], "is_held_out": True, "later": [], "parts": []}
     series = {"count": 2, "measured": 2, "seed": 1, "series": 0, "first": 0, "names": None}
     with stand_in.create_files(4) as (weights, optimizer, rows, results):
-        entries = stand_in.write_file(weights, checkpoint[0])
-        if send(worker.begin_sampling, weights_file=weights, weights=entries, frozen={}, step=0)["has_extra_state"]:
-            entries = stand_in.write_file(optimizer, checkpoint[1])
-            send(worker.sampling.load_extra_state, optimizer_file=optimizer, entries=entries)
+        entries = {
+            "weights": stand_in.write_file(weights, checkpoint[0]),
+            "optimizer": stand_in.write_file(optimizer, checkpoint[1]),
+        }
+        stand_in.begin_sampling(worker, weights, optimizer, entries)
         written = send(worker.sampling.sample, rows_file=rows, results_file=results, batch=batch, **series)
         send(worker.end_sampling)
         samples = [tensors.checksum_each(stand_in.read_file(results, row["tensors"])) for row in written]

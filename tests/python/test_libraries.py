@@ -72,7 +72,7 @@ class TestCarriedState:
         assert find_line(remark) == 'per_shard = ("error",)'
         assert self.find_remark(paste(Step, remark)) is None
 
-    def test_the_EMA_of_diffusers_is_named_as_a_whole(self):
+    def test_the_EMA_of_diffusers_is_saved(self):
         import diffusers
 
         class Step(Base):
@@ -87,9 +87,10 @@ class TestCarriedState:
                 self.ema.copy_to(self.G.parameters())
                 return self.G(batch["x"])
 
-        remark = self.find_remark(Step)
-        assert find_line(remark) == 'replicated = ("ema",)'
-        assert self.find_remark(paste(Step, remark)) is None
+        whole = Trial(Step).train(3, audits=[2])
+        continued = Trial(Step, workers=2).load(3, whole.save())
+        assert continued.train(5).measure() == whole.train(5).measure() != Trial(Step).measure()
+        assert whole.remark is None
 
 
 class TestLightning:

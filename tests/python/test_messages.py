@@ -49,7 +49,8 @@ def test_a_role_names_the_message_that_must_come_first():
 def test_nothing_trains_or_saves_the_weights_of_a_sampling():
     worker = Trial(ordinary_steps.Logs).worker
     before = ask(worker, "inspect_state")
-    ask(worker, "begin_sampling", weights_file=None, weights=[], frozen={}, step=0)
+    files = {"weights_file": None, "optimizer_file": None, "entries": {"weights": [], "optimizer": []}}
+    ask(worker, "begin_sampling", **files, frozen={}, lost=[], step=0)
     replies = [ask(worker, name) for name in ("compute", "prove", "list_state")]
     ask(worker, "end_sampling")
     for reply in replies:

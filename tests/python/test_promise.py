@@ -1,4 +1,4 @@
-"""Tests with the real program what happens when a step fails, changes or hides state."""
+"""Tests what happens when a step fails, changes or hides state."""
 
 import hashlib
 import os
@@ -7,9 +7,11 @@ import re
 from unittest import mock
 
 import divco
+import promised_steps
 import pytest
-
-pytestmark = pytest.mark.long
+from divco._core.errors import StepError
+from stand_in import Trial
+from test_start_from import read, start
 
 STEPS = pathlib.Path(__file__).resolve().with_name("promised_steps.py")
 
@@ -28,6 +30,7 @@ def read_output(results):
     return "".join(file.read_text() for file in pathlib.Path(results).glob("*/trials/0/logs/*"))
 
 
+@pytest.mark.long
 class TestProofs:
     def test_a_trial_continues_only_with_the_code_that_it_had(self):
         run("whole")
@@ -48,13 +51,18 @@ class TestProofs:
 
 
 class TestSources:
-    def test_a_trial_from_a_checkpoint_has_the_weights_of_the_whole_one_and_may_change_its_rate(self):
+    @pytest.mark.long
+    def test_a_trial_from_a_checkpoint_has_the_weights_of_the_whole_one(self):
         whole = run()
-        same = run(start_from=f"{whole.id}/0@3")
-        slower = run(start_from=f"{whole.id}/0@3", arguments={"rate": 1e-9}, steps=4)
-        weights = [self.read_weights(*one) for one in [(whole, 9), (same, 9), (whole, 3), (slower, 4)]]
-        assert all(weights[0][name].equal(weights[1][name]) for name in weights[0])
-        assert max((weights[2][name] - weights[3][name]).abs().max() for name in weights[2]) < 1e-6
+        expected = self.read_weights(whole, 9)
+        found = self.read_weights(run(start_from=f"{whole.id}/0@3"), 9)
+        assert all(expected[name].equal(found[name]) for name in expected)
+
+    def test_it_may_change_its_rate(self):
+        source = Trial(promised_steps.Fit).train(3)
+        slower, _ = start(source, promised_steps.Fit, is_fork=False, arguments={"rate": 1e-9})
+        found = read(slower.train(4))
+        assert max((weight - found[name]).abs().max() for name, weight in read(source).items()) < 1e-6
 
     @staticmethod
     def read_weights(sweep, step):
@@ -64,6 +72,7 @@ class TestSources:
         return load_file(file)
 
 
+@pytest.mark.long
 class TestFaults:
     def test_a_crash_and_a_hang_cost_new_children_which_get_no_secrets(self):
         run("whole")
@@ -81,13 +90,17 @@ class TestFaults:
 
 
 class TestInexact:
-    def test_hidden_state_is_named_and_trains_with_one_setting(self):
-        with pytest.raises((RuntimeError, divco.InputError), match="(?s)step.calls.*exact: false"):
-            run(arguments={"counts": True})
+    def test_state_that_several_shards_change_is_refused_with_the_way_out(self):
+        with pytest.raises(StepError, match="(?s)step.calls.*exact: false"):
+            Trial(promised_steps.Fit, arguments={"counts": True}).train(2, audits=[0, 1])
+
+    @pytest.mark.long
+    def test_it_trains_with_one_setting(self):
         sweep = run(arguments={"counts": True}, exact=False, resources={"workers": 2})
         assert sweep.best.step == 9
         assert sweep.best.inexact
 
+    @pytest.mark.long
     def test_initial_weights_without_a_seed_are_named(self):
         with pytest.raises(RuntimeError, match="different initial weights"):
             run(step="Unseeded", resources={"workers": 2})

@@ -62,7 +62,7 @@ def sampling(trial, checkpoint):
     weights, frozen = checkpoint
     with stand_in.create_files(3) as (file, rows, results):
         entries = stand_in.write_file(file, weights)
-        send(child.worker.begin_sampling, weights_file=file, weights=entries, frozen=frozen, step=0)
+        stand_in.begin_sampling(child.worker, file, None, {"weights": entries, "optimizer": []}, frozen)
         yield Messages(child, rows, results)
         send(child.worker.end_sampling)
 

@@ -49,7 +49,7 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
 
     public bool MayMove =>
         now >= lease?.FindPayoff(StartsToPayOff)
-        && request is { HasUndeclaredState: false, MustRunAlone: false }
+        && request is { HasUnsavedState: false, MustRunAlone: false }
         && Seats.Count == request.Max
         && Seats.SequenceEqual(Held);
 
@@ -80,9 +80,9 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
         }
 
         var isOutranked = priority > request.Priority;
-        if (request.HasUndeclaredState && !isOutranked)
+        if (request.HasUnsavedState && !isOutranked)
         {
-            return new(Price.UndeclaredState, lease!.First);
+            return new(Price.UnsavedState, lease!.First);
         }
 
         var payoff = lease!.FindPayoff(isOutranked ? StartsToBreakEven : StartsToPayOff);

@@ -38,7 +38,7 @@ public sealed record DeviceRequest(string TrialId, int Min, int Priority = 0)
     public bool IsTraining { get; init; }
 
     /// <summary>True if the trial's step keeps state that its checkpoints lack.</summary>
-    public bool HasUndeclaredState { get; init; }
+    public bool HasUnsavedState { get; init; }
 
     /// <summary>True if the trial needs servers that no other trial uses, because it may be crashing them.</summary>
     public bool MustRunAlone { get; init; }

@@ -27,7 +27,9 @@ public sealed record DeviceWait(string Reason, WaitCause Cause = WaitCause.Turn)
     internal static DeviceWait ForHolder(string holder, Price price) =>
         price == Price.RecentStart
             ? new($"waiting for {holder} to pause; it first trains for long enough to pay for its start")
-            : new($"waiting for {holder} to end; it has undeclared state, so it only pauses for a higher priority");
+            : new(
+                $"waiting for {holder} to end; it has state that checkpoints can't hold, so it only pauses for a higher priority"
+            );
 
     internal static DeviceWait ForTurn(Contender trial, Contender? ahead)
     {

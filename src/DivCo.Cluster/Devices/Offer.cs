@@ -15,7 +15,7 @@ internal enum Price
     RecentStart,
 
     /// <summary>Its holder must first end, because a pause would lose state.</summary>
-    UndeclaredState,
+    UnsavedState,
 }
 
 /// <param name="Rank">Orders the devices of one price. The lowest is taken first.</param>

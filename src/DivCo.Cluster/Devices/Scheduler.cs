@@ -121,7 +121,7 @@ internal static class Scheduler
             return true;
         }
 
-        switch (map.Find(trial, missing, Price.UndeclaredState))
+        switch (map.Find(trial, missing, Price.UnsavedState))
         {
             case { Price: <= Price.Pause } offer:
                 trial.Take(offer);

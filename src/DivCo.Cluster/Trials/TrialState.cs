@@ -45,7 +45,7 @@ public sealed record TrialState
     /// <summary>A message that stays with the trial, such as the tensors that it took from another one. Null if there is none.</summary>
     public string? Remark { get; init; }
 
-    /// <summary>The part of <see cref="Remark"/> about a step's undeclared state. Null if there is none.</summary>
+    /// <summary>The part of <see cref="Remark"/> about a step's unsaved state. Null if there is none.</summary>
     public string? CarriedRemark { get; init; }
 
     /// <summary>Time that the trial had spent in each state when this record was written. Null until the record is first written.</summary>
@@ -108,7 +108,7 @@ public sealed record TrialState
             ArrivedAt = ArrivedAt,
             PausedAt = PausedAt,
             PauseReason = PauseReason,
-            HasUndeclaredState = CarriedRemark is not null,
+            HasUnsavedState = CarriedRemark is not null,
             MustRunAlone = Crashes.IsLastTry,
             Runtime = TrainingWay.Of(Order.Trial).Runtime,
             Needs = GetNeeds(),
@@ -157,7 +157,7 @@ public sealed record TrialState
         };
     }
 
-    /// <summary>Returns the state with one remark on undeclared state. The longest one stays, because a new worker has seen less.</summary>
+    /// <summary>Returns the state with one remark on unsaved state. The longest one stays, because a new worker has seen less.</summary>
     internal TrialState ReplaceCarriedRemark(string remark)
     {
         if (CarriedRemark is not { } old || Remark?.Contains(old, StringComparison.Ordinal) != true)

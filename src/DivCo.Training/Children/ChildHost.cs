@@ -31,7 +31,7 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Called on a background thread with each line that the child or its loaders print.</summary>
     public Action<string> Printed { get; init; } = _ => { };
 
-    /// <summary>Called on any thread with the remark on undeclared state. A later one replaces an earlier one.</summary>
+    /// <summary>Called on any thread with the remark on unsaved state. A later one replaces an earlier one.</summary>
     public Action<string> FoundCarriedState { get; init; } = _ => { };
 
     /// <summary>Called on any thread with each new one of a child's <see cref="Reply{TAnswer}.Remarks"/>.</summary>

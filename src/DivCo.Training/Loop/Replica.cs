@@ -109,7 +109,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     }
 
     /// <summary>True if the training is known to carry state that checkpoints don't hold.</summary>
-    private protected virtual bool HasUndeclaredState => false;
+    private protected virtual bool HasUnsavedState => false;
 
     /// <summary>True if an audit has shown that the state depends on more than checkpoints hold.</summary>
     private protected virtual bool HasFailedAudit => false;
@@ -159,7 +159,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
         _loadedUpdates = Updates;
         Loaded = new(path, acceptsInexact);
-        var hasLostState = HasUndeclaredState && Step < config.Steps;
+        var hasLostState = HasUnsavedState && Step < config.Steps;
         IsInexact = manifest.Inexact == true || !ComputesAlike(manifest) || change is not null || hasLostState;
         RecentReports = [];
         UnsavedTime = TimeSpan.Zero;

@@ -98,7 +98,7 @@ public sealed class PythonReplica : Replica
 
     internal override bool SamplesOnAllRanks => !_state.IsSharded;
 
-    private protected override bool HasUndeclaredState => Python.Carried is not null;
+    private protected override bool HasUnsavedState => Python.Carried is not null;
 
     private protected override bool HasFailedAudit => _state.HasFailedAudit;
 
@@ -472,7 +472,7 @@ public sealed class PythonReplica : Replica
             {
                 shards.Load(before.FetchFiles().Share(), before.Updates, before.ReadHistory());
                 Array.ForEach(ranks, rank => Python.Note(rank.Carried));
-                IsInexact |= HasUndeclaredState;
+                IsInexact |= HasUnsavedState;
             }
             else if (Config.Spec.HasOrigin)
             {

@@ -36,7 +36,7 @@ internal sealed class PythonStep : IDisposable
 
     public PythonStepSettings Settings { get; }
 
-    /// <summary>Null unless the step is known to carry undeclared state.</summary>
+    /// <summary>Null unless the step is known to carry unsaved state.</summary>
     public CarriedState? Carried { get; private set; }
 
     /// <summary>Starts a child, and runs the user's code there until the step exists.</summary>
@@ -148,7 +148,7 @@ internal sealed class PythonStep : IDisposable
         );
     }
 
-    /// <summary>Keeps what the child or a checkpoint says about undeclared state, and reports it if it's new.</summary>
+    /// <summary>Keeps what the child or a checkpoint says about unsaved state, and reports it if it's new.</summary>
     public void Note(CarriedState? carried)
     {
         if (carried?.Clean() is { } found && found.Remark != Carried?.Remark)

@@ -55,7 +55,7 @@ internal sealed record PythonStepOutline(
     /// <summary>The default of each <c>divco.number</c>, by its name.</summary>
     public IReadOnlyDictionary<string, JsonElement> Numbers { get; init; } = new Dictionary<string, JsonElement>();
 
-    /// <summary>True if the optimizer's file has declared or extra state, which belongs to the model.</summary>
+    /// <summary>True if the optimizer's file has declared, found or extra state, which belongs to the model.</summary>
     public bool HasDeclaredState { get; init; }
 
     /// <summary>The files and variables that the trial has read, and its initial weights.</summary>

@@ -122,7 +122,7 @@ def after(update: str) -> Callable[[_Function], _Function]:
     """Marks a method `(self, step)` that runs once after an update, for all shards together and without gradients.
 
     It sees the new weights and the combined buffers, and may change both: it can turn sums into a codebook, adapt a
-    probability, clip weights or move a teacher. It may also change the attributes in `replicated`. `step` is the
+    probability, clip weights or move a teacher. It may also change other attributes, like an EMA. `step` is the
     number of completed steps, a float32 scalar on the host.
     """
     if not isinstance(update, str):

@@ -48,11 +48,11 @@ public sealed class QuotaTests
     }
 
     [Fact]
-    public void A_trial_with_undeclared_state_keeps_its_part_of_the_limit()
+    public void A_trial_with_unsaved_state_keeps_its_part_of_the_limit()
     {
         _pool.Limit(CreateQuota(2, "ann", "bob"));
         _pool.Submit("bob");
-        _pool.Ask(new("state/0", 1) { Owner = "bob", HasUndeclaredState = true });
+        _pool.Ask(new("state/0", 1) { Owner = "bob", HasUnsavedState = true });
         _pool.Submit("ann");
         _pool.Wait(1000);
         Assert.Equal("ann/0 state/0", _pool.Running);

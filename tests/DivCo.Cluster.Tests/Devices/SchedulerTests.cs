@@ -86,12 +86,12 @@ public sealed class SchedulerTests
     }
 
     [Fact]
-    public void Undeclared_state_only_yields_to_a_higher_priority()
+    public void Unsaved_state_only_yields_to_a_higher_priority()
     {
-        _pool.Ask(new("bob/0", 4) { HasUndeclaredState = true });
+        _pool.Ask(new("bob/0", 4) { HasUnsavedState = true });
         _pool.Submit("ann");
         _pool.Wait(100 * Turn);
-        Assert.Mentions(_pool.Explain("ann/0"), "bob/0", "undeclared");
+        Assert.Mentions(_pool.Explain("ann/0"), "bob/0", "can't hold");
         _pool.Submit("ops", priority: 1);
         Assert.Equal("ann/0 ops/0", _pool.Running);
     }
@@ -236,7 +236,7 @@ public sealed class SchedulerTests
                     Owner = $"{owner}",
                     MaxConcurrent = 3,
                     MustRunAlone = oddity == 0,
-                    HasUndeclaredState = oddity == 1,
+                    HasUnsavedState = oddity == 1,
                 }
         );
         int[] pauses = [0, 1, Payoff, Turn];

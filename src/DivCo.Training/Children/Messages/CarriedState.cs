@@ -1,8 +1,8 @@
 namespace DivCo.Training.Children;
 
-/// <summary>The values that a step carries from one step to the next without declaring them, so that no checkpoint has them.</summary>
+/// <summary>The values that a step carries from one step to the next although no checkpoint can hold them.</summary>
 /// <param name="Names">Their paths, such as step.ema.</param>
-/// <param name="Remark">The text for users, with the line that declares them. It follows the trial's name.</param>
+/// <param name="Remark">The text for users, with the way to save them. It follows the trial's name.</param>
 internal sealed record CarriedState(IReadOnlyList<string> Names, string Remark)
 {
     private const int MaxNames = 256;

@@ -7,10 +7,6 @@ namespace DivCo.Training.Children;
 /// <remarks>The server writes its tensors to <c>RowsFile</c>, and the child writes its own to <c>ResultsFile</c>.</remarks>
 internal static class SamplingRole
 {
-    /// <summary>Calls <c>set_extra_state</c> with what a checkpoint's other file has.</summary>
-    public sealed record LoadExtraState(SafeFileHandle OptimizerFile, IReadOnlyList<TensorEntry> Entries)
-        : ChildRequest;
-
     /// <summary>Calls <c>sample</c> on two copies of a batch's only row.</summary>
     /// <param name="Count">The most rows in a later batch, unless the child finds that it must be 1.</param>
     /// <param name="Measures">True to call <c>measure</c> too.</param>

@@ -76,14 +76,17 @@ internal static class SetupRole
 
     /// <summary>Gives a child with a step the <see cref="SamplingRole"/>, and pauses its training until <see cref="EndSampling"/>.</summary>
     /// <param name="WeightsFile">A checkpoint's weights. Null for a check before the training.</param>
-    /// <param name="Weights">The tensors in that file.</param>
+    /// <param name="OptimizerFile">Its other file. Null if that has no state of the model.</param>
     /// <param name="Frozen">The checksums of the tensors that the training hasn't changed. The file may lack them.</param>
+    /// <param name="Lost">The <see cref="CarriedState.Names"/> of the trial. The child refuses samples and metrics that read such state.</param>
     public sealed record BeginSampling(
         SafeFileHandle? WeightsFile,
-        IReadOnlyList<TensorEntry> Weights,
+        SafeFileHandle? OptimizerFile,
+        StateEntries Entries,
         IReadOnlyDictionary<string, string> Frozen,
+        IReadOnlyList<string> Lost,
         int Step
-    ) : ChildRequest<BegunSampling>;
+    ) : ChildRequest;
 
     /// <summary>Gives the step its own state back. Fails if its checksum has changed.</summary>
     public sealed record EndSampling : ChildRequest<EndedSampling>;
@@ -141,9 +144,6 @@ internal sealed record OptimizerSettings(
     double? MaxGradNorm,
     bool HasAverage
 );
-
-/// <param name="HasExtraState">True if the step needs <see cref="SamplingRole.LoadExtraState"/>.</param>
-internal sealed record BegunSampling(bool HasExtraState);
 
 /// <param name="Carried">Null if the child has found none so far.</param>
 internal sealed record EndedSampling(CarriedState? Carried);

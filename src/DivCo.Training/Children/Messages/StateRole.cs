@@ -85,7 +85,7 @@ internal sealed record InspectedState(string Checksum, IReadOnlyList<string> Non
 /// <param name="Frozen">The checksum of each tensor that the training hasn't changed. The checkpoint leaves the large ones out.</param>
 /// <param name="Keys">The keys that a tensor has in the module's state_dict, unless its only key is its name.</param>
 /// <param name="Attributes">Describes the module's other attributes that the training hasn't changed. Only Python reads the values.</param>
-/// <param name="HasDeclaredState">True if the optimizer's file has declared or extra state.</param>
+/// <param name="HasDeclaredState">True if the optimizer's file has declared, found or extra state.</param>
 /// <param name="NonFinite">The tensors with a NaN or an infinity, unless they were created with one.</param>
 internal sealed record ListedState(
     IReadOnlyList<TensorForm> Weights,

@@ -23,7 +23,7 @@ public sealed partial record PythonStepExport(
     /// <summary>The file of the parameters and buffers that belong to no child. No child has a dot in its name.</summary>
     private const string OwnFile = "step.own";
 
-    /// <summary>The file of the declared and the extra state, and of the buffers that a state_dict leaves out.</summary>
+    /// <summary>The file of the declared, the found and the extra state, and of the buffers that a state_dict leaves out.</summary>
     private const string StateFile = "step.state";
 
     private const string FactsFile = "step.json";
@@ -95,10 +95,13 @@ public sealed partial record PythonStepExport(
         }
     }
 
-    /// <summary>Returns the tensors of the declared state, and the JSON that says what they are.</summary>
+    /// <summary>Returns the tensors of the declared and the found state, and the JSON that says what they are.</summary>
     private static IEnumerable<Part> ListState(TensorFile? optimizer) =>
         from tensor in optimizer?.Entries ?? []
-        where tensor.Name == "state.json" || tensor.Name.StartsWith("declared.", StringComparison.Ordinal)
+        where
+            tensor.Name == "state.json"
+            || tensor.Name.StartsWith("declared.", StringComparison.Ordinal)
+            || tensor.Name.StartsWith("+found", StringComparison.Ordinal)
         select new Part(StateFile, tensor.Name, tensor, optimizer!);
 
     /// <summary>Returns each tensor of the module under its name, with the place of its average if it has one.</summary>

@@ -43,7 +43,7 @@ public sealed class PythonStepSampler : Sampler
 
     /// <summary>Borrows a child, and calls <paramref name="use"/>. Afterwards, the child's state is exactly what it was before.</summary>
     /// <param name="checkpoint">Null for a check before the training, whose values nobody sees.</param>
-    /// <exception cref="CheckpointException">The step has extra state, and its file is missing or damaged.</exception>
+    /// <exception cref="CheckpointException">The file with the state of the model is missing or damaged.</exception>
     /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
     internal static T Use<T>(
         PythonStep step,
@@ -54,14 +54,9 @@ public sealed class PythonStepSampler : Sampler
     {
         using var loan = step.Borrow(options.Abort);
         using var messages = new SamplingMessages(step.Child);
-        var hasExtraState = messages.Begin(checkpoint);
+        messages.Begin(checkpoint, step.Carried);
         try
         {
-            if (hasExtraState && checkpoint is not null)
-            {
-                messages.LoadExtraState(checkpoint);
-            }
-
             var result = use(new PythonStepSampler(messages, options));
             messages.CheckMeasures(isThorough: checkpoint is null);
             return result;

@@ -21,21 +21,23 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     private long _packedBytes;
     private int _packedRows;
 
-    /// <summary>Pauses the step's training until <see cref="End"/>. Returns true if the step has extra state.</summary>
+    /// <summary>Pauses the step's training until <see cref="End"/>.</summary>
     /// <param name="checkpoint">Null for a check before the training.</param>
-    public bool Begin(PythonStepCheckpoint? checkpoint)
+    /// <param name="carried">Null unless the trial is known to carry state that its checkpoints lack.</param>
+    /// <exception cref="CheckpointException">The optimizer's file has state of the model, but is missing or damaged.</exception>
+    public void Begin(PythonStepCheckpoint? checkpoint, CarriedState? carried)
     {
-        SetupRole.BeginSampling request = checkpoint is null
-            ? new(WeightsFile: null, Weights: [], Frozen: new Dictionary<string, string>(), Step: 0)
-            : new(checkpoint.Weights.File.Handle, checkpoint.Weights.Entries, checkpoint.Frozen, checkpoint.Step);
-        return child.Call(request).HasExtraState;
-    }
-
-    /// <exception cref="CheckpointException">The optimizer's file, which has the extra state, is missing or damaged.</exception>
-    public void LoadExtraState(PythonStepCheckpoint checkpoint)
-    {
-        using var optimizer = checkpoint.OpenOptimizer();
-        child.Call(new SamplingRole.LoadExtraState(optimizer.File.Handle, optimizer.Entries));
+        using var optimizer = checkpoint?.OpenOptimizer();
+        child.Call(
+            new SetupRole.BeginSampling(
+                checkpoint?.Weights.File.Handle,
+                optimizer?.File.Handle,
+                new(checkpoint?.Weights.Entries ?? [], optimizer?.Entries ?? []),
+                checkpoint?.Frozen ?? new Dictionary<string, string>(),
+                carried?.Names ?? [],
+                checkpoint?.Step ?? 0
+            )
+        );
     }
 
     /// <summary>Fails if the results of <c>measure</c> since <see cref="Begin"/> have depended on earlier rows.</summary>

@@ -292,26 +292,35 @@ class Worker(messages.Child):
             Generators(roots, self.device.name),
             opened.switches,
         )
-        state = State(step, opened.optimizers, training.states, opened.constructor)
-        self._carried = carried = Carried(training, state)
+        seeded = list(training.generators.by_path.values())
+        state = State(step, opened.optimizers, training.states, opened.constructor, seeded)
+        self._carried = carried = Carried(state)
         rehearsals = Rehearsals(training, carried)
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
         self._training = Trainer(training, carried, batches, os.dup(changes_file), self.device, self.collectives)
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._group_users)
-        self._state = StateFiles(self._training, state, carried, self.device)
+        self._state = StateFiles(self._training, state, self.device)
 
     def begin_sampling(
-        self, *, weights_file: int | None, weights: list[messages.TensorEntry], frozen: dict[str, str], step: int
-    ) -> messages.BegunSampling:
+        self,
+        *,
+        weights_file: int | None,
+        optimizer_file: int | None,
+        entries: messages.StateEntries,
+        frozen: dict[str, str],
+        lost: list[str],
+        step: int,
+    ) -> None:
         self._refuse_while_sampling()
         opened = require(self._opened, after="open")
         checkpoint = None
         if weights_file is not None:
             live = self._state.live.lent.find_live(weights_file) if self._state else {}
-            checkpoint = Checkpoint(StoredFile(weights_file, weights), frozen, opened.first_buffers, live)
+            weights = StoredFile(weights_file, entries["weights"])
+            optimizer = None if optimizer_file is None else StoredFile(optimizer_file, entries["optimizer"])
+            checkpoint = Checkpoint(weights, frozen, opened.first_buffers, live, optimizer, lost)
         rows = self._dataset.rows if self._dataset else None
         self._sampling = Session(opened.step, rows, self.device, opened.switches, checkpoint, step, self._carried)
-        return {"has_extra_state": self._sampling.has_extra_state}
 
     def end_sampling(self) -> messages.EndedSampling:
         session = self.sampling

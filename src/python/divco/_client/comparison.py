@@ -14,6 +14,16 @@ from divco._state import descriptions
 BUILD_ALIKE = "trial.load() builds the step with the trial's arguments and seed"
 
 
+def explain_left_out(trial: str, module: nn.Module, names: list[str]) -> list[str]:
+    """Returns a warning if a module didn't get some of the undeclared state that a checkpoint holds."""
+    if not names:
+        return []
+    return [
+        f"{type(module).__name__} didn't get {format_names(names)}, which {trial} has changed. "
+        "If you need such a value, keep it in an object that __init__ assigns to self"
+    ]
+
+
 def explain_carried(trial: str, facts: Json) -> list[str]:
     """Returns a warning if an audit has found state that the checkpoint lacks."""
     return [f"{trial} {carried['remark']}"] if (carried := facts.get("carried")) else []

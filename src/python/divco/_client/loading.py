@@ -10,7 +10,8 @@ from torch import nn
 from divco._bundle import bundle
 from divco._child.evaluation.sampling import Checkpoint
 from divco._child.training.optimizers import Optimizers
-from divco._child.training.state.state import StoredFile, read_tree
+from divco._child.training.state import found_state
+from divco._child.training.state.state import StoredFile, read_found, read_tree
 from divco._child.training.step import Step
 from divco._client import comparison
 from divco._client.local_worker import LocalWorker
@@ -18,6 +19,7 @@ from divco._core.errors import StepError, add_note
 from divco._core.placement import Redirection
 from divco._program import Json
 from divco._state.declared import DeclaredState
+from divco._state.found import StoredValues
 
 _ADVICE = (
     "If a value comes from load_data, a clock or an unseeded generator, list it in the step's attribute replicated"
@@ -70,7 +72,9 @@ class _Loader(LocalWorker):
             module.to(self._device)
             if loading["optimizer"] is not None:
                 optimizer = self._open_tensors(loading["optimizer"])
-                DeclaredState(module, self._device).install(read_tree(optimizer)["declared"], optimizer.read)
+                declared = DeclaredState(module, self._device)
+                remarks += self._load_found(trial, read_found(optimizer))
+                declared.install(read_tree(optimizer)["declared"], optimizer.read)
             remarks += [] if is_built_alike else compare()
             module.eval()
             return remarks
@@ -83,6 +87,13 @@ class _Loader(LocalWorker):
         checkpoint.load(self.step)
         kept = {name: tensor for name, tensor in self.step.tensors.items() if name in frozen and name not in stored}
         return comparison.compare_frozen(trial, kept, frozen)
+
+    def _load_found(self, trial: str, stored: StoredValues) -> list[str]:
+        """A value that doesn't fit is no error: it may only belong to an object that load_data creates."""
+        values, left_out = found_state.find_values(self.step, stored, self._device)
+        if not values.try_install(stored.nodes, stored.read):
+            left_out = list(stored.nodes)
+        return comparison.explain_left_out(trial, self.step.module, left_out)
 
     def _load_bundle(self, file: int) -> bundle.Bundle:
         source = super()._load_bundle(file)

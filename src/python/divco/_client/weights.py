@@ -22,6 +22,7 @@ from divco._program import AnyPath, Json
 from divco._state import descriptions
 from divco._state.captured import MOST_JSON_BYTES, parse_tree, refusing_damage
 from divco._state.declared import DeclaredState
+from divco._state.found import ROOT, FoundValues, StoredValues
 from divco.steps import Update
 
 FACTS = "step.json"
@@ -183,16 +184,28 @@ class Export:
         tree = parse_tree(tensors.to_bytes(self._state[_TREE]))["declared"]
         device = next((str(weight.device) for weight in module.parameters()), "cpu")
         declared = DeclaredState(module, device, inside=place)
+        remarks = self._load_found(module, place, device, undo)
         before = declared.capture().copy()
         undo.callback(declared.install, before.tree, before.tensors.__getitem__)
         declared.install(tree if place == _WHOLE else declared.select(tree), self._state.__getitem__)
         left_out = [path for path in declared.list_undeclared(tree) if f"{path}.".startswith(f"{place}.")]
         if not left_out:
-            return []
+            return remarks
         return [
+            *remarks,
             f"{type(module).__name__} didn't get {format_names(left_out)} of {self._trial}, because it doesn't "
-            "declare that state itself; load the whole step"
+            "declare that state itself; load the whole step",
         ]
+
+    def _load_found(self, module: nn.Module, place: str, device: str, undo: contextlib.ExitStack) -> list[str]:
+        """Loads the undeclared state that lies in a module, but never the variables of the user's code."""
+        stored = StoredValues.parse(self._state, self._state.__getitem__)
+        scope = join(ROOT, place)
+        homes, left_out = stored.list_homes({scope: module})
+        if not FoundValues(module, homes, device, inside=place).try_install(stored.nodes, stored.read, undo):
+            left_out = list(stored.nodes)
+        own = [name for name in left_out if place == _WHOLE or name.startswith(f"{scope}.")]
+        return comparison.explain_left_out(self._trial, module, own)
 
 
 def _preserve(tensor: Tensor, undo: contextlib.ExitStack) -> None:

@@ -33,7 +33,6 @@ Name = Literal[
     "prove_route",
     "check_measures",
     "describe_images",
-    "load_extra_state",
     "measure_sample",
     "probe_sample",
     "reduce_measures",
@@ -433,8 +432,6 @@ class SamplingRole(Protocol):
         weights_folder: str | None,
     ) -> list[WrittenRow]: ...
 
-    def load_extra_state(self, *, optimizer_file: File, entries: list[TensorEntry]) -> None: ...
-
     def measure_sample(
         self,
         *,
@@ -464,8 +461,9 @@ class SamplingRole(Protocol):
     ) -> list[WrittenRow]: ...
 
 
-class BegunSampling(TypedDict):
-    has_extra_state: bool
+class StateEntries(TypedDict):
+    weights: list[TensorEntry]
+    optimizer: list[TensorEntry]
 
 
 class OptimizerSettings(TypedDict):
@@ -572,10 +570,12 @@ class SetupRole(Protocol):
         self,
         *,
         weights_file: File | None,
-        weights: list[TensorEntry],
+        optimizer_file: File | None,
+        entries: StateEntries,
         frozen: dict[str, str],
+        lost: list[str],
         step: int,
-    ) -> BegunSampling: ...
+    ) -> None: ...
 
     def checksum_tensors(self) -> str: ...
 
@@ -637,11 +637,6 @@ class SetupRole(Protocol):
     def read_again(self, *, bundle_file: File) -> list[str]: ...
 
     def test_gpu(self) -> None: ...
-
-
-class StateEntries(TypedDict):
-    weights: list[TensorEntry]
-    optimizer: list[TensorEntry]
 
 
 class ComparedState(TypedDict):
@@ -841,7 +836,6 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "prove_route": lambda child: child.route.prove_route,
     "check_measures": lambda child: child.sampling.check_measures,
     "describe_images": lambda child: child.sampling.describe_images,
-    "load_extra_state": lambda child: child.sampling.load_extra_state,
     "measure_sample": lambda child: child.sampling.measure_sample,
     "probe_sample": lambda child: child.sampling.probe_sample,
     "reduce_measures": lambda child: child.sampling.reduce_measures,

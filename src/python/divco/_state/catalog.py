@@ -73,6 +73,12 @@ class Catalog:
         self.links.add(path, holder)
         self._fix(holder)
 
+    def unlink(self, buffer: object) -> None:
+        """Lets a state hold the content of a buffer that the checkpoint's weights leave out."""
+        if isinstance(buffer, Tensor) and id(buffer) in self.links.by_id:
+            del self.links.objects[self.links.by_id.pop(id(buffer))]
+            self._memories.discard(_identify_memory(buffer))
+
     def hide(self, holder: object, keys: frozenset[str]) -> None:
         self.hidden[id(holder)] = self.get_hidden(holder) | keys
 

@@ -20,7 +20,7 @@ _RULES = (REPLICATED, PER_SHARD)
 _ABSENT_NODE = {"absent": True}
 
 
-class _Attribute:
+class StoredAttribute:
     """If the holder is declared too, a file can replace it. So a value's home is the first holder, not the path."""
 
     def __init__(self, place: Place):
@@ -80,6 +80,19 @@ class _ExtraState:
         self.layer.set_extra_state(decoder.decode_copy(node))
 
 
+def create_catalog(
+    module: nn.Module, device: str, optimizers: Sequence[object] | None, inside: str, has_state: bool
+) -> Catalog:
+    """Returns a catalog with links to the layers, the weights and the optimizers. `DeclaredState` has the arguments."""
+    layers = {join(inside, path): layer for path, layer in name_layers(module).items()} if has_state else {}
+    catalog = Catalog(layers, device, is_complete=optimizers is not None)
+    for path, layer in module.named_modules():
+        catalog.links.add(f"compiled {join(inside, path)}", layer)
+    for position, optimizer in enumerate(optimizers or ()):
+        catalog.links.add(f"optimizer {position}", optimizer)
+    return catalog
+
+
 class DeclaredState:
     """The attributes in `replicated` and `per_shard`, and the extra state of all layers.
 
@@ -107,16 +120,12 @@ class DeclaredState:
         own = read_declarations(module) if paths is None else paths
         self.paths = {join(inside, path): rule for path, rule in own.items()}
         layers = {join(inside, path): layer for path, layer in name_layers(module).items()}
-        self._sources: dict[str, dict[str, _Attribute | _Layer | _ExtraState]] = {rule: {} for rule in _RULES}
+        self._sources: dict[str, dict[str, StoredAttribute | _Layer | _ExtraState]] = {rule: {} for rule in _RULES}
         for path, layer in layers.items():
             if type(layer).get_extra_state is not nn.Module.get_extra_state:
                 self._sources[REPLICATED][join(path, EXTRA_STATE)] = _ExtraState(layer)
 
-        self._catalog = Catalog(layers if self or self.paths else {}, device, is_complete=optimizers is not None)
-        for path, layer in module.named_modules():
-            self._catalog.links.add(f"compiled {join(inside, path)}", layer)
-        for position, optimizer in enumerate(optimizers or ()):
-            self._catalog.links.add(f"optimizer {position}", optimizer)
+        self._catalog = create_catalog(module, device, optimizers, inside, has_state=bool(self or self.paths))
         saved = set(self._catalog.links.by_id)
         self._places = {join(inside, path): Place(module, path.split("."), own[path]) for path in sorted(own)}
         for path, place in self._places.items():
@@ -227,8 +236,8 @@ class DeclaredState:
                 )
         else:
             if default := place.find_default():
-                sources[f"{path}.default"] = _Attribute(default)
-            sources[path] = _Attribute(place)
+                sources[f"{path}.default"] = StoredAttribute(default)
+            sources[path] = StoredAttribute(place)
             self._catalog.hide(place.holder, frozenset(place.keys[-1:]))
             self._link_holders(path, place)
 

@@ -1,7 +1,8 @@
 """An audit rehearses a step twice: as this child is, and as a new child would be that has loaded the state.
 
-Different bits fail the audit. Otherwise it compares the Python objects: scratch attributes and caches become equal in
-both rehearsals, and whatever stays different is carried from step to step.
+Different bits fail the audit. Otherwise it compares the Python objects: saved ones are equal, scratch attributes and
+caches become equal in both rehearsals, and whatever stays different is carried from step to step. If it helps to save
+more or less of the found state, the audit corrects that choice and begins again.
 
 With one shard, this child's rehearsal computes just what the real step would. So if the audit finds nothing, it may
 keep that rehearsal as the step.
@@ -15,9 +16,10 @@ from torch import Tensor
 
 from divco._child.checks.rehearsals import Call, Plan, Rehearsals, muting
 from divco._child.process.device import Device
-from divco._child.training.state import object_graph
+from divco._child.training.state import found_state, object_graph
 from divco._child.training.state.attributes import Attribute, Content, create_attribute
 from divco._child.training.state.carried import find_needed
+from divco._child.training.state.changes import leave_out
 from divco._child.training.updates.losses import Outcome
 from divco._child.training.updates.updates import Record, download_records
 from divco._core import messages, tensors
@@ -34,6 +36,7 @@ class _Result:
         curves: The checksum of each term, by its update and its name.
         contents: Those of each watched attribute, at the start and after each call.
         rewound: The changes that it has undone to be a new child.
+        saved: The contents of the found state at its end.
     """
 
     proof: messages.StateProof | None = None
@@ -43,6 +46,7 @@ class _Result:
     curves: dict[tuple[str, str], str] = dataclasses.field(default_factory=dict)
     contents: dict[Attribute, list[Content]] = dataclasses.field(default_factory=dict)
     rewound: list[object_graph.Change] = dataclasses.field(default_factory=list)
+    saved: dict[Attribute, Content] = dataclasses.field(default_factory=dict)
 
 
 class Audit:
@@ -51,6 +55,8 @@ class Audit:
     def __init__(self, rehearsals: Rehearsals, plan: Plan, device: Device):
         self._rehearsals = rehearsals
         self._carried = rehearsals.carried
+        self._changes = rehearsals.carried.changes
+        self._found = rehearsals.carried.state.found
         self._device = device
         self._plan = dataclasses.replace(plan, checks_writes=False)
         self._repeating = dataclasses.replace(self._plan, repeats=rehearsals.training.step.shards > 1)
@@ -65,7 +71,7 @@ class Audit:
             expected: A new child's proof of this step, if it's known already.
         """
         self._rehearsals.training.losses.check_defaults()
-        changes = self._carried.list_changes()
+        changes = self._changes.list_all()
         suspects = self._carried.list_suspects(changes)
 
         # A new child empties a functools.cache for good, so this child must then come first.
@@ -82,7 +88,7 @@ class Audit:
             with contextlib.ExitStack() as undo:
                 undo.callback(self._savepoint.restore)
                 old = self._run_step(self._checking, watched=suspects)
-                if old.proof and (_are_alike(old, new) if new else old.proof == expected):
+                if old.proof and (_are_alike(old, new) if new else old.proof == expected and not old.saved):
                     self._carried.name(self._carried.list_irreversible())
                     result = self._conclude(old.proof, [one.describe() for one in download_records(old.records)])
                     output.release()
@@ -97,13 +103,32 @@ class Audit:
             raise old.error
         new = new or self._rehearse(self._plan, kept=[], watched=suspects)
         carried.name(carried.list_irreversible())
-        if old.proof is None or (new.proof != old.proof and not self._name_log(old, new)):
-            raise self._explain(old, new)
-        carried.name(self._find_carried(_list_unequal(old, new), kept=[]))
-        carried.name(self._find_cycling([one for one in carried.list_suspects(new.rewound) if one not in suspects]))
+        assert old.proof is not None
+        missing: list[Attribute] = []
+        compared = new
+        if new.proof != old.proof:
+            if log := self._find_log(old, new):
+                missing, compared = log
+            elif self._found.add(self._find_guilty(old, new)) or self._found.drop(self._find_harmful(old)):
+                return self._judge_again(suspects)
+            else:
+                raise self._explain(old, new)
+
+        # A time looks like state in the steps that leave it alone.
+        idle = [
+            one for one, contents in old.contents.items() if contents[0] == contents[-1] and self._found.is_dropped(one)
+        ]
+        missing += self._find_carried([one for one in _list_unequal(old, new) if one not in idle], kept=[])
+        missing += self._find_cycling([one for one in carried.list_suspects(new.rewound) if one not in suspects])
         if new.proof and new.curves != old.curves:
-            carried.name(self._find_logged(old, new))
+            missing += self._find_logged(old, new, missing)
+        if self._found.add(missing) or self._found.drop(_list_drifting(old, compared)):
+            return self._judge_again(suspects)
+        carried.name(missing)
         return self._conclude(old.proof, records=None)
+
+    def _judge_again(self, suspects: list[Attribute]) -> messages.AuditResult:
+        return self._judge(self._rehearse(self._repeating, watched=suspects), None, suspects)
 
     def _conclude(self, proof: messages.StateProof, records: list[messages.ChildRecord] | None) -> messages.AuditResult:
         self._carried.state.check_constants()
@@ -118,10 +143,11 @@ class Audit:
         watched: Collection[Attribute] = (),
         is_renewed_once: bool = False,
         stale: Collection[Attribute] = (),
+        lacking: Collection[Attribute] = (),
     ) -> _Result:
         """Calls `_run_step`, and undoes it."""
         try:
-            return self._run_step(plan, kept, watched, is_renewed_once, stale)
+            return self._run_step(plan, kept, watched, is_renewed_once, stale, lacking)
         finally:
             self._savepoint.restore()
 
@@ -132,6 +158,7 @@ class Audit:
         watched: Collection[Attribute] = (),
         is_renewed_once: bool = False,
         stale: Collection[Attribute] = (),
+        lacking: Collection[Attribute] = (),
     ) -> _Result:
         """Runs a step on one shard.
 
@@ -139,11 +166,12 @@ class Audit:
             kept: None to be this child. Otherwise each call gets a new child, which only takes over these attributes.
             is_renewed_once: True if the first call's new child also makes the other calls.
             stale: The attributes that each call gets as the last real step has left them.
+            lacking: The parts of the found state that a new child doesn't get.
         """
         result = _Result(contents={attribute: [] for attribute in watched})
 
         def look() -> None:
-            for attribute, content in self._carried.read(watched).items():
+            for attribute, content in self._changes.read(watched).items():
                 result.contents[attribute].append(content)
 
         def observe(update: str, outcome: Outcome) -> None:
@@ -154,16 +182,14 @@ class Audit:
             is_first = result.last_call is None
             result.last_call = call
             if kept is not None and (is_first or not is_renewed_once):
-                changes = self._renew(kept)
-                result.rewound += changes
-                if call.is_applying:
-                    self._carried.written.update(change.name for change in changes)
+                result.rewound += self._renew(kept, lacking, follows_update=call.is_applying)
             for change in self._savepoint.objects.list_changes() if stale else []:
                 if any(attribute.covers(change.name) for attribute in stale):
                     change.undo()
             if is_first:
                 look()
-            with contextlib.nullcontext() if call.is_applying else self._carried.watching_update():
+            watching = self._changes.examining_update if plan.checks_writes else self._changes.watching_update
+            with contextlib.nullcontext() if call.is_applying else watching():
                 yield
             if not call.is_repeated:
                 look()
@@ -174,15 +200,24 @@ class Audit:
             if isinstance(error, (StepError, OSError)) or self._device.explain(error):
                 raise
             result.error = error
+        else:
+            result.saved = self._changes.read(self._found.capture().attributes)
         return result
 
-    def _renew(self, kept: Collection[Attribute]) -> list[object_graph.Change]:
+    def _renew(
+        self, kept: Collection[Attribute], lacking: Collection[Attribute], follows_update: bool
+    ) -> list[object_graph.Change]:
         """Rewinds Python's objects to those of a new child, and loads the present state into them."""
         state = self._carried.state
         captured = state.capture()
-        changes = self._carried.list_changes(kept)
+        saved = self._found.capture(without=[*kept, *lacking])
+        changes = leave_out(self._changes.list_all(kept), saved.tensors.values())
+        if follows_update:
+            unsaved = [one for one in self._changes.find_attributes(changes) if one not in saved.attributes]
+            self._changes.written.update(one.name for one in unsaved)
         for change in changes:
             change.undo()
+        found_state.install(state.step, saved.values)
         state.install(captured.tree, captured.tensors.get)
         return changes
 
@@ -214,10 +249,12 @@ class Audit:
         )
         return [one for one in unchanged if once[one][-1] == again[one][-1] != repeated[one][-1]]
 
-    def _find_logged(self, old: _Result, new: _Result) -> list[Attribute]:
+    def _find_logged(self, old: _Result, new: _Result, missing: list[Attribute]) -> list[Attribute]:
         """Returns the attributes on which only curves depend. A curve that never repeats, such as a time, has none."""
-        named = self._carried.named
-        suspects = self._carried.drop_named(self._carried.find_attributes(new.rewound))
+        named = self._carried.named + missing
+        suspects = [
+            one for one in self._carried.drop_named(self._changes.find_attributes(new.rewound)) if one not in missing
+        ]
         repeatable = old.curves.items() & self._rehearse(self._repeating, named + suspects).curves.items()
         if repeatable <= new.curves.items():
             return []
@@ -227,20 +264,31 @@ class Audit:
 
         return find_needed(suspects, is_enough)
 
-    def _name_log(self, old: _Result, new: _Result) -> bool:
-        """Names what a method with @divco.after needs from its updates, if only for a log. Otherwise returns False.
+    def _find_log(self, old: _Result, new: _Result) -> tuple[list[Attribute], _Result] | None:
+        """Returns what a method with @divco.after needs from its updates, and a rehearsal with older values of that.
 
-        A worker that applies an update has also computed it, so such a list is never empty in a real step.
+        None unless it's only for a log. A worker that applies an update has also computed it, so such a list is never
+        empty in a real step.
         """
         if not (new.error and new.last_call and new.last_call.is_applying):
-            return False
+            return None
         if self._rehearse(self._plan, kept=[], is_renewed_once=True).proof != old.proof:
-            return False
+            return None
         needed = self._find_guilty(old, new)
-        if self._rehearse(self._plan, stale=needed).proof not in (None, old.proof):
-            return False
-        self._carried.name(needed)
-        return True
+        stale = self._rehearse(self._plan, stale=needed)
+        return (needed, stale) if stale.proof in (None, old.proof) else None
+
+    def _find_harmful(self, old: _Result) -> list[Attribute]:
+        """Returns the found state that a new child must compute itself, such as a flag for a cache that isn't data."""
+        if not old.saved:
+            return []
+        bare = self._rehearse(self._plan, kept=[], is_renewed_once=True, lacking=old.saved)
+        computed = [one for one in old.saved if bare.saved.get(one) == old.saved[one]]
+
+        def is_enough(lacking: list[Attribute]) -> bool:
+            return self._rehearse(self._plan, kept=[], lacking=lacking).proof == old.proof
+
+        return find_needed(computed, is_enough) if computed and is_enough(computed) else []
 
     def _explain(self, old: _Result, new: _Result) -> Exception:
         carried = self._carried
@@ -260,10 +308,10 @@ class Audit:
             # A functools.cache that the new child has emptied stays so.
             memos = [change for change in new.rewound if object_graph.is_memo(change.holder)]
             is_repeatable = again.proof == self._rehearse(self._repeating).proof
-            guilty = carried.find_attributes(memos if is_repeatable else []) or carried.list_irreversible()
+            guilty = self._changes.find_attributes(memos if is_repeatable else []) or carried.list_irreversible()
             cause = "something without a name, such as the time, an iterator, or a generator without a seed"
 
-        advice = 'Keep what changes in a declared attribute, or compute it from batch["step"]'
+        advice = 'Keep what changes in an attribute of the step, or compute it from batch["step"]'
         if guilty:
             cause = f"{format_names(carried.name(guilty))}, which a checkpoint doesn't hold"
             advice = carried.advise()
@@ -300,7 +348,7 @@ class Audit:
 
         # With more attributes, a new child gets further, and may change others.
         while result.proof != old.proof:
-            more = [one for one in self._carried.find_attributes(result.rewound) if one not in suspects]
+            more = [one for one in self._changes.find_attributes(result.rewound) if one not in suspects]
             if not more:
                 return []
             suspects += more
@@ -309,7 +357,14 @@ class Audit:
 
 
 def _are_alike(old: _Result, new: _Result) -> bool:
-    return old.proof == new.proof and old.curves == new.curves and not _list_unequal(old, new)
+    return (
+        old.proof == new.proof and old.curves == new.curves and old.saved == new.saved and not _list_unequal(old, new)
+    )
+
+
+def _list_drifting(old: _Result, new: _Result) -> list[Attribute]:
+    """Returns the found state that depends on something else than a checkpoint, such as the time."""
+    return [one for one in old.saved | new.saved if old.saved.get(one) != new.saved.get(one)] if new.proof else []
 
 
 def _list_unequal(old: _Result, new: _Result) -> list[Attribute]:

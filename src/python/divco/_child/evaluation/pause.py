@@ -10,6 +10,7 @@ from divco._child.training.state.savepoint import Savepoint
 from divco._child.training.step import CONSTANT, Step
 from divco._core import tensors
 from divco._core.errors import StepError, format_names, format_traceback, summarize
+from divco._state.found import ROOT
 
 Attempt = Callable[[Collection[Attribute], Collection[Attribute]], Mapping[str, str] | Exception]
 """Measures a row while some attributes have the training's values, and others are blocked. Returns checksums."""
@@ -42,12 +43,10 @@ class Pause:
         if carried:
             self._savepoint = Savepoint(step, carried.take_snapshot, copied, copy=carried.state.lent.copy)
         else:
-            take_snapshot = functools.partial(object_graph.Snapshot, {attributes.ROOT: step.module})
+            take_snapshot = functools.partial(object_graph.Snapshot, {ROOT: step.module})
             self._savepoint = Savepoint(step, take_snapshot, copied)
         self._checksums = self._read_checksums()
-        self._suspects = (
-            carried.read(carried.list_suspects(carried.list_changes(), is_measuring=True)) if carried else {}
-        )
+        self._unsaved = carried.changes.read(carried.list_unsaved()) if carried else {}
 
     def rewind(self, kept: Collection[Attribute]) -> None:
         """Makes Python's objects those of a new child, so that the results depend only on the checkpoint."""
@@ -55,7 +54,7 @@ class Pause:
             self._savepoint.restore()
         self._has_begun = True
         self._step.prepare(None)
-        for change in self._carried.list_changes(kept) if self._carried else []:
+        for change in self._carried.changes.list_all(kept) if self._carried else []:
             if not object_graph.is_memo(change.holder):  # nothing could fill it again
                 change.undo()
 
@@ -67,39 +66,45 @@ class Pause:
             if type(own := getattr(holder, "__dict__", None)) is dict:
                 own[key] = _Blocked()
 
-    def name_missed(self, attempt: Attempt) -> bool:
-        """Names the attributes with which the training would get other results. Call it with the checkpoint loaded.
+    def refuse_unsaved(self, attempt: Attempt, lost: Collection[str]) -> bool:
+        """Raises StepError if the results depend on state that the checkpoint lacks. Call it with that one loaded.
 
-        Audits take an attribute that each step overwrites for scratch, but `sample` may read it.
-        Returns True if it has made an attempt.
+        Args:
+            lost: The names of such state that earlier children have found. This one may not have trained yet.
+
+        Returns:
+            True if it has made an attempt.
         """
         carried = self._carried
-        trained = self._suspects
-        loaded = carried.read(trained) if carried else {}
-        suspects = [one for one in loaded if loaded[one] != trained[one]]
-        self._suspects = {}
-        if not carried or not suspects:
+        if not carried:
+            return False
+        changes = carried.changes
+        trained, self._unsaved = self._unsaved, {}
+        loaded = changes.read(trained)
+        changed = [one for one in trained if loaded[one] != trained[one]]
+        unchanged = changes.read(carried.list_lost(lost, known=changed))
+        trained |= unchanged
+        loaded |= unchanged
+        suspects = [*changed, *unchanged]
+        if not suspects:
             return False
 
         def list_results(kept: list[Attribute]) -> set[tuple[str, str]]:
-            results = attempt(carried.named + kept, [])
+            results = attempt(kept, [])
             return set() if isinstance(results, Exception) else set(results.items())
 
-        live = list_results(suspects)
-        unwritten = [one for one, now in carried.read(suspects).items() if now == trained[one]]
-        new = attempt(carried.named, [])
-        unwritten = [one for one, now in carried.read(unwritten).items() if now == loaded[one]]
-        if not isinstance(new, Exception):
-            carried.name(_find_read([one for one in unwritten if _has_value(one)], carried.named, attempt))
-        if not live or new == dict(live):
-            return True
-        repeatable = live & list_results(suspects)
-        names = carried.name(find_needed(suspects, lambda kept: repeatable <= list_results(kept)))
-        if names and isinstance(new, Exception):
-            raise StepError(
-                f"sample or measure needs {format_names(names)}, which a checkpoint doesn't hold, and otherwise fails "
-                f"with {summarize(new)}. {carried.advise()}\n{format_traceback(new)}"
-            )
+        live = list_results(changed)
+        unwritten = [one for one, now in changes.read(suspects).items() if now == trained[one]]
+        new = attempt([], [])
+        unwritten = [one for one, now in changes.read(unwritten).items() if now == loaded[one]]
+        blockable = [one for one in unwritten if _can_block(one, is_lost=one in unchanged)]
+        needed = [] if isinstance(new, Exception) else _find_read(blockable, attempt)
+        if live and new != dict(live):
+            repeatable = live & list_results(changed)
+            needed += find_needed(changed, lambda kept: repeatable <= list_results(kept))
+        if needed:
+            self._savepoint.restore()  # the advice depends on the training's own objects
+            raise _refuse(carried.name(needed), carried.advise(), new)
         return True
 
     def end(self) -> None:
@@ -123,17 +128,29 @@ class Pause:
         return checksums | {"the declared state or an optimizer's": self._carried.state.capture().checksum()}
 
 
-def _has_value(attribute: Attribute) -> bool:
-    """Returns False for an attribute that's missing or empty. Code that only clears it would seem to read it."""
+def _refuse(names: list[str], advice: str, results: Mapping[str, str] | Exception) -> StepError:
+    start = f"sample or measure reads {format_names(names)}, which the training changes, but no checkpoint holds"
+    if isinstance(results, Exception):
+        return StepError(
+            f"{start}. Without that, it fails with {summarize(results)}. {advice}\n{format_traceback(results)}"
+        )
+    return StepError(f"{start}. So the metrics wouldn't be those of the trained model, and can't rank it. {advice}")
+
+
+def _can_block(attribute: Attribute, is_lost: bool) -> bool:
+    """Returns False for an attribute that's empty: code that only clears it would seem to read it.
+
+    A missing one may be a cache, unless it's known to be lost.
+    """
     value = attribute.read()
     is_empty = isinstance(value, (dict, list, set)) and not value
-    return attribute.path is not None and value is not object_graph.ABSENT and not is_empty
+    return attribute.path is not None and (is_lost or value is not object_graph.ABSENT) and not is_empty
 
 
-def _find_read(suspects: list[Attribute], kept: list[Attribute], attempt: Attempt) -> list[Attribute]:
+def _find_read(suspects: list[Attribute], attempt: Attempt) -> list[Attribute]:
     """Returns the suspects that a measurement reads. One row's results rarely show that for a threshold or a limit."""
 
     def is_enough(spared: list[Attribute]) -> bool:
-        return not isinstance(attempt(kept, [one for one in suspects if one not in spared]), Exception)
+        return not isinstance(attempt([], [one for one in suspects if one not in spared]), Exception)
 
     return find_needed(suspects, is_enough)

@@ -27,10 +27,10 @@ from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.seeds import Generators
-from divco._child.training.state import object_graph
+from divco._child.training.state import found_state, object_graph
 from divco._child.training.state.attributes import Attribute
 from divco._child.training.state.carried import Carried
-from divco._child.training.state.state import StoredFile, read_tree
+from divco._child.training.state.state import StoredFile, read_found, read_tree
 from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, switches, tensors
 from divco._core.batch import Batch, create_batch
@@ -65,12 +65,16 @@ class Checkpoint:
         first_buffers: The result of `copy_buffers` before any training. The training may have gone on since the
             checkpoint, and changed a buffer for the first time.
         live: If the checkpoint is the present state, its tensors on the device. Otherwise empty.
+        optimizer: None unless that file has declared, extra or found state.
+        lost: The names of the state that the trial is known to carry, but can't save.
     """
 
     weights: StoredFile
     frozen: Mapping[str, str]
     first_buffers: Mapping[str, Tensor]
     live: Mapping[str, Tensor] = dataclasses.field(default_factory=dict)
+    optimizer: StoredFile | None = None
+    lost: Collection[str] = ()
 
     def check(self, step: Step, carried: Carried | None = None) -> None:
         """Raises ChangedError unless the checkpoint and the step together have all tensors of the training."""
@@ -137,11 +141,12 @@ class Session(messages.SamplingRole):
         self._last_cut: tuple[Request, dict[str, Any]] | None = None
         self._takes_single_rows = False
         self._call = functools.partial(_call_method, step, switches)
-        self._optimizer: StoredFile | None = None
         with contextlib.ExitStack() as undo:
             if checkpoint:
                 checkpoint.check(step, carried)
-                checkpoint = dataclasses.replace(checkpoint, weights=checkpoint.weights.keep_open(undo))
+                optimizer = checkpoint.optimizer and checkpoint.optimizer.keep_open(undo)
+                weights = checkpoint.weights.keep_open(undo)
+                checkpoint = dataclasses.replace(checkpoint, weights=weights, optimizer=optimizer)
             self._checkpoint = checkpoint
             self._pause = Pause(step, carried, checkpoint.weights.entries if checkpoint else step.trained)
             undo.callback(self._pause.end)
@@ -160,24 +165,10 @@ class Session(messages.SamplingRole):
         else:
             self._generators.seed("probe")
             _replace_zeros(step)
-        awaits_state = self._checkpoint and self.has_extra_state and not self._optimizer
-        if not awaits_state:
-            self._finish_loading()
-
-    def _finish_loading(self) -> None:
-        """Calls eval() last, and only once: it may swap an average in, or merge an adapter."""
-        if self._optimizer:
-            declared = self._step.declared
-            declared.install(declared.select(read_tree(self._optimizer)["declared"]), self._optimizer.read)
-        self._step.module.eval()
-
-    @property
-    def has_extra_state(self) -> bool:
-        return bool(self._step.declared)
-
-    def load_extra_state(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> None:
-        self._optimizer = StoredFile(optimizer_file, entries).keep_open(self._undo)
-        self._finish_loading()
+        if self._checkpoint and (optimizer := self._checkpoint.optimizer):
+            found_state.install(step, read_found(optimizer))
+            step.declared.install(step.declared.select(read_tree(optimizer)["declared"]), optimizer.read)
+        step.module.eval()  # last, and only once: it may swap an average in, or merge an adapter
 
     def close(self) -> None:
         """Gives the step its own state back. Raises StepError if that's impossible."""
@@ -189,7 +180,8 @@ class Session(messages.SamplingRole):
         with self._device.checking():
             single = self._read(rows_file, batch)
             data = split_rows(single, 1)[0]
-            if self._pause.name_missed(functools.partial(self._attempt, single, measures)):
+            lost = self._checkpoint.lost if self._checkpoint else ()
+            if self._pause.refuse_unsaved(functools.partial(self._attempt, single, measures), lost):
                 self._load_checkpoint()
             if self._is_larger_than_training(batch, data):
                 count = 1

@@ -96,7 +96,7 @@ class Checks(messages.ChecksRole):
         @contextlib.contextmanager
         def surround(call: Call) -> Iterator[None]:
             nonlocal is_new_child
-            is_new_child = is_new_child and self.rehearsals.carried.is_as_constructed()
+            is_new_child = is_new_child and self.state.changes.is_as_constructed()
             yield
             if call == Call(updates[-1]["name"], is_applying=True):
                 files[:] = map(tensors.describe_each, self.state.list_files()[:2])

@@ -7,22 +7,21 @@ from torch import Tensor
 from divco._child.handlers.training import Trainer
 from divco._child.process import remarks
 from divco._child.process.device import Device
-from divco._child.training.state.carried import Carried
 from divco._child.training.state.shard_parts import Comparison
 from divco._child.training.state.start_from import Source, compare, start_from
 from divco._child.training.state.state import State, StoredFile
 from divco._core import messages, tensors
 from divco._core.errors import require
+from divco._state.found import FOUND
 
 
 class StateFiles(messages.StateRole):
     """Moves the `live` state to and from the two files of a checkpoint."""
 
-    def __init__(self, trainer: Trainer, live: State, carried: Carried, device: Device):
+    def __init__(self, trainer: Trainer, live: State, device: Device):
         self._device = device
         self.live = live
         self._trainer = trainer
-        self._carried = carried
         self._listed: tuple[dict[str, Tensor], dict[str, Tensor]] | None = None
         self._collectives = trainer.collectives
         self._comparison: Comparison | None = None
@@ -32,6 +31,8 @@ class StateFiles(messages.StateRole):
         weights, optimizer, _ = self.live.list_files()
         if self._collectives.link:
             return self._inspect_shards(weights, optimizer)
+        # Each worker may have its own times there.
+        optimizer = {name: tensor for name, tensor in optimizer.items() if not _is_found(name)}
         named = [pair for file in (weights, optimizer) for pair in sorted(tensors.hash_each(file).items())]
         return {
             "checksum": tensors.combine(f"{name} {checksum}" for name, checksum in named),
@@ -59,7 +60,7 @@ class StateFiles(messages.StateRole):
             "frozen": frozen,
             "keys": self.live.list_keys(),
             "attributes": self.live.describe_attributes(),
-            "has_declared_state": bool(self._trainer.training.step.declared),
+            "has_declared_state": bool(self.live.step.declared) or any(map(_is_found, optimizer)),
             "non_finite": non_finite,
         }
 
@@ -89,7 +90,7 @@ class StateFiles(messages.StateRole):
     ) -> None:
         self._trainer.training.optimizers.set_starts(starts)
         self._trainer.unread.clear()
-        self._carried.reset()
+        self.live.changes.first.restore()
         self.live.load(*self._select_own(weights_file, optimizer_file, entries))
 
     def list_tensors(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> list[messages.TensorShape]:
@@ -127,6 +128,10 @@ class StateFiles(messages.StateRole):
                 "or a step. If the iteration does that, a device may be faulty"
             )
         return {"checksum": self._comparison.checksum, "non_finite": self.live.list_non_finite(weights | optimizer)}
+
+
+def _is_found(name: str) -> bool:
+    return name.startswith(FOUND)
 
 
 def _write(file: int, entries: list[messages.TensorEntry], content: Mapping[str, Tensor]) -> None:

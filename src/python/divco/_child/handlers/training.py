@@ -128,7 +128,7 @@ class Trainer(messages.TrainingRole):
             own = [batches[str(self.collectives.shard)]] if self.collectives.link else batches.values()
             self.batches.plan(itertools.chain(*own, later))
         self.training.free_slots(kept=count_slots(nodes))
-        with self._carried.watching_update():
+        with self._carried.changes.watching_update():
             computed = self.training.compute(step, update, nodes, lambda shard: self.batches.read(batches[str(shard)]))
         self._latest = LatestUpdate(computed, batches)
         self._device.check()

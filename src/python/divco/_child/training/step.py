@@ -84,10 +84,12 @@ class Step:
         networks: The trained weights of each network that an update names.
         unnamed: The weights that the user hasn't frozen, but that no update names.
         declared: The state outside the module's tensors. It exists after `declare_state`.
+        steppers: The optimizers, schedulers and scalers. They exist after `declare_state`.
         leftovers: None unless the step has an iteration.
     """
 
     declared: DeclaredState
+    steppers: list[object]
 
     def __init__(
         self, module: nn.Module, device: str, shards: int, precision: messages.Precision, accumulation: int = 1
@@ -157,6 +159,7 @@ class Step:
 
     def declare_state(self, optimizers: list[object]) -> None:
         """Call it after create_optimizers, which may assign attributes too, with its optimizers and schedulers."""
+        self.steppers = optimizers
         self.declared = DeclaredState(self.module, self.device, optimizers)
         self.declared.move_to_device()
 

@@ -20,9 +20,7 @@ from divco._child.training.state import object_graph
 from divco._child.training.state.object_graph import ABSENT, ARRAYS, GENERATORS
 from divco._child.training.step import Step, is_inside
 from divco._core.compiled import unwrap
-
-ROOT = "step"
-"""The name of the user's module in all paths."""
+from divco._state.found import ROOT
 
 _SEQUENCES = (list, tuple, collections.deque)
 _CONTAINERS = (dict, set, *_SEQUENCES)

@@ -1,115 +1,74 @@
-"""What a step carries in Python without declaring it, and the line that declares it.
-
-A child remembers its Python objects as the constructor has left them. Rewinding them, and loading the state, shows
-what a new child would have. Audits and measurements compare with that, and name here what they find.
-"""
+"""The state that a step carries although no checkpoint holds it, and the advice on how to save it."""
 
 import collections
-import contextlib
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from torch import Tensor, nn
 
 from divco._child.training.state import attributes, object_graph
-from divco._child.training.state.attributes import ROOT, Attribute, Content, WriteWatch
+from divco._child.training.state.attributes import Attribute
 from divco._child.training.state.object_graph import Change, Snapshot
 from divco._child.training.state.state import State
 from divco._child.training.step import is_inside
-from divco._child.training.updates.updates import Training
 from divco._core import messages
 from divco._core.compiled import name_layers
 from divco._core.errors import StepError, format_names
 from divco._state.declared import DeclaredState
+from divco._state.found import ROOT
 from divco._state.places import PER_SHARD, REPLICATED
 
 _MOST_TRIES = 32
 
 
 class Carried:
-    """Create it before the first call of the step's methods.
+    """Audits and measurements compare the step with a new child's, and name here what that one lacks.
 
     Attributes:
-        named: The attributes that are known to carry undeclared state.
-        written: The paths of the values that updates have been seen to change.
+        named: The attributes that are known to carry state which checkpoints don't hold.
         unrepeatable: The names of the attributes that get other values whenever a step is repeated.
     """
 
-    def __init__(self, training: Training, state: State):
+    def __init__(self, state: State):
         self.state = state
+        self.changes = state.changes
         self.named: list[Attribute] = []
-        self.written: set[str] = set()
         self.unrepeatable: set[str] = set()
-        self._step = step = training.step
-        self._seeded = list(training.generators.by_path.values())
-
-        entries = training.optimizers.entries
-        self._optimizers: dict[str, object] = {f"the optimizer of {one.name}": one.optimizer for one in entries}
-        self._optimizers |= {f"the schedulers of {one.name}": one.schedulers for one in entries}
-        self._optimizers["the scalers"] = training.optimizers.scalers
-        self._roots = {ROOT: step.module, **self._optimizers}
-        self._custom_optimizers = {id(vars(one.optimizer)) for one in entries if not one.is_plain}
-        self._steppers = training.optimizers.list_objects()
-        steppers = set(map(id, self._steppers))
+        self._step = step = state.step
+        steppers = set(map(id, step.steppers))
         self._reaches_optimizers = any(id(one) in steppers for _, one in object_graph.walk({ROOT: step.module}))
-        self._trained = steppers | set(map(id, [*step.module.modules(), *step.tensors.values()]))
-        self._linked = self._trained | set(map(id, self._seeded))
-
-        self._first = Snapshot(self._roots, step.tensors.values(), self._seeded)
-        self._stamps = object_graph.stamp_each(self._first.uncopied)
-        has_other_writers = any(step.afters.values()) or self._custom_optimizers
-        self._watch = WriteWatch(step) if has_other_writers else None
 
     def take_snapshot(self, ignored: list[Tensor]) -> Snapshot:
-        """Returns a snapshot that can also undo `rewind`. It leaves out the tensors of the state."""
-        saved = self.state.capture().tensors.values()
-        return Snapshot(self._roots, [*ignored, *saved], self._seeded, earlier=self._first)
+        """Returns a snapshot for a `Savepoint`. It has all of the found state, however large that is."""
+        return self.changes.take_snapshot(ignored, lambda: self.state.found.capture().live)
 
-    def watching_update(self) -> contextlib.AbstractContextManager[None]:
-        """Adds to `written` what a real update changes, if other code might have done so too."""
-        return self._watch.noting(self.written) if self._watch else contextlib.nullcontext()
+    def list_suspects(self, changes: Iterable[Change]) -> list[Attribute]:
+        """Returns the changed attributes that aren't named yet, without the optimizers."""
+        return [one for one in self.drop_named(self._find_changed(changes)) if one.name not in self.changes.optimizers]
 
-    def reset(self) -> None:
-        """Makes all of Python's objects those of a new child. Only a complete state may follow."""
-        self._first.restore()
-
-    def list_changes(self, kept: Collection[Attribute] = ()) -> list[Change]:
-        """Returns the changes since the constructor, except those of `kept` and of the state's tensors."""
-        changes = self._first.list_changes()
-        has_tensors = any(isinstance(change.holder, Tensor) for change in changes)
-        saved = object_graph.list_storages(self.state.capture().tensors.values() if has_tensors else [])
-
-        def is_kept(change: Change) -> bool:
-            is_saved = isinstance(change.holder, Tensor) and object_graph.list_storages([change.holder]) <= saved
-            return is_saved or any(attribute.covers(change.name) for attribute in kept)
-
-        return [change for change in changes if not is_kept(change)]
-
-    def is_as_constructed(self) -> bool:
-        """Returns True if no Python object has changed, apart from the optimizers' state."""
-        return all(one.name in self._optimizers for one in self.find_attributes(self.list_changes()))
-
-    def find_attributes(self, changes: Iterable[Change]) -> list[Attribute]:
-        return list(dict.fromkeys(map(self._find_attribute, changes)))
-
-    def list_suspects(self, changes: Iterable[Change], is_measuring: bool = False) -> list[Attribute]:
-        """Returns the changed attributes that aren't named yet. Measurements don't even get the optimizers' state."""
-        changed = self.find_attributes(one for one in changes if not object_graph.is_memo(one.holder))
-        has_optimizers = is_measuring and self._reaches_optimizers
-        return [one for one in self.drop_named(changed) if has_optimizers or one.name not in self._optimizers]
+    def list_unsaved(self) -> list[Attribute]:
+        """Returns the changed attributes that a measurement may not get. It doesn't even get the optimizers' state."""
+        changed = self._find_changed(self.changes.list_all())
+        if not self._reaches_optimizers:
+            changed = [one for one in changed if one.name not in self.changes.optimizers]
+        saved = self.drop_named(self.state.found.capture().attributes) if changed else []
+        return _leave_out(changed, saved)
 
     def list_irreversible(self) -> list[Attribute]:
         """Returns the attributes with changes that nothing undoes or saves: those of iterators and of huge tensors."""
-        uncopied = self._first.uncopied
-        stamps = object_graph.stamp_each(uncopied)
-        changed = [name for name in stamps if stamps[name] != self._stamps[name]]
-        saved = set(object_graph.stamp_each(self.state.capture().tensors).values()) if changed else set()
-        declared = set(map(id, self._step.declared.list_objects())) if changed else set()
-        lost = [name for name in changed if stamps[name] not in saved and id(uncopied[name]) not in declared]
-        return [attributes.find_attribute(self._step.module, name, uncopied[name], lambda: None) for name in lost]
+        changed = self.changes.find_attributes(self.changes.list_irreversible())
+        return _leave_out(changed, self.state.found.capture().attributes) if changed else []
 
-    def read(self, looked_at: Iterable[Attribute]) -> dict[Attribute, Content]:
-        return {one: attributes.read_content(one.read(), self._linked) for one in looked_at}
+    def list_lost(self, names: Collection[str], known: Collection[Attribute]) -> list[Attribute]:
+        """Returns the unsaved state that this child can't compare with a new one's, unless a `known` one is in it.
+
+        Args:
+            names: Those that the trial's children have named so far.
+        """
+        paths = [name.removeprefix(f"{ROOT}.") for name in names if name.startswith(f"{ROOT}.")]
+        earlier = [attributes.create_attribute(self._step.module, path) for path in paths]
+        lost = dict.fromkeys([*self.list_irreversible(), *self.drop_named(earlier)])
+        return [one for one in lost if not any(one.covers(other.name) for other in known)]
 
     def drop_named(self, found: Iterable[Attribute]) -> list[Attribute]:
         return [one for one in found if not any(named.covers(one.name) for named in self.named)]
@@ -131,7 +90,7 @@ class Carried:
             return None
         names = [attribute.name for attribute in self.named]
         remark = (
-            f"carries {format_names(names)} from step to step, which checkpoints don't hold: samples, metrics, "
+            f"carries {format_names(names)} from step to step, which checkpoints don't hold: "
             f"loading and a continued training get the values of __init__. {self.advise()}"
         )
         return {"names": names, "remark": remark}
@@ -140,12 +99,12 @@ class Carried:
         """Returns the sentences that say how to save all named attributes."""
         listed: dict[str, list[str]] = {PER_SHARD: [], REPLICATED: []}
         others: dict[str, list[str]] = {}
+        saved = self.state.found.capture().attributes
         for attribute in self.named:
-            rule = self._choose_rule(attribute)
-            if fix := self._find_fix(attribute, rule):
+            if fix := self._find_fix(attribute, is_saved=attribute in saved):
                 others.setdefault(fix, []).append(attribute.name)
             elif attribute.path is not None:
-                listed[rule].append(attribute.path)
+                listed[self._choose_rule(attribute)].append(attribute.path)
 
         sentences = [f"To save {format_names(names)}, {fix}" for fix, names in others.items()]
         if rules := [rule for rule, paths in listed.items() if paths]:
@@ -156,17 +115,19 @@ class Carried:
             sentences.append(f"To save {'the rest' if others else 'that'}, {place} the line `{line}`")
         return ". ".join(sentences)
 
-    def _find_fix(self, attribute: Attribute, rule: str) -> str | None:
+    def _find_fix(self, attribute: Attribute, is_saved: bool) -> str | None:
         """Returns None if it's enough to declare the attribute."""
-        if attribute.path is None:
-            return f"keep it in an attribute that __init__ assigns to self, and list that in {rule}"
+        if is_saved:
+            return "keep only values of its own there: a checkpoint has no graphs, no views, and nothing in functions"
         if any(map(attribute.covers, self.unrepeatable)):
-            return f"leave out its values that never repeat, such as times, and list it in {rule}"
+            return "leave out its values that never repeat, such as times"
+        if attribute.path is None:
+            return "keep it as numbers or tensors, in an attribute that __init__ assigns to self"
         layer = name_layers(self._step.module).get(attribute.path)
-        if layer is not None and id(layer) not in self._trained:
-            return "create all its modules in __init__, and choose one by the step's number or a declared flag"
+        if layer is not None and id(layer) not in self.changes.trained:
+            return "create all its modules in __init__, and choose one by the step's number or a flag"
         if not self._can_declare(attribute.path):
-            return f"keep it as numbers or tensors, and list those in {rule}"
+            return "create its objects in __init__, and keep what changes as numbers or tensors"
         return None
 
     def _format_declaration(self, rule: str, paths: list[str]) -> str:
@@ -176,16 +137,10 @@ class Carried:
         return f"{rule} = ({', '.join(quoted)}{',' if len(quoted) == 1 else ''})"
 
     def _choose_rule(self, attribute: Attribute) -> str:
-        return PER_SHARD if self._watch is None or any(map(attribute.covers, self.written)) else REPLICATED
+        return PER_SHARD if self.changes.may_be_written(attribute) else REPLICATED
 
-    def _find_attribute(self, change: Change) -> Attribute:
-        root = next((root for root in self._optimizers if is_inside(change.name, root)), None)
-        if root is None:
-            return attributes.find_attribute(self._step.module, change.name, change.holder, change.read)
-        is_standard = change.name.rpartition(".")[2] in ("state", "param_groups", "defaults")
-        if id(change.holder) in self._custom_optimizers and not is_standard:
-            return Attribute(change.name, None, change.read)
-        return Attribute(root, None, change.read)
+    def _find_changed(self, changes: Iterable[Change]) -> list[Attribute]:
+        return self.changes.find_attributes(one for one in changes if not object_graph.is_memo(one.holder))
 
     def _list_owners(self, attribute: Attribute, carried: list[Attribute]) -> Iterator[Attribute]:
         """Yields the objects around an attribute that are better to declare, such as an EMA. The nearest comes last."""
@@ -197,27 +152,36 @@ class Carried:
             value = owner.read()
             inside = [one for one in carried if owner.covers(one.name)]
             branches = {one.name.split(".")[count + 1] for one in inside}
-            is_unit = hasattr(type(value), "state_dict") and id(value) not in self._trained
+            is_unit = hasattr(type(value), "state_dict") and id(value) not in self.changes.trained
             if len(branches) == 1 and not is_unit:
                 continue
             has_one_rule = all(self._choose_rule(one) == self._choose_rule(owner) for one in inside)
             overlaps = any(is_inside(one, path) or is_inside(path, one) for one in declared.paths)
-            if has_one_rule and not overlaps and self._is_separate(value) and self._can_declare(path):
+            if has_one_rule and not overlaps and self._is_separate(owner) and self._can_declare(path):
                 yield owner
 
     def _can_declare(self, path: str) -> bool:
+        step = self._step
         try:
-            DeclaredState(self._step.module, self._step.device, self._steppers, paths={path: PER_SHARD}).capture()
+            with self.changes.first.visiting():
+                declared = DeclaredState(step.module, step.device, step.steppers, paths={path: PER_SHARD})
+            declared.capture()
         except StepError:
             return False
         return True
 
-    def _is_separate(self, value: object) -> bool:
+    def _is_separate(self, owner: Attribute) -> bool:
         """Returns False for an object with the step's layers or optimizers. It may be a whole trainer."""
-        if isinstance(value, nn.Module) and id(value) in self._trained:
+        value = owner.read()
+        if isinstance(value, nn.Module) and id(value) in self.changes.trained:
             return not [*value.children(), *value.parameters(), *value.buffers()]  # such as a metric
-        parts = attributes.read_content(value, self._linked).values()
-        return not any(id(part.value) in self._trained for part in parts)
+        parts = self.changes.read([owner])[owner].values()
+        return not any(id(part.value) in self.changes.trained for part in parts)
+
+
+def _leave_out(changed: Iterable[Attribute], saved: Collection[Attribute]) -> list[Attribute]:
+    own = set(saved)
+    return [one for one in changed if one not in own and not any(other.covers(one.name) for other in saved)]
 
 
 def find_needed(suspects: Sequence[Attribute], is_enough: Callable[[list[Attribute]], bool]) -> list[Attribute]:

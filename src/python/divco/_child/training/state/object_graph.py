@@ -1,6 +1,7 @@
 """A walk over the Python objects that a step can reach. It finds their generators, and can rewind their attributes."""
 
 import collections
+import contextlib
 import dataclasses
 import functools
 import itertools
@@ -93,6 +94,21 @@ def walk(roots: Mapping[str, object], is_complete: bool = False) -> Iterator[tup
             yield path, value
             is_data = type(value) is list and len(value) > _LONG_LIST and len(seen) + len(waiting) > _MANY_OBJECTS
             waiting.extend(_list_parts(path, value[:1] if is_data and not is_complete else value))
+
+
+def list_scopes(roots: Mapping[str, object]) -> dict[str, object]:
+    """Returns the variables of the user's modules, their classes and their closures' cells, by their names in `walk`.
+
+    It leaves out a name that several of them share.
+    """
+    scopes: dict[str, list[object]] = {}
+    for path, value in walk(roots):
+        kind = type(value)
+        if (kind is dict and "__builtins__" in value) or (kind is types.CellType and _read_cell(value)):
+            scopes.setdefault(path, []).append(value)
+        elif issubclass(kind, type) and _is_own_class(value):
+            scopes.setdefault(value.__name__, []).append(value)
+    return {name: found[0] for name, found in scopes.items() if len(found) == 1}
 
 
 def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
@@ -248,7 +264,7 @@ class Snapshot:
     Args:
         ignored: Tensors whose memory the snapshot leaves alone, even through a view such as spectral_norm keeps.
         seeded: Generators that get a new seed before each use, so that their state doesn't matter.
-        earlier: A snapshot that may be restored in the meantime. Its tensors get a copy, whatever their size.
+        list_needed: Returns the tensors and arrays that get a copy, whatever their size.
 
     Attributes:
         uncopied: The iterators and queues, and the tensors and arrays for which there was no room, by their paths.
@@ -259,7 +275,7 @@ class Snapshot:
         roots: Mapping[str, object],
         ignored: Iterable[Tensor] = (),
         seeded: Collection[object] = (),
-        earlier: "Snapshot | None" = None,
+        list_needed: Callable[[], Iterable[object]] = list,
     ):
         taken = list_storages(ignored)
         skipped = set(map(id, seeded))
@@ -278,8 +294,8 @@ class Snapshot:
                 self._copies.append(_OrderedCopy(path, value) if is_container else copy(path, value))
             paths.add(path)
 
-        needed = {id(change.holder) for change in earlier._arrays} if earlier else set()
         room = _MOST_COPIED_BYTES
+        needed = set(map(id, list_needed())) if sum(array.nbytes for _, array in arrays) > room else set()
         self._arrays: list[Change] = []
         for path, array in sorted(arrays, key=lambda named: named[1].nbytes):
             room -= array.nbytes
@@ -298,8 +314,28 @@ class Snapshot:
         for change in self.list_changes():
             change.undo()
 
+    def list_arrays(self) -> list[object]:
+        """Returns the tensors and arrays of which it has a copy."""
+        return [change.holder for change in self._arrays]
+
+    @contextlib.contextmanager
+    def visiting(self) -> Iterator[None]:
+        """Gives all containers their old content during a block. Tensors, generators and memos stay as they are."""
+        changed = [one for one in self._copies if not isinstance(one, (_GeneratorCopy, _MemoCopy)) and one.may_differ()]
+        present = [type(copy)(copy.path, copy.holder) for copy in changed]
+        _rewind(changed)
+        try:
+            yield
+        finally:
+            _rewind(present)
+
     def _stamp_arrays(self) -> list[str]:
-        return list(stamp_each(dict(enumerate(change.holder for change in self._arrays))).values())
+        return list(stamp_each(dict(enumerate(self.list_arrays()))).values())
+
+
+def _rewind(copies: Iterable["_Copy"]) -> None:
+    for change in [change for copy in copies for change in copy.compare()]:
+        change.undo()
 
 
 class TensorCopy:

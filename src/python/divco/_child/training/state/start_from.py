@@ -10,7 +10,7 @@ import torch
 from torch import Tensor
 
 from divco._child.training.optimizers import AVERAGE, Entry
-from divco._child.training.state import constants
+from divco._child.training.state import constants, found_state
 from divco._child.training.state.continued_schedules import SourceSchedule, count_on, restart
 from divco._child.training.state.leftovers import GRADIENTS
 from divco._child.training.state.state import (
@@ -21,6 +21,7 @@ from divco._child.training.state.state import (
     is_equal,
     list_kinds,
     load_optimizer,
+    read_found,
     read_tree,
 )
 from divco._child.training.step import Step, find_attribute
@@ -28,6 +29,7 @@ from divco._core import messages, tensors
 from divco._core.errors import StepError
 from divco._state import merging
 from divco._state.encoding import PREFIX
+from divco._state.found import ROOT, StoredValues
 
 
 @dataclasses.dataclass
@@ -84,7 +86,9 @@ def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source:
         whole = {name for name, rows in taken.items() if rows is None}
         if ITERATION in tree and state.step.iteration:
             _take_leftovers(state, state.create_decoder(optimizer.read)(tree[ITERATION], ITERATION), whole)
-        new_state = state.shards.start_from(tree, functools.partial(_read_declared, optimizer, chosen), whole)
+        has_same_weights = all(name in whole for name in tree["trained"] if name in state.step.tensors)
+        new_state = _take_found(state.step, read_found(optimizer), has_same_weights)
+        new_state += state.shards.start_from(tree, functools.partial(_read_declared, optimizer, chosen), whole)
 
     live = constants.list_tensors(state.step)
     now = tensors.checksum_each({name: live[name] for name in chosen.created if name in live})
@@ -96,6 +100,17 @@ def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source:
     kept += _list_kept_values(state.step, tree.get("declared", {}), new_state)
     replaced = [name.removeprefix(PREFIX) for name in now if now[name] == chosen.stored[name]]
     return {"restarted": restarted, "new_state": new_state, "kept": kept, "replaced": replaced}
+
+
+def _take_found(step: Step, stored: StoredValues, has_same_weights: bool) -> list[str]:
+    """Takes the source's undeclared state, unless it belongs to other tensors. Returns the paths that start anew."""
+    values, left_out = found_state.find_values(step, stored)
+    own, _ = values.encode()
+    shapes = {weight.shape for weight in step.trained.values()}
+    averages = {name for name, tensor in own.tensors.items() if tensor.shape in shapes and tensor.ndim > 0}
+    has_all_averages = averages <= set(merging.list_tensors(list(stored.nodes.values())))
+    is_taken = has_same_weights and has_all_averages and values.try_install(stored.nodes, stored.read)
+    return [name.removeprefix(f"{ROOT}.") for name in (left_out if is_taken else stored.nodes)]
 
 
 def _read_declared(optimizer: StoredFile, chosen: constants.Constants, name: str) -> Tensor:

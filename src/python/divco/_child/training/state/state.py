@@ -1,7 +1,7 @@
 """The state of a training, as the tensors of a checkpoint's two files.
 
 The weights' file has the module's tensors by their names, except for frozen ones that are large or quantized. The
-optimizer's file has all the rest, and a JSON text that says what its tensors are.
+optimizer's file has all the rest, and a JSON text that says what its tensors are. The found state has its own text.
 """
 
 import contextlib
@@ -19,6 +19,8 @@ from divco._child.training import finite
 from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.state import serialization, shard_parts
+from divco._child.training.state.changes import Changes
+from divco._child.training.state.found_state import FoundState
 from divco._child.training.state.leftovers import GRADIENTS
 from divco._child.training.state.object_graph import TensorCopy, find_view
 from divco._child.training.state.shard_states import ShardStates
@@ -28,6 +30,7 @@ from divco._core.compiled import join
 from divco._core.errors import ChangedError, StepError, format_names
 from divco._state import descriptions
 from divco._state.captured import Captured, format_tree, parse_tree, refusing_damage
+from divco._state.found import FOUND, StoredValues
 
 TREE = "state.json"
 ITERATION = "+iteration"
@@ -156,9 +159,12 @@ class State:
     Attributes:
         initial: The checksum of each of the module's untrained tensors, as the step was created.
         mutable: The tensors that the training may change. All others are only checked, because they can be huge.
+        found: The undeclared state. Files have it, but proofs don't: it may have a time that no audit has seen yet.
     """
 
-    def __init__(self, step: Step, optimizers: Optimizers, shards: ShardStates, constructor: Constructor):
+    def __init__(
+        self, step: Step, optimizers: Optimizers, shards: ShardStates, constructor: Constructor, seeded: list[object]
+    ):
         self.shards = shards
         self.lent = LentCopy()
         self.wrappers = serialization.Wrappers()
@@ -175,6 +181,8 @@ class State:
         self.mutable = step.tensors if may_change_all else step.trained | watched
         self._fixed = {name: checksum for name, checksum in self.initial.items() if name not in self.mutable}
         self._first_grades = finite.read_grades(self.mutable | shards.capture_others().tensors | self.capture().tensors)
+        self.changes = Changes(step, optimizers, seeded, lambda: self.capture().tensors)
+        self.found = FoundState(step, self.changes)
 
     @property
     def step(self) -> Step:
@@ -204,8 +212,9 @@ class State:
         """Returns the tensors of `list_files` that have a NaN or an infinity, unless they were created with one.
 
         Pending gradients don't count. Each skip leaves such values there, and no optimizer will apply them.
+        Nor does the found state, which may have the loss of a skipped step.
         """
-        pending = f"{ITERATION}.{GRADIENTS}."
+        pending = (f"{ITERATION}.{GRADIENTS}.", FOUND)
         changing = {
             name: one for name, one in stored.items() if name not in self._fixed and not name.startswith(pending)
         }
@@ -278,7 +287,8 @@ class State:
         facts = {"frozen": frozen, "trained": list(self._step.trained), "creation": self.creation}
         text = format_tree(captured.tree | others.tree | facts)
         tree = torch.frombuffer(bytearray(text), dtype=torch.uint8)
-        return weights, captured.tensors | others.tensors | {TREE: tree}, frozen
+        found = self.found.capture().list_file_tensors()
+        return weights, captured.tensors | others.tensors | found | {TREE: tree}, frozen
 
     def borrow(self, weights: StoredFile, optimizer: StoredFile) -> None:
         """Fills `lent` with files that have the result of `list_files`."""
@@ -297,6 +307,7 @@ class State:
                 self.overwrite(name, tensor, weights.read(name))
         for name, average in self._optimizers.averages.items():
             average.copy_(weights.read(name + AVERAGE))
+        self.found.load(read_found(optimizer))
         self.install(tree, optimizer.read)
         self.shards.load_others(tree, optimizer.read)
 
@@ -409,6 +420,10 @@ def read_tree(optimizer: StoredFile) -> dict[str, Any]:
     """Returns the JSON text of the optimizer's file: that of `State.capture`, "frozen", "trained" and "creation"."""
     text = optimizer.read(TREE)
     return parse_tree(bytes(tensors.view_memory(text)))
+
+
+def read_found(optimizer: StoredFile) -> StoredValues:
+    return StoredValues.parse(optimizer, optimizer.read)
 
 
 def _sort(mapping: Mapping[Any, Any]) -> dict[Any, Any]:
