@@ -1,5 +1,6 @@
 """Iterations for several shards. `train_with_ddp` trains one without divco."""
 
+import collections
 import contextlib
 import copy
 import hashlib
@@ -313,7 +314,7 @@ class SharesBuckets(Accumulates):
 
 class Forgetful(Killed):
     def move_average(self):
-        self.calls = getattr(self, "calls", 0) + 1
+        self.calls = getattr(self, "calls", collections.UserList()) + [1]  # no checkpoint can create this object
 
 
 class Braked(Gan):
@@ -338,7 +339,7 @@ class Faulty(Gan):
     def __init__(self, mistake):
         super().__init__()
         self.mistake = mistake
-        self.calls = 0
+        self.calls = None
 
     def judge(self, fake, batch):
         loss = super().judge(fake, batch)
@@ -352,8 +353,8 @@ class Faulty(Gan):
 
                 ZeroRedundancyOptimizer(self.G.parameters(), torch.optim.Adam)
             case "counter":
-                self.calls += 1
-                return loss * self.calls
+                self.calls = (self.calls or collections.UserList()) + [1]
+                return loss * len(self.calls)
             case "root" if batch["step"] == 3:
                 return loss.neg().sqrt()
         return loss

@@ -213,8 +213,9 @@ class LazyObject(WithAverage):
         self.ema = None
 
     def finish(self, step):
-        self.ema = self.ema or Average(self.G.parameters())
-        self.ema.update()
+        if step >= 2:
+            self.ema = self.ema or Average(self.G.parameters())
+            self.ema.update()
 
     def predict(self, x):
         return super().predict(x) if self.ema else self.G(x)
@@ -369,14 +370,14 @@ class TestShards:
 class TestOtherState:
     @pytest.mark.parametrize("is_exact", [True, False])
     def test_a_metric_that_reads_it_is_refused(self, is_exact):
-        trial = Trial(LazyObject, shards=1, is_exact=is_exact).train(3, AUDITS if is_exact else ())
+        trial = Trial(LazyObject, shards=1, is_exact=is_exact).train(5, AUDITS if is_exact else ())
         with pytest.raises(StepError) as raised:
             trial.measure()
         assert_mentions(raised.value, "measure", "step.ema", "rank", "__init__")
 
     def test_so_it_is_in_a_new_child_that_only_has_the_checkpoint(self):
-        source = Trial(LazyObject, shards=1).train(3, AUDITS)
-        trial = Trial(LazyObject, shards=1).load(3, source.save())
+        source = Trial(LazyObject, shards=1).train(5, AUDITS)
+        trial = Trial(LazyObject, shards=1).load(5, source.save())
         trial.lost = source.lost
         with pytest.raises(StepError, match="step.ema"):
             trial.measure()
@@ -397,7 +398,7 @@ class TestOtherState:
             Trial(Step, shards=1).train(2).measure()
 
     def test_it_only_gets_a_remark_if_no_metric_reads_it(self):
-        trial = Trial(type("Step", (LazyObject,), {"predict": Loop.predict}), shards=1).train(3, AUDITS)
+        trial = Trial(type("Step", (LazyObject,), {"predict": Loop.predict}), shards=1).train(5, AUDITS)
         assert trial.measure()
         assert_mentions(trial.remark, "step.ema", "__init__")
 
@@ -493,12 +494,13 @@ class TestProgram:
         assert own.ema.shadows[1].equal(loaded.G[0].bias)
         assert TOTALS == {}
 
-    def test_a_trial_whose_metric_reads_other_state_keeps_its_weights_and_has_no_value(self, folder):
+    def test_a_trial_whose_metric_reads_other_state_keeps_its_weights_and_has_no_rank(self, folder):
         with pytest.raises(RuntimeError, match="step.ema"):
-            divco.run(step=LazyObject, steps=4, batch_size=8)
+            divco.run(step=LazyObject, steps=4, batch_size=8, checkpoint={"every": 2})
         [results] = folder.glob("results/*/trials")
         trial = divco.Sweep(results.parent)[0]
-        assert trial.value is None
+        assert trial.rank is None
         assert trial.remark.count("carries step.ema") == 1
         with pytest.warns(UserWarning, match="step.ema"):
-            trial.load()
+            last, measured = trial.load(), trial.load(at_step=2)
+        assert not last.G[0].bias.equal(measured.G[0].bias)

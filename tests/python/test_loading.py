@@ -7,6 +7,7 @@ import pathlib
 import random
 import subprocess
 import sys
+import warnings
 import weakref
 
 import divco
@@ -285,14 +286,15 @@ def test_a_scripts_step_loads_there_and_without_its_files_and_names_its_unsaved_
         os.remove(name)
 
     best = divco.Sweep(next(pathlib.Path("results").glob("step-*"))).best
-    with pytest.warns(UserWarning, match="losses") as remarks:
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
         step = best.load()
-    assert len(remarks) == 1
+    assert step.losses == [0] * 4
     assert step.measure({}, {})["result"].item() == pytest.approx(best.metrics["result"])
     assert "helper" not in sys.modules
 
     step.point = torch.randn(2)
-    with pytest.warns(UserWarning, match="losses"), pytest.warns(UserWarning, match="differs in point"):
+    with pytest.warns(UserWarning, match="differs in point"):
         best.load_into(step)
 
 

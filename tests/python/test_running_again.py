@@ -177,17 +177,22 @@ class TestOnServer:
         second, shown = run(server=server, name="loop")
         assert_mentions(shown, second.id, first.id, "late.conf")
 
-    def test_a_trial_goes_on_after_its_state_was_declared(self, server):
+    def test_a_trial_goes_on_after_its_state_has_become_data(self, server):
+        def write_counting_step(empty):
+            method = f'@divco.after("g")\n    def count(self, step):\n        self.seen = (self.seen or {empty}) + [1]'
+            write_step(
+                ("super().__init__()", "super().__init__()\n        self.seen = ()"),
+                ("def sample", f"{method}\n\n    def sample"),
+                ("square()", "square() * (1 + len(self.seen) // 3)"),
+            )
+
         call = {"server": server, "name": "declared"}
-        counter = ("super().__init__()", "super().__init__()\n        self.seen = 0")
-        method = '@divco.after("g")\n    def count(self, step):\n        self.seen += 1\n\n    def sample'
-        hidden = [counter, ("def sample", method), ("square()", "square() * (1 + self.seen // 3)")]
-        write_step(*hidden)
-        with pytest.raises(RuntimeError, match="replicated"):
+        write_counting_step('__import__("collections").UserList()')
+        with pytest.raises(RuntimeError, match="step.seen"):
             run(**call)
 
         # The checkpoint lacks the counter, so it can't be continued exactly.
-        write_step(*hidden, ("goal =", 'replicated = ("seen",)\n    goal ='))
+        write_counting_step("[]")
         kept = run(**call, resume=True, inexact=True)[0].best
         assert (kept.step, kept.changed_at, kept.inexact) == (8, [3], True)
 

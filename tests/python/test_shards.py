@@ -89,7 +89,7 @@ class TestShards:
             ("barrier", f"shard 0 calls backward.*shard_steps.py.*shard 1 .*{find_line('distributed.barrier()')}"),
             ("subgroup", f"shard 1.*{find_line('distributed.new_group([1])')} uses a subgroup"),
             ("zero", "shard 1.*uses ZeroRedundancyOptimizer"),
-            ("counter", 'shard 1.*per_shard = .*"calls"'),
+            ("counter", "shard 1.*step.calls.*__init__"),
         ],
         ids=lambda text: text[:8],
     )

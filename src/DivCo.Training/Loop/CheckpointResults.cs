@@ -137,6 +137,12 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
                 run.CheckpointUnreadable(e);
                 return null;
             }
+            catch (ChildException e) when (e.Fault == ChildFault.Refused)
+            {
+                // A refusal ends the trial, so no later run would report its weights.
+                run.CheckpointWritten(checkpoint);
+                throw;
+            }
 
             run.CheckpointWritten(checkpoint);
             return checkpoint;

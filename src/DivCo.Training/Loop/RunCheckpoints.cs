@@ -158,9 +158,24 @@ internal sealed class RunCheckpoints(
         }
 
         // A single rank makes its samples in the background, from another copy of the weights.
-        var made = run.Communicator.Size > 1 || Replica.KeepsOneCopy ? Samples.MakeTogether(exchange) : null;
+        var made = run.Communicator.Size > 1 || Replica.KeepsOneCopy ? MakeSamplesTogether(saved) : null;
         var sampled = results?.AddSamples(saved!, made);
         evaluation?.Evaluate(sampled, abort);
+    }
+
+    private FinishSamples? MakeSamplesTogether(Task<WrittenCheckpoint?>? saved)
+    {
+        try
+        {
+            return Samples.MakeTogether(exchange);
+        }
+        catch (ChildException e) when (e.Fault == ChildFault.Refused)
+        {
+            // A refusal ends the trial, so no later run would report its weights.
+            results?.ReportWithoutSamples(saved!);
+            Flush();
+            throw;
+        }
     }
 
     // A state that has diverged isn't saved. It ends the trial only at a fixed step, so that every run fails in the same way.
