@@ -107,7 +107,7 @@ def _is_computed(kind: type, key: str) -> bool:
 
 def _find_table(owner: Any, key: str, is_buffer: bool) -> object:
     """Returns the dictionary that has an attribute, or the owner itself for a slot. None if a file mustn't set it."""
-    kind = type(owner)
+    kind: type = type(owner)
     is_pythons = str(kind.__module__).partition(".")[0] in sys.stdlib_module_names and kind not in objects.DATA_CLASSES
     is_module = issubclass(kind, nn.Module)
     if is_pythons or not (objects.is_plain(kind) or issubclass(kind, Tensor)) or (is_module and key in _CLOSED):

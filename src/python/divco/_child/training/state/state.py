@@ -423,7 +423,7 @@ def read_tree(optimizer: StoredFile) -> dict[str, Any]:
 
 
 def read_found(optimizer: StoredFile) -> StoredValues:
-    return StoredValues.parse(optimizer, optimizer.read)
+    return StoredValues.parse(optimizer.entries, optimizer.read)
 
 
 def _sort(mapping: Mapping[Any, Any]) -> dict[Any, Any]:
