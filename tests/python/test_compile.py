@@ -17,6 +17,7 @@ from divco._bundle import pickling
 from divco._bundle.identity import Identity
 from divco._child.process import backend_flags, remarks
 from divco._state import descriptions
+from divco._state.found import StoredValues
 from divco.recipes.arguments import watch_input
 from stand_in import Trial
 from test_start_from import start
@@ -170,8 +171,8 @@ class TestNames:
         class Undeclared(Updating):
             replicated = ("ema",)
 
-        remark = Trial(lambda: Undeclared("nested")).train(3, audits=[2]).remark
-        assert_mentions(remark, "step.model.calls", '"model.calls"')
+        _, stored = Trial(lambda: Undeclared("nested")).train(3, audits=[2]).save()
+        assert "step.model.calls" in StoredValues.parse(stored, stored.get).nodes
 
 
 def test_a_recipe_reads_the_features_of_a_compiled_network():
