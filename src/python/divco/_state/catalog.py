@@ -62,6 +62,12 @@ class Catalog:
                 self.links.add(f"{path}.{key}", tensor)
                 self._memories.add(_identify_memory(tensor))
 
+    def unlink(self, buffer: object) -> None:
+        """Lets a state hold the content of a buffer that the checkpoint's weights leave out."""
+        if isinstance(buffer, Tensor) and id(buffer) in self.links.by_id:
+            del self.links.objects[self.links.by_id.pop(id(buffer))]
+            self._memories.discard(_identify_memory(buffer))
+
     def hide(self, holder: object, keys: frozenset[str]) -> None:
         self.hidden[id(holder)] = self.get_hidden(holder) | keys
 
