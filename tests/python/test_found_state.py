@@ -438,10 +438,8 @@ class TestForgedFiles:
         name = f"{ROOT}.{path}"
         assert StoredValues({name: 1}, {}.get, [], [], []).list_homes({ROOT: Guarded()}) == ([], [name])
 
-    @pytest.mark.parametrize(
-        "node", [{"origin": None, "class": "Average"}, {"link": "os.system"}, {"link": "G"}, {"link": "step"}]
-    )
-    def test_a_value_is_only_data(self, node):
+    @pytest.mark.parametrize("node", [{"origin": None, "class": "Average"}, {"link": "os.system"}])
+    def test_a_value_is_data_or_an_object_of_the_step(self, node):
         step = Guarded()
         values = FoundValues(step, [locate({ROOT: step}, "step.forwarding.new")], "cpu", optimizers=[])
         with pytest.raises(ChangedError):

@@ -1,5 +1,6 @@
 """Tests @divco.iteration with one shard against plain loops."""
 
+import collections
 import copy
 import functools
 import os
@@ -148,12 +149,12 @@ def test_each_check_gives_it_the_number_of_the_steps_that_its_weights_have_had(c
     class Counting(steps.Plain):
         """The audit repeats a step to find out what `calls` is."""
 
-        calls = 0
+        calls = ()
 
         def run(self, batch):
             had = self.optimizer.state.get(self.G[0].weight, {}).get("step", 0)
             os.write(1, f"{int(batch['step'] - had)} ".encode())
-            self.calls += 1
+            self.calls = collections.UserList([*self.calls, 1])  # no checkpoint can create this object
             return super().run(batch)
 
     trial = Trial(Counting).train(3, audits=[0, 1, 2])

@@ -117,7 +117,7 @@ class Decoder:
 
     def _decode_tensor(self, node: Node, original: Any) -> Tensor:
         device = self._catalog.device if node["is_on_device"] else "cpu"
-        stored = tensors.arrange(self._read(node["tensor"]), device, node["strides"])
+        stored = tensors.arrange(self._read(node["tensor"]).detach(), device, node["strides"])
         if not issubclass(type(original), Tensor):
             tensor = nn.Parameter(stored.clone(), False) if "is_parameter" in node else stored.clone()
         else:

@@ -142,7 +142,7 @@ def decode(
                 return DTYPES[f"torch.{content}"]
             case "tensor":
                 name, is_on_device, strides = content
-                return tensors.arrange(read(name), device if is_on_device else "cpu", strides)
+                return tensors.arrange(read(name).detach(), device if is_on_device else "cpu", strides)
             case "wrapper" if wrappers:
                 form, parts = content
                 return wrappers.fill(".".join(map(str, path)), form, visit(parts, path))
