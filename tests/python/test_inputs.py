@@ -331,6 +331,10 @@ class Inputs:
         case.write(changed, 1)
         self.check(case.field, project, functools.partial(replace_content, content, changed), is_damage=False)
 
+
+class StartingPoints(Inputs):
+    """Adds the tests of `start_from`. `divco.run` only hands that field to the program, so it doesn't repeat them."""
+
     def train_source(self):
         """Returns a project that starts from a checkpoint, the checkpoint's folder, and the project that has trained
         it.
@@ -408,7 +412,7 @@ class TestCompleteness:
         assert set(texts) == {case.field for case in CASES.values()} | OTHER_FIELDS.keys()
 
 
-class TestRun(Inputs):
+class TestRun(StartingPoints):
     cases = ("image", "image_of_a_domain", "step")
 
     def train(self, project, id=None, resume=None):
@@ -417,7 +421,7 @@ class TestRun(Inputs):
         return _program.call("run", project.source, *changes, *options)["id"]
 
 
-class TestSubmit(Inputs):
+class TestSubmit(StartingPoints):
     turn = 1
     server_fixture = "server"
 
@@ -449,12 +453,7 @@ class TestPython(Inputs):
         first = self.train(project)
         before = self.read_results(first)
         change()
-
-        # A server lists the checkpoints that it has written, so the id stays. It then finds other weights in the files.
-        if is_damage or (self.server and field == "start_from"):
-            self.assert_refused(field, project)
-        else:
-            assert self.read_results(self.train(project)) != before
+        assert self.read_results(self.train(project)) != before
 
     def test_modules(self):
         def train(**modules):
