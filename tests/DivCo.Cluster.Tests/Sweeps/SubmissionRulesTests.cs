@@ -21,7 +21,10 @@ public sealed class SubmissionRulesTests
     public void An_id_is_refused_if_another_spec_has_it_or_if_it_looks_like_a_snapshot()
     {
         Assert.Null(SubmissionRules.FindConflict(_hers, _folder, Submit("alice")));
-        Assert.Mentions(SubmissionRules.FindConflict(_hers, _folder, Submit("bob", trial => trial.BatchSize *= 2))!, "batch_size");
+        Assert.Mentions(
+            SubmissionRules.FindConflict(_hers, _folder, Submit("bob", trial => trial.BatchSize *= 2))!,
+            "batch_size"
+        );
         Assert.Null(SubmissionRules.FindConflict(new(), _folder, Submit("bob")));
         Assert.NotNull(SubmissionRules.FindConflict(new(), new("/nowhere/faces-before-1"), Submit("bob")));
     }
