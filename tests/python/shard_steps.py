@@ -563,6 +563,25 @@ class AveragesInFirst(Single):
             self.average.weight.lerp_(self.G.weight.detach(), 0.1)
 
 
+class AverageHoldsNetwork(AveragesInFirst):
+    """The average has the trained network too, as that of ema_pytorch does."""
+
+    def prepare(self):
+        super().prepare()
+        self.average.online = self.G
+
+
+class WritesToCache(Single):
+    def prepare(self):
+        self.register_buffer("center", torch.zeros(()), persistent=False)
+        self.register_buffer("sized", torch.zeros(1), persistent=False)
+
+    def compute_loss(self, rows):
+        self.center = self.center.lerp(rows.mean(), 0.5)
+        self.sized = torch.ones(distributed.get_rank() + 1)
+        return super().compute_loss(rows - self.center)
+
+
 class WritesToConstant(Single):
     def prepare(self):
         self.register_buffer("table", torch.zeros(1 << 17, dtype=torch.uint8))

@@ -285,6 +285,15 @@ class TestData:
         assert list_saved(Trial(Step, shards=1).train(2, AUDITS).save()) == ["step.ema.count"]
         assert FOUND not in Trial(Loop, shards=1).train(2).save()[1]
 
+    def test_a_secret_is_left_out(self, monkeypatch):
+        class Step(Loop):
+            def finish(self, step):
+                self.headers = {"Authorization": f"Bearer {os.environ['HUB_TOKEN']}"}
+                self.latest = int(step)
+
+        monkeypatch.setenv("HUB_TOKEN", 'a-long-"value"')
+        assert list_saved(Trial(Step, shards=1).train(2).save()) == ["step.latest"]
+
     def test_the_loss_of_a_skipped_step_spoils_no_state(self):
         class Step(Loop):
             def finish(self, step):
@@ -381,6 +390,23 @@ class TestOtherState:
         trial.lost = source.lost
         with pytest.raises(StepError, match="step.ema"):
             trial.measure()
+
+    @pytest.mark.parametrize("is_absent", [False, True])
+    def test_so_it_is_if_the_row_that_is_tried_does_not_show_it(self, is_absent):
+        class Step(Loop):
+            def setup(self):
+                if not is_absent:
+                    self.teachers = []
+
+            def finish(self, step):
+                if step == 0:
+                    self.teachers = [types.SimpleNamespace(network=copy.deepcopy(self.G))]
+
+            def predict(self, x):
+                return self.G(x) + 0 * len(getattr(self, "teachers", []))
+
+        with pytest.raises(StepError, match="step.teachers"):
+            Trial(Step, shards=1).train(5, AUDITS).measure()
 
     def test_so_it_is_for_a_huge_tensor_until_it_is_declared(self, monkeypatch):
         class Step(Loop):

@@ -9,6 +9,7 @@ import pathlib
 import divco
 import iteration_steps as steps
 import pytest
+import safetensors.torch
 import stand_in
 import torch
 from assertions import assert_mentions
@@ -143,6 +144,31 @@ def test_any_error_past_the_last_step_only_ends_the_proof(monkeypatch):
     trial = Trial(Decaying).train(2)
     monkeypatch.setattr(stand_in.Trial, "list_decays", lambda _: None)
     assert trial.audit() == trial.prove()
+
+
+def test_a_check_replaces_no_file_that_the_loop_has_saved():
+    class Saving(steps.Plain):
+        def run(self, batch):
+            loss = super().run(batch)
+            state = self.G.state_dict()
+            torch.save(state, "latest.pt")
+            assert torch.load("latest.pt")["0.weight"].equal(state["0.weight"])
+            safetensors.torch.save_file(state, "latest.safetensors")
+            pathlib.Path("opened").write_text(str(state))
+            torch.save(state, "unfinished.pt")
+            os.replace("unfinished.pt", "moved.pt")
+            return loss
+
+    def read_files():
+        return {file.name: file.read_bytes() for file in pathlib.Path().iterdir() if file.is_file()}
+
+    trial = Trial(Saving).train(3)
+    saved = read_files()
+    assert torch.load("moved.pt")["0.weight"].equal(trial.worker.step.module.G[0].weight)
+    trial.prove()
+    trial.audit()
+    Trial(Saving)
+    assert read_files() == saved
 
 
 def test_each_check_gives_it_the_number_of_the_steps_that_its_weights_have_had(capfd):

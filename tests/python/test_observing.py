@@ -120,6 +120,11 @@ HARMFUL = {
         write("w.pt", torch.zeros(4)),
         ["w.pt", "weights", "proof"],
     ),
+    "index in an array of jobs": (
+        {"construct": "os.getenv('SLURM_ARRAY_TASK_ID')"},
+        export(SLURM_ARRAY_TASK_ID="1"),
+        ["SLURM_ARRAY_TASK_ID"],
+    ),
     "variable": ({"top": "W = float(os.getenv('W', 1))", "loss": "W * output"}, export(W="2"), ["W", "proof"]),
     "variable in an update": (
         {"loss": "output[:, :int(os.getenv('MAX_TOKENS', 4))]"},
@@ -382,6 +387,18 @@ class TestTheProgram(Editing):
         project.write("configs/b.json", "2")
         second = run()
         assert second.id != first.id
+        assert "b.json" in capsys.readouterr().err
+
+    def test_so_are_its_declared_data(self, project, monkeypatch, capsys):
+        def run():
+            load = "self.load_data = lambda: divco.Data(Rows(), files=f'configs/{size}.json')"
+            settings = {"method": "grid", "parameters": {"arguments.size": ["a", "b"]}, "goal": "recent_loss"}
+            return self.run(project, monkeypatch, load, "pass", resume=True, **settings)
+
+        first = run()
+        assert run().id == first.id
+        project.write("configs/b.json", "2")
+        assert run().id != first.id
         assert "b.json" in capsys.readouterr().err
 
     def test_a_changed_file_without_a_copy_stops_the_next_trial(self, project, monkeypatch):

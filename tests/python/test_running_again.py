@@ -177,12 +177,15 @@ class TestOnServer:
     def test_an_id_has_the_newest_state_and_the_earlier_one_stands_alone(self, server):
         call = {"server": server, "name": "faces", "id": "faces", "resume": True}
         write_step()
-        short = run(**call)[0].best.weights_sha256
+        earlier = run(**call)[0].best
+        short = earlier.weights_sha256
         before = {file.relative_to("results/faces"): file.read_bytes() for file in list_files("results/faces")}
         longer, _ = run(**call, steps=12)
         assert (longer.id, longer.best.step, divco.Sweep("results/faces").best.step) == ("faces", 12, 12)
         snapshot = pathlib.Path("results/faces-before-1")
         assert {file.relative_to(snapshot): file.read_bytes() for file in list_files(snapshot)} == before
+        with pytest.raises(RuntimeError, match="step 12.*faces-before-1"):
+            earlier.load()
 
         write_step(OTHER_LOSS)
         with pytest.raises(divco.InputError, match="(?s)model.py.*another id.*divco delete faces"):

@@ -166,6 +166,7 @@ class TestDrift:
             (steps.BypassesWrapper, ["G.module.weight", "bypasses", '`per_shard = ("G.module",)`']),
             (steps.ForgetsHead, ["head.0.weight", "Wrap its network", '`per_shard = ("head",)`']),
             (steps.AveragesInFirst, ["average.weight", "No optimizer", '`per_shard = ("calls", "average")`']),
+            (steps.WritesToCache, ["center", '`replicated = ("center",)`']),
             (steps.WritesToConstant, ["table", '`replicated = ("table",)`']),
         ],
     )
@@ -176,6 +177,11 @@ class TestDrift:
         declared = {}
         exec(re.search("`(.*)`", message)[1], {}, declared)
         train(type("Declared", (create,), declared), 2, audits=[1])
+
+    def test_a_declared_average_leaves_the_network_that_it_holds_to_all_shards(self):
+        first, second = train(type("Declared", (steps.AverageHoldsNetwork,), {"per_shard": ("average",)}), 2)
+        assert first["G.weight"].equal(second["G.weight"])
+        assert not first["average.weight"].equal(second["average.weight"])
 
     def test_a_step_with_a_wrapper_does_not_get_the_weights_of_shard_0(self):
         class Projecting(steps.OwnHead):

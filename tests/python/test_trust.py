@@ -8,7 +8,6 @@ import re
 import shutil
 import stat
 import sys
-import time
 from unittest import mock
 
 import divco
@@ -27,6 +26,8 @@ IMPORTS = {
     "from the working folder": "sys.path.insert(0, ''); __import__('tabna' + 'nny')",
     "from the folder above": "sys.path.insert(0, '..'); __import__('tabna' + 'nny')",
     "compiled": "sys.path.insert(0, HERE); __import__('py' + 'clbr')",
+    "as a namespace package": "sys.path.insert(0, HERE); assert not importlib.util.find_spec('extras')",
+    "from a folder below": "sys.path.insert(0, HERE + '/extras'); __import__('tabna' + 'nny')",
 }
 
 
@@ -39,13 +40,17 @@ class TestImports:
         return Project(folder / "above")
 
     def pack(self, project, statement):
-        project.write("model.py", write_step(f"import sys; {HERE}", f"{statement}; self.value = open('c.txt').read()"))
+        project.write(
+            "model.py",
+            write_step(f"import importlib.util, sys; {HERE}", f"{statement}; self.value = open('c.txt').read()"),
+        )
         project.write("c.txt", "data")
         return project.pack()
 
     def plant(self, project):
         project.write("tabnanny.py", PAYLOAD)
         project.write("../tabnanny.py", PAYLOAD)
+        project.write("extras/tabnanny.py", PAYLOAD)
         py_compile.compile(project.folder / "tabnanny.py", project.folder / "pyclbr.pyc")
 
     @pytest.mark.parametrize("way", IMPORTS)
@@ -69,14 +74,14 @@ class TestImports:
         else:
             assert project.open(packed).attribute == "data"
 
-    def test_a_file_of_a_guessed_project_is_not_imported_by_its_path(self, project):
+    @pytest.mark.parametrize("place", ["/", "/extras/"])
+    def test_a_file_of_a_guessed_project_is_not_imported_by_its_path(self, project, place):
         loader = "__import__('importlib.machinery').machinery.SourceFileLoader"
-        packed = self.pack(project, f"{loader}('late', HERE + '/tabnanny' + '.py').get_code('late')")
+        packed = self.pack(project, f"{loader}('late', HERE + '{place}' + 'tabna' + 'nny' + '.py').get_code('late')")
         project.move()
         self.plant(project)
-        os.utime(project.folder / "tabnanny.py", (2**32, 2**32))
         os.chdir(project.folder)
-        with mock.patch("time.time", lambda now=time.time: now() + 60), pytest.raises(StepError, match="tabnanny"):
+        with pytest.raises(StepError, match="tabnanny"):
             project.open(packed)
 
     @pytest.mark.parametrize("step", ["{folder}/elsewhere/named.py:Step", "installed:Step"])

@@ -88,7 +88,7 @@ internal static partial class SweepTrust
             from argument in arguments
             from leaf in ArgumentValue.ListLeaves(argument.Path, argument.Value)
             from secret in secrets
-            where $"{leaf.Path} {leaf.Value.StringValue}".Contains(secret.Value, StringComparison.Ordinal)
+            where $"{leaf.Path} {leaf.Value.StringValue} {leaf.Value}".Contains(secret.Value, StringComparison.Ordinal)
             select $"{argument.Path} holds the value of {secret.Name}, which everybody who can read the results could read; "
                 + $"remove the argument, and read os.environ[\"{secret.Name}\"] inside the method that needs it. If that is no secret, unset the variable";
         if (errors.Any())

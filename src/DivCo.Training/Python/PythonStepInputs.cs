@@ -119,8 +119,8 @@ public static class PythonStepInputs
     /// <summary>Returns the facts that depend on a trial's arguments: the files and variables that it has read, and its initial weights.</summary>
     internal static List<Observation> ListOfTrial(PythonStep step, bool withWeights)
     {
-        var reads = step.ListReads().OrderBy(read => read.Digest).Select(read => read.ToObservation());
-        var inputs = reads.Distinct().ToList();
+        var reads = step.ListReads().Where(read => read.Kind != ReadKind.Declared).OrderBy(read => read.Digest);
+        var inputs = reads.Select(read => read.ToObservation()).Distinct().ToList();
         if (withWeights)
         {
             var checksum = step.Child.Call(new SetupRole.ChecksumTensors());

@@ -125,7 +125,9 @@ internal sealed record SweepReads(IReadOnlyList<StepRead> Reads, IReadOnlyList<S
 
     /// <summary>Returns the first of these inputs that a child has read with another content. Null if there is none.</summary>
     public StepRead? FindChanged(IReadOnlyList<StepRead> found) =>
-        Reads.FirstOrDefault(known => found.Any(read => read.HasNameOf(known) && read.DiffersFrom(known.Digest)));
+        Reads.FirstOrDefault(known =>
+            found.Any(read => read.Kind != ReadKind.Declared && read.HasNameOf(known) && read.DiffersFrom(known.Digest))
+        );
 
     /// <summary>Returns why a child with these inputs doesn't belong to the sweep. Null if it does.</summary>
     public string? FindRefusal(IReadOnlyList<StepRead> found) =>

@@ -18,9 +18,10 @@ internal sealed record StepRead(ReadKind Kind, string Name, string Digest, strin
     /// <summary>The file had changed before a trial first read it, so no content is right.</summary>
     public const string Lost = "lost";
 
+    private bool IsOpened => Kind is ReadKind.File or ReadKind.DataFile;
+
     /// <summary>Returns true if both name the same file or variable.</summary>
-    public bool HasNameOf(StepRead other) =>
-        Name == other.Name && Kind is ReadKind.Variable == other.Kind is ReadKind.Variable;
+    public bool HasNameOf(StepRead other) => Name == other.Name && (Kind == other.Kind || (IsOpened && other.IsOpened));
 
     public bool DiffersFrom(string digest) => Digest != digest && Digest != Written && digest != Written;
 
@@ -55,6 +56,9 @@ internal enum ReadKind
 
     /// <summary>A small text file that <c>load_data</c> reads. It may list paths, so it's only compared at the same place.</summary>
     DataFile,
+
+    /// <summary>A file or a folder that the data declare. A trial checks these with its rows, so they only tell later calls apart.</summary>
+    Declared,
 
     Variable,
 }

@@ -31,7 +31,7 @@ from torch import nn
 from divco._bundle import command_line, digests, pickling, script_names
 from divco._bundle.module_variables import compare_variables, describe_variables
 from divco._bundle.reads import Reads
-from divco._bundle.sources import BundledSources, hide_modules, is_own, list_owners, remember_lines
+from divco._bundle.sources import BundledSources, StandIns, is_own, list_owners, remember_lines
 from divco._core import messages, switches, torchrun
 from divco._core.arguments import decode_all
 from divco._core.errors import MissingError, StepError
@@ -197,17 +197,11 @@ class Bundle:
         owners = {0, os.geteuid(), *self._contents.get("owners", [])}
         return os.access(folder, os.R_OK | os.X_OK) and list_owners(folder) <= owners
 
-    def _list_foreign(self) -> set[str]:
-        """Returns the folders that stand in for those of the project, and all above them.
-
-        A download can look like a project. So they supply data, but no module, unless the user has them on sys.path.
-        """
+    def _find_stand_ins(self) -> StandIns:
         contents = self._contents
         packed = {contents["folder"], *contents["path"], *map(os.path.dirname, contents["sources"])}
-        found = [pathlib.Path(self._relocate(one)).resolve() for one in packed if not self._is_original(one)]
-        foreign = {str(one) for folder in found for one in (folder, *folder.parents)}
-        chosen = [*filter(os.path.isabs, sys.path), *filter(self._is_original, packed)]
-        return foreign - set(map(os.path.realpath, chosen))
+        guessed = [self._relocate(one) for one in packed if not self._is_original(one)]
+        return StandIns(guessed, chosen=[*filter(os.path.isabs, sys.path), *filter(self._is_original, packed)])
 
     def _install(self) -> None:
         contents = self._contents
@@ -221,13 +215,7 @@ class Bundle:
             for name, module in contents["modules"].items()
         }
         placed = {places.find_file(path): text for path, text in texts.items()}
-        foreign = self._list_foreign()
-        hide_modules(foreign)
-
-        def admit(path: str) -> bool:
-            return os.path.realpath(os.path.dirname(path)) not in foreign and self.reads.add_source(path)
-
-        BundledSources(placed, modules, admit).install()
+        BundledSources(placed, modules, self.reads.add_source, self._find_stand_ins().is_foreign).install()
         for index, file in enumerate(contents["cells"]):
             remember_lines(self._relocate(file), self._archive.read(f"cells/{index}").decode())
 

@@ -11,6 +11,14 @@ _JOB_VARIABLES = re.compile(
     r"(CUDA|DIVCO|JOB|KUBERNETES|LSB|MASTER|NVIDIA|PBS|POD|SGE|SLURMD?|SSH|XDG)_\w+"
     r"|COLUMNS|DISPLAY|HOSTNAME|LINES|LOGNAME|TERM|USER|\w+_NUM_THREADS"
 )
+_ARRAY_INDEXES = {
+    "JOB_COMPLETION_INDEX",
+    "LSB_JOBINDEX",
+    "PBS_ARRAYID",
+    "PBS_ARRAY_INDEX",
+    "SGE_TASK_ID",
+    "SLURM_ARRAY_TASK_ID",
+}
 _PASSWORDS = {"CREDENTIALS", "PASS", "PASSWD", "PASSWORD", "SECRET"}
 _KEYS = {"APIKEY", "AUTH", "KEY", "PAT", "TOKEN"}
 _SHORTEST_KEY = 8
@@ -37,7 +45,8 @@ def _is_top_folder(name: str) -> bool:
 
 
 def is_job_variable(name: str) -> bool:
-    return _JOB_VARIABLES.fullmatch(name) is not None
+    """Returns False for the index in an array of jobs, with which a script chooses its training."""
+    return _JOB_VARIABLES.fullmatch(name) is not None and name not in _ARRAY_INDEXES
 
 
 def is_secret(name: str, value: str) -> bool:

@@ -53,6 +53,7 @@ class Reads:
         self.has_asked_for_rank = False
         self._files: dict[str, messages.StepRead] = {}
         self._variables: dict[str, messages.StepRead] = {}
+        self._declared: list[messages.StepRead] = []
         self._looped: list[str] = []
         self._written: set[str] = set()
         self._stored: dict[str, messages.StepRead] = {}
@@ -99,6 +100,8 @@ class Reads:
         if read["kind"] == "variable":
             return _describe_variable(read["name"])["digest"]
         path = os.path.join(self.project, read["name"])
+        if read["kind"] == "declared":
+            return digests.hash_declared_files([path]) if os.path.exists(path) else ABSENT
         return digests.sample_file(path) if os.path.isfile(path) and os.access(path, os.R_OK) else ABSENT
 
     def add_source(self, path: str) -> bool:
@@ -107,8 +110,16 @@ class Reads:
             self._add_file(os.path.abspath(path))
         return bool(_listeners)
 
+    def declare(self, roots: Iterable[str | os.PathLike[str]]) -> None:
+        """Notes the files and folders that a trial's data declare. A later call only constructs its first trial."""
+        paths = [os.path.abspath(os.path.expanduser(root)) for root in roots]
+        for path in paths[:_MOST_DATA_FILES]:
+            digest = digests.hash_declared_files([path])
+            name = self._name(path)
+            self._declared.append({"kind": "declared", "name": name, "digest": digest, "text": None, "seconds": None})
+
     def list_all(self) -> list[messages.StepRead]:
-        return [*self._files.values(), *self._variables.values()]
+        return [*self._files.values(), *self._declared, *self._variables.values()]
 
     @contextlib.contextmanager
     def watch_variables(self) -> Iterator[None]:

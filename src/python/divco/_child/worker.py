@@ -213,6 +213,7 @@ class Worker(messages.Child):
                 if is_exact and self.device.is_gpu:
                     rows.keep_witness()
             described_rows = _describe_rows(rows, fingerprint)
+            source.reads.declare(rows.declared_files)
 
         self.device.start(is_exact)
         step = Step(module, device, shards, precision, accumulation)

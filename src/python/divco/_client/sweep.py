@@ -432,7 +432,17 @@ class Trial:
         return Replay(at_step, replayer.step.module, replayer.losses, replayer.skipped, difference is None, difference)
 
     def _address(self, at_step: int | str | None) -> str:
-        return self.id if at_step is None else f"{self.id}@{at_step}"
+        """Raises RuntimeError if the id no longer means the result that this object describes."""
+        if at_step is not None:
+            return f"{self.id}@{at_step}"
+        now = self._sweep[self.index] if self.state == "succeeded" else self
+        if now.weights_sha256 not in (self.weights_sha256, None):
+            raise RuntimeError(
+                f"{self.id} had finished at step {self.step} when you got this Trial, but now has other weights, of "
+                f"step {now.step}. For those, take the trial from its sweep again. For the earlier ones, give "
+                f"at_step={self.step}, or open the snapshot that divco list shows, such as {self._sweep.id}-before-1"
+            )
+        return self.id
 
 
 def follow(server: str | None, is_shown: bool, *command: AnyPath, switches: str = "") -> str:

@@ -488,7 +488,7 @@ class EndedSampling(TypedDict):
     carried: CarriedState | None
 
 
-ReadKind = Literal["file", "data_file", "variable"]
+ReadKind = Literal["file", "data_file", "declared", "variable"]
 
 
 class StepRead(TypedDict):

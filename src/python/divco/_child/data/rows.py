@@ -144,12 +144,17 @@ class Rows:
         """Returns the batches of a trial. None if there is no `batch_sampler`."""
         return SampledBatches(self._create_pages(seed), self._may_fork) if self.has_sampler else None
 
+    @property
+    def declared_files(self) -> list[str | os.PathLike[str]]:
+        files = self._data.files
+        return [files] if isinstance(files, (str, os.PathLike)) else list(files)
+
     @functools.cached_property
     def declared(self) -> dict[str, str]:
         """Digests of the files and the version that the user has declared, by readable names."""
-        files, version = self._data.files, self._data.version
+        version = self._data.version
         parts = {}
-        if roots := [files] if isinstance(files, (str, os.PathLike)) else list(files):
+        if roots := self.declared_files:
             parts["the declared files of the data"] = digests.hash_declared_files(roots)
         if version is not None:
             parts["the version of the data"] = digests.hash_value(str(version))

@@ -25,6 +25,9 @@ class _Blocked:
     def __eq__(self, other: object) -> bool:
         return bool(self)
 
+    def clear(self) -> None:
+        """Code that only empties a container doesn't read it."""
+
 
 class Pause:
     """The state of a step before a session.
@@ -97,7 +100,8 @@ class Pause:
         unwritten = [one for one, now in changes.read(suspects).items() if now == trained[one]]
         new = attempt([], [])
         unwritten = [one for one, now in changes.read(unwritten).items() if now == loaded[one]]
-        blockable = [one for one in unwritten if _can_block(one, is_lost=one in unchanged)]
+        unnamed = [one for one in carried.drop_named(changed) if one.name not in lost]
+        blockable = [one for one in unwritten if _can_block(one, is_lost=one not in unnamed)]
         needed = [] if isinstance(new, Exception) else _find_read(blockable, attempt)
         if live and new != dict(live):
             repeatable = live & list_results(changed)
@@ -138,13 +142,10 @@ def _refuse(names: list[str], advice: str, results: Mapping[str, str] | Exceptio
 
 
 def _can_block(attribute: Attribute, is_lost: bool) -> bool:
-    """Returns False for an attribute that's empty: code that only clears it would seem to read it.
-
-    A missing one may be a cache, unless it's known to be lost.
-    """
+    """Returns False for an attribute that's empty or missing. It may be a cache, unless it's known to be lost."""
     value = attribute.read()
     is_empty = isinstance(value, (dict, list, set)) and not value
-    return attribute.path is not None and (is_lost or value is not object_graph.ABSENT) and not is_empty
+    return attribute.path is not None and (is_lost or not (is_empty or value is object_graph.ABSENT))
 
 
 def _find_read(suspects: list[Attribute], attempt: Attempt) -> list[Attribute]:

@@ -16,6 +16,7 @@ from divco._child.checks.made_up_steps import MadeUpSteps
 from divco._child.checks.nan_experiments import StateWatch, examine_iteration, examine_shard, redrawing
 from divco._child.checks.nan_tracing import TimeLimitError
 from divco._child.checks.rehearsals import Call, Plan, Rehearsals
+from divco._child.checks.spared_files import sparing_files
 from divco._child.checks.step_summary import Summary
 from divco._child.handlers.training import Trainer
 from divco._child.process import forks, host_memory
@@ -106,7 +107,7 @@ class Checks(messages.ChecksRole):
                 absent[:] = training.step.declared.explain_absent()
                 idle[:] = made_up.list_idle()
 
-        with self.trainer.collectives.rehearsing():
+        with self.trainer.collectives.rehearsing(), sparing_files():
             with group_users.watch() as users, self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
                 plan = Plan(updates, {} if is_first_step else None, read)
@@ -147,7 +148,7 @@ class Checks(messages.ChecksRole):
         decays: dict[str, float] | None,
         batch: list[messages.TrainingBatch],
     ) -> messages.StateProof:
-        with self.device.checking(), self.trainer.collectives.rehearsing():
+        with self.device.checking(), self.trainer.collectives.rehearsing(), sparing_files():
             return self.rehearsals.rehearse(self._plan(updates, decays, batch))
 
     def audit(
@@ -164,7 +165,8 @@ class Checks(messages.ChecksRole):
         if may_train:
             self.trainer.training.optimizers.check_rates(step)
         plan = self._plan(updates, decays, batch)
-        with self.trainer.collectives.rehearsing() as transcript:
+        files = contextlib.nullcontext() if may_train else sparing_files()
+        with self.trainer.collectives.rehearsing() as transcript, files:
             try:
                 self.trainer.batches.audit(batch[0])
                 if isinstance(self.trainer.training, Updates):
@@ -207,7 +209,7 @@ class Checks(messages.ChecksRole):
                     return examine_iteration(training, self.rehearsals, step, next_step, shard, next(rows), limit)
                 return examine_shard(training, self.state, self.rehearsals, step, update, shard, rows, limit)
 
-        with self.device.checking(), trainer.collectives.rehearsing() as transcript:
+        with self.device.checking(), trainer.collectives.rehearsing() as transcript, sparing_files():
             try:
                 if seconds is not None and not transcript.is_complete:
                     compute(limit=None)  # the time limit must not leave other shards waiting

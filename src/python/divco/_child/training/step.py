@@ -303,17 +303,22 @@ class Step:
 
     def _read_listed_rules(self) -> dict[int, str]:
         """Returns the rules that modules give tensors in the attributes replicated, per_shard and summed."""
+        declared = []
+        for path, rule in sorted(read_declarations(self.module).items()):
+            with contextlib.suppress(StepError):  # declare_state checks the paths
+                declared.append((path, rule, Place(self.module, path.split("."), rule).read()))
+
+        # An average may hold the network that it follows, which all shards still train together.
+        common = _list_outside(self.module, {id(unwrap(value)) for _, rule, value in declared if rule == PER_SHARD})
         rules: dict[int, str] = {}
         named = set()
-        for path, rule in sorted(read_declarations(self.module).items()):
-            try:
-                value = Place(self.module, path.split("."), rule).read()
-            except StepError:  # declare_state checks the paths
-                continue
+        for path, rule, value in declared:
             if rule == PER_SHARD and not self.iteration and any(value is one for one in self.parameters.values()):
                 raise refuse_own_copies(path)
             named.add(id(value))
             inside = [*value.parameters(), *value.buffers()] if isinstance(value, nn.Module) else [value]
+            if rule == PER_SHARD and isinstance(value, nn.Module):
+                inside = [tensor for tensor in inside if id(tensor) not in common]
             rules |= {id(tensor): PER_SHARD if rule == PER_SHARD else FIRST for tensor in inside}
         for layer in self.module.modules():
             for name, tensor in _list_summed(layer):
@@ -381,6 +386,17 @@ def _name(named: Mapping[str, Tensor], networks: list[str]) -> dict[str, Tensor]
         return not any(is_inside(name, network) for network in networks)
 
     return {min(aliases, key=is_outside): tensor for tensor, aliases in names.items()}
+
+
+def _list_outside(module: nn.Module, excluded: set[int]) -> set[int]:
+    """Returns the ids of the layers' tensors that a module reaches without passing the layers with some ids."""
+    seen = excluded | {id(module)}
+    layers = [module]
+    for layer in layers:
+        new = {id(child): child for child in layer.children() if id(child) not in seen}
+        seen |= new.keys()
+        layers += new.values()
+    return {id(one) for layer in layers for one in [*layer.parameters(recurse=False), *layer.buffers(recurse=False)]}
 
 
 def _list_summed(layer: nn.Module) -> Iterator[tuple[str, Tensor]]:

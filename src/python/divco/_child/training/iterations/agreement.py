@@ -3,12 +3,14 @@
 import json
 from collections.abc import Mapping, Sequence
 
+from torch import Tensor
+
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.seeds import Generators
 from divco._child.training.state.leftovers import Leftovers, find_wrappers
 from divco._child.training.step import CONSTANT, Step, is_inside
 from divco._core import tensors
-from divco._core.compiled import name_layers
+from divco._core.compiled import name_buffers, name_layers
 from divco._core.errors import StepError, format_names, require
 from divco._state.places import PER_SHARD, REPLICATED, read_listed
 
@@ -50,7 +52,7 @@ def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:
     """
     leftovers = require(step.leftovers, after="open")
     weights = {name: weight for name, weight in step.parameters.items() if name not in step.separate}
-    unsent = {name: one.tensor for name, one in step.buffers.items() if one.rule == CONSTANT and not leftovers.wrappers}
+    unsent = {} if leftovers.wrappers else _list_unsent(step)
     own = tensors.checksum_each(weights | unsent) if is_finite else None
     shards = collectives.gather_json("the comparison of weights", own)
     if None in shards:
@@ -59,11 +61,27 @@ def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:
     drifted = _list_differing(shards)
     if names := [name for name in drifted if name in weights]:
         raise _refuse_weights(step, leftovers, names)
-    if names := [name for name in drifted if name in unsent]:
+    if names := [name.rpartition(" [")[0] for name in drifted]:
         raise StepError(
-            f"the shards have different values of the buffer {format_names(names)}, which divco took for a constant. "
-            f"To give all of them the values of shard 0, as DDP does, {_advise(step, REPLICATED, names)}"
+            f"the shards have different values of the buffer {format_names(names)}, which divco took for a constant "
+            f"or a cache. If each should keep its own, list it in per_shard. To give all of them the values of shard "
+            f"0, as DDP does, {_advise(step, REPLICATED, names)}"
         )
+
+
+def _list_unsent(step: Step) -> dict[str, Tensor]:
+    """Returns the buffers that DDP would broadcast, but divco doesn't, by name and shape: a cache may grow."""
+    known = {id(buffer.read()) for buffer in step.buffers.values() if buffer.rule != CONSTANT}
+    return {
+        f"{name} {list(buffer.shape)}": buffer
+        for name, buffer in name_buffers(step.module).items()
+        if id(buffer) not in known and name not in step.separate and _is_comparable(step, name, buffer)
+    }
+
+
+def _is_comparable(step: Step, name: str, buffer: Tensor) -> bool:
+    is_declared = any(is_inside(name, path) for path in step.declared.paths)
+    return name in step.buffers or (not is_declared and tensors.is_storable(name, buffer))
 
 
 def _list_differing(shards: Sequence[Mapping[str, str]]) -> list[str]:

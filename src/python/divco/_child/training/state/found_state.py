@@ -9,11 +9,13 @@ Audits correct the choice in two ways, and checkpoints carry their corrections:
 
 import dataclasses
 import functools
+import json
 from collections.abc import Collection, Iterable
 from typing import Any
 
 from torch import Tensor, nn
 
+from divco._bundle import environment
 from divco._child.training.state import object_graph
 from divco._child.training.state.attributes import Attribute
 from divco._child.training.state.changes import VARIABLE, Changes, list_variables
@@ -122,12 +124,13 @@ class FoundState:
         return home if home and home.name == name else None
 
     def _encode(self, homes: dict[Attribute, Home]) -> Saved:
-        """Leaves out what isn't data. The names of the others' objects depend on that, so it then begins again."""
+        """Leaves out secrets, and what isn't data. The names of other objects depend on that, so it begins again."""
+        secrets = [json.dumps(secret)[1:-1] for secret in environment.list_secrets()] if homes else []
         while True:
             names = tuple(home.name for home in homes.values())
             buffers = tuple(home.name for home in homes.values() if home.is_in("_buffers"))
             encoded, live = self._create_values(names, buffers).encode()
-            nodes = encoded.tree
+            nodes = {name: node for name, node in encoded.tree.items() if not _holds_any(node, secrets)}
             if len(nodes) == len(homes):
                 found = encoded.tensors
                 values = StoredValues(nodes, found.__getitem__, [*buffers], sorted(self._added), sorted(self._dropped))
@@ -157,6 +160,11 @@ def install(step: Step, stored: StoredValues) -> None:
     if stored.nodes:
         values, _ = find_values(step, stored)
         values.install(stored.nodes, stored.read)
+
+
+def _holds_any(node: object, texts: list[str]) -> bool:
+    encoded = json.dumps(node) if texts else ""
+    return any(text in encoded for text in texts)
 
 
 def _name_in_checkpoint(attribute: Attribute) -> str:
