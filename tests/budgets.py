@@ -48,6 +48,7 @@ def describe_tier(tier, classes, unit):
     ]
     if used > budget:
         lines += ["Warning: that's above their budget in tests/budgets.py. Make the most expensive classes cheaper."]
+    lines += ["The most expensive classes, in small trainings:"]
     return lines + [f"{cost / unit:8.1f}  {name.removeprefix('DivCo.')}" for name, cost in classes.most_common(10)]
 
 

@@ -211,9 +211,10 @@ def run(file, sources, mode, part, *command):
 
 
 def skip(file, reason):
+    """Records a whole check or language that can't run. It counts as one test, so `count` repeats the reason."""
     test = {"name": Path(file).stem, "outcome": "skipped", "seconds": 0, "text": reason}
     print_outcome(test)
-    Path(file).write_text(json.dumps({"tests": [test], "end": True}) + "\n")
+    Path(file).write_text(json.dumps({"tests": [test], "end": True, "is_left_out": True}) + "\n")
 
 
 def slowest(folder):
@@ -235,8 +236,14 @@ def count(folder, sources):
     if unfinished:
         print(f"Not finished, and counted as failed: {', '.join(unfinished)}. To continue, run tests/run --continue.")
 
+    for test in list_tests([record for record in records if record.get("is_left_out")]):
+        print(f"NOT RUN, and counted as one skipped test: {test['text']}")
+
     passed = len(list_tests(records, "passed"))
     failed = len(list_failures(records)) + len(unfinished)
+    if not failed and not list_tests(records):
+        print("These names have no test of this speed, or none in this part. For slower tests, add --ci or --all.")
+
     line = f"{passed} passed, {failed} failed, {len(list_tests(records, 'skipped'))} skipped"
     outdated = list_tests([record for record in records if record.get("sources") != sources], "passed")
     if outdated:

@@ -157,8 +157,8 @@ class TestHere:
 class TestOnServer:
     def test_each_fold_has_its_own_weights_and_a_restarted_loop_repeats_no_work(self, server):
         def train(fold):
-            others = [row for row in range(16) if row != fold]
-            data = divco.Data(torch.utils.data.Subset(rows, others), validation=[rows[fold]])
+            others = [row for row in range(16) if row % 4 != fold]  # whole batches, so that each row is trained on
+            data = divco.Data(torch.utils.data.Subset(rows, others), validation=rows[fold::4])
             return run(data, server=server, name="folds", resume=True)[0]
 
         rows = [{"x": torch.tensor([1.0, number / 16])} for number in range(16)]

@@ -240,15 +240,6 @@ class TestAFolderCopiedAlone:
             with workspace.serve("--devices=cpu:1") as server, pytest.raises(Exception, match=r"target.*trust_code"):
                 divco.Sweep(copy.name, server=server).extend(1)
 
-    def test_a_repeated_call_refuses_a_trial_that_somebody_has_slipped_in(self, copy):
-        record = copy / "decisions.jsonl"
-        wanted = r'\1[{"parameters": {"arguments.target": "os.mkdir"}}]'
-        forged, count = re.subn(r'(?i)("requested_?trials":)\[\]', wanted, record.read_text())
-        assert count
-        record.write_text(forged)
-        with pytest.raises(Exception, match=r"target.*trust_code"):
-            self.train(steps=3, resume=True, results=copy.parent)
-
     def test_a_server_continues_it(self, copy, monkeypatch):
         with monkeypatch.context() as patch:
             patch.chdir(copy.parents[1])

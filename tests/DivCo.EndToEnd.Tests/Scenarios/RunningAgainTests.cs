@@ -29,7 +29,10 @@ public sealed class RunningAgainTests
         Assert.Equal(ListPictures(whole.Status.Trials[0]), ListPictures(winner));
 
         Assert.Equal(first.Id, longer.Id);
-        Assert.Equal(Hashes.From(first), Hashes.From(await scenario.Sweep($"{first.Id}-before-1").WaitForSuccess()));
+        Assert.Equal(ListHashes(first), ListHashes(await scenario.Sweep($"{first.Id}-before-1").WaitForSuccess()));
+
+        static IEnumerable<string> ListHashes(Sweep sweep) =>
+            sweep.Status.Trials.Select(trial => trial.Checkpoint.StateSha256);
 
         static IEnumerable<string?> ListPictures(Trial trial) =>
             Directory.GetFiles(Path.GetDirectoryName(trial.Sample)!).Select(Path.GetFileName).Order();
