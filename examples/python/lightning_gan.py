@@ -68,7 +68,7 @@ class Step(nn.Module):
         return {"point": self.gan.generator(torch.randn_like(batch["point"]))}
 
     def measure(self, batch, sample):
-        return {"distance": (sample["point"].norm() - 1).abs()}
+        return {"distance": (sample["point"].norm(dim=1) - 1).abs()}
 
     def load_data(self):
         """Returns points on the unit circle."""

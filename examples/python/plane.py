@@ -107,10 +107,10 @@ class Plane(nn.Module):
     def sample(self, batch):
         return {"point": self.generate(batch["label"])}
 
-    def measure(self, batch, sample):
+    def measure(self, batch):
         """A real point is far from all samples of its class if the generator misses its mode."""
-        samples = self.generate(batch["label"].repeat(64))
-        return {"nearest_sample": (samples - batch["point"]).norm(dim=1).min()}
+        samples = self.generate(batch["label"].repeat(64)).unflatten(0, (64, -1))
+        return {"nearest_sample": (samples - batch["point"]).norm(dim=2).amin(0)}
 
 
 def measure_shares(points, labels):

@@ -5,11 +5,13 @@ namespace DivCo.Protocol;
 public readonly record struct Estimate(double Value, double Error)
 {
     /// <summary>Reads a metric and its standard error. The value is NaN if the metric is missing.</summary>
-    public static Estimate Read(IReadOnlyDictionary<string, double> metrics, string name) => Read(metrics, "", name);
-
-    /// <summary>Reads a checkpoint's metric on the rows that all checkpoints of its trial have. Only such values show which one is better.</summary>
-    public static Estimate ReadComparable(IReadOnlyDictionary<string, double> metrics, string name) =>
-        Read(metrics, metrics.ContainsKey(MetricNames.SubsetPrefix + name) ? MetricNames.SubsetPrefix : "", name);
+    public static Estimate Read(IReadOnlyDictionary<string, double> metrics, string name)
+    {
+        // A user may give psnr_error another meaning.
+        var errorName = name + MetricNames.ErrorSuffix;
+        var error = MetricNames.IsError(errorName) ? metrics.GetValueOrDefault(errorName) : 0;
+        return new(metrics.GetValueOrDefault(name, double.NaN), double.IsFinite(error) ? error : 0);
+    }
 
     /// <summary>Returns the mean of independent values. The error is NaN if there is only one.</summary>
     public static Estimate Average(IReadOnlyCollection<double> values)
@@ -24,10 +26,4 @@ public readonly record struct Estimate(double Value, double Error)
     /// the same value are tied.
     /// </summary>
     public bool IsTiedWith(Estimate other) => Math.Abs(Value - other.Value) <= 2 * double.Hypot(Error, other.Error);
-
-    private static Estimate Read(IReadOnlyDictionary<string, double> metrics, string prefix, string name)
-    {
-        var error = metrics.GetValueOrDefault(prefix + MetricNames.NameError(name));
-        return new(metrics.GetValueOrDefault(prefix + name, double.NaN), double.IsFinite(error) ? error : 0);
-    }
 }

@@ -4,7 +4,7 @@ namespace DivCo.Protocol;
 public static class MetricNames
 {
     /// <summary>Version of the metrics. Raise it if a metric of the same weights gets another value, so that cached statistics are computed again.</summary>
-    public const int Version = 11;
+    public const int Version = 12;
 
     /// <summary>Start of the name of every loss, and of no other metric.</summary>
     public const string LossPrefix = "loss_";
@@ -56,15 +56,6 @@ public static class MetricNames
 
     /// <summary>Mean loss of a Python step's first update in the last tenth of the steps so far. It ranks trials that have no other metric.</summary>
     public const string RecentLoss = "recent_loss";
-
-    /// <summary>Number of rows from which a checkpoint has the metrics of a Python step's method measure.</summary>
-    public const string MeasuredRows = "measured_rows";
-
-    /// <summary>Start of the name of the standard error of a user's metric, such as stderr/psnr. A user may give psnr_error another meaning.</summary>
-    public const string ErrorPrefix = "stderr/";
-
-    /// <summary>Start of the names of the last checkpoint's metrics on the rows of the earlier ones, if it has more rows than those.</summary>
-    public const string SubsetPrefix = "subset/";
 
     /// <summary>Conditions per second: batch_size divided by the time of a step.</summary>
     public const string SamplesPerS = "samples_per_s";
@@ -169,7 +160,6 @@ public static class MetricNames
         MeanPrefix,
         MaxPrefix,
         MaxStepPrefix,
-        SubsetPrefix,
     ];
 
     private static readonly Dictionary<string, string> _elsewhere = new()
@@ -240,7 +230,7 @@ public static class MetricNames
 
     /// <summary>Returns true if the training itself may report a metric of this name, so that no metric of a user can have it.</summary>
     public static bool IsReserved(string metric) =>
-        IsLoss(metric) || metric is SkippedUpdates or MeasuredRows || IsError(metric) || IsDiagnostic(metric);
+        IsLoss(metric) || metric is SkippedUpdates || IsError(metric) || IsDiagnostic(metric);
 
     /// <summary>Returns true if a metric comes from the training's batches.</summary>
     public static bool IsLoss(string metric) =>
@@ -250,11 +240,5 @@ public static class MetricNames
     public static bool IsEvaluated(string metric) => Evaluated.Contains(metric);
 
     /// <summary>Returns true if a metric is the standard error of another one.</summary>
-    public static bool IsError(string metric) =>
-        metric is ImageDistanceError or FrechetError or KernelError
-        || metric.StartsWith(ErrorPrefix, StringComparison.Ordinal);
-
-    /// <summary>Returns the name that a metric's standard error has, if it has one.</summary>
-    public static string NameError(string metric) =>
-        IsError(metric + ErrorSuffix) ? metric + ErrorSuffix : ErrorPrefix + metric;
+    public static bool IsError(string metric) => metric is ImageDistanceError or FrechetError or KernelError;
 }

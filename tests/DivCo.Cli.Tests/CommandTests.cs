@@ -110,23 +110,6 @@ public sealed class CommandTests : IAsyncLifetime
         }
     }
 
-    [Theory]
-    [InlineData(256, false)]
-    [InlineData(600, true)]
-    public async Task The_table_warns_if_trials_were_measured_on_different_rows(int rows, bool warns)
-    {
-        _cluster.Change(sweep =>
-        {
-            var first = sweep.Status.Trials[0];
-            first.State = State.Succeeded;
-            first.Metrics["measured_rows"] = 256;
-            sweep.Status.Trials.Add(new Trial(first) { Id = "demo/1", Metrics = { ["measured_rows"] = rows } });
-            return sweep;
-        });
-        var call = await CallAsync(["get", "demo"]);
-        Assert.Equal(warns, call.Out.Contains("validation_rows", StringComparison.Ordinal));
-    }
-
     [Fact]
     public async Task Compare_puts_pictures_side_by_side_and_refuses_damaged_ones()
     {

@@ -28,27 +28,17 @@ public sealed class ContinuingTests
     }
 
     [Theory]
-    [InlineData(0.4, 0)]
-    [InlineData(0.52, 0)]
-    [InlineData(0.6, 1)]
-    public void Checkpoints_are_compared_on_the_rows_that_they_share(double onSharedRows, int expected)
+    [InlineData("image_distance", 0)]
+    [InlineData("x", 1)]
+    public void Only_the_error_of_a_built_in_metric_ties_checkpoints(string metric, int expected)
     {
         Checkpoint[] kept =
         [
-            new() { Name = "early", Metrics = { ["x"] = 0.5, ["x_error"] = 9 } },
-            new()
-            {
-                Name = "last",
-                Metrics =
-                {
-                    ["x"] = 0.8,
-                    ["subset/x"] = onSharedRows,
-                    ["subset/stderr/x"] = 0.02,
-                },
-            },
+            new() { Name = "early", Metrics = { [metric] = 0.5, [$"{metric}_error"] = 9 } },
+            new() { Name = "last", Metrics = { [metric] = 0.8 } },
         ];
         List<string> messages = [];
-        BestCheckpoint.Mention("s/0", kept, new Metric { Name = "x", Goal = "minimize" }, messages.Add);
+        BestCheckpoint.Mention("s/0", kept, new Metric { Name = metric, Goal = "minimize" }, messages.Add);
         Assert.Equal(expected, messages.Count);
     }
 

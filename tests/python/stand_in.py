@@ -250,13 +250,14 @@ class Trial:
         with create_files(3) as (weights, optimizer, results):
             entries = messages.StateEntries(weights=write_file(weights, stored), optimizer=write_file(optimizer, rest))
             begin_sampling(worker, weights, optimizer, entries, lost=self.lost)
-            send(worker.sampling.probe_sample, rows_file=-1, batch=batch, count=1, measures=True)
-            fields: dict[str, Any] = {"count": 1, "seed": 0, "series": 0, "first": 0, "measured": 1, "names": None}
+            probed = send(worker.sampling.probe_sample, rows_file=-1, batch=batch, count=1, measures=True)
+            fields: dict[str, Any] = {"count": 1, "seed": 0, "series": 0, "first": 0, "names": None}
             [row] = send(worker.sampling.sample, rows_file=-1, results_file=results, batch=batch, **fields)
             samples = read_file(results, row["tensors"])
+            metrics = measure_batch(worker, batch) if probed["measure"] else {}
         carried = send(worker.end_sampling)["carried"]
         self.remark = carried["remark"] if carried else None
-        return {**tensors.checksum_each(samples), **row["measures"]["numbers"]}
+        return {**tensors.checksum_each(samples), **metrics}
 
     def save(self) -> list[dict[str, Tensor]]:
         """Returns the tensors of a checkpoint's two files."""
@@ -365,6 +366,10 @@ def begin_sampling(
 ) -> None:
     files: dict[str, Any] = {"weights_file": weights, "optimizer_file": optimizer, "entries": entries}
     send(worker.begin_sampling, **files, frozen=frozen or {}, lost=list(lost), step=step)
+
+
+def measure_batch(worker: Worker, batch: messages.SampledRows, number: int = 0) -> dict[str, float]:
+    return send(worker.sampling.measure_batch, rows_file=-1, batch=batch, seed=0, number=number)["numbers"]
 
 
 def pair_up(first: int, count: int) -> messages.SumOrder:

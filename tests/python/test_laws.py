@@ -62,10 +62,10 @@ def mark(case):
 
 
 def measure(trial, checkpoint):
-    """Returns the metrics of each held-out row, and the checksums of its samples."""
+    """Returns the metrics of two held-out rows, and the checksums of their samples."""
     worker = trial.worker
     batch = {"indexes": [0, 1], "is_held_out": True, "later": [], "parts": []}
-    series = {"count": 2, "measured": 2, "seed": 1, "series": 0, "first": 0, "names": None}
+    series = {"count": 2, "seed": 1, "series": 0, "first": 0, "names": None}
     with stand_in.create_files(4) as (weights, optimizer, rows, results):
         entries = {
             "weights": stand_in.write_file(weights, checkpoint[0]),
@@ -73,9 +73,10 @@ def measure(trial, checkpoint):
         }
         stand_in.begin_sampling(worker, weights, optimizer, entries)
         written = send(worker.sampling.sample, rows_file=rows, results_file=results, batch=batch, **series)
+        metrics = stand_in.measure_batch(worker, batch)
         send(worker.end_sampling)
         samples = [tensors.checksum_each(stand_in.read_file(results, row["tensors"])) for row in written]
-    return [row["measures"]["numbers"] for row in written], samples
+    return metrics, samples
 
 
 @pytest.mark.usefixtures("unchecked_rows")

@@ -39,8 +39,8 @@ class Denoiser(nn.Module):
     def sample(self, batch):
         return {"clean": self.G(batch["noisy"])}
 
-    def measure(self, batch, samples):
-        return {"error": compare(samples["clean"], batch["clean"])}
+    def measure(self, batch, sample):
+        return {"error": compare(sample["clean"], batch["clean"])}
 
 
 class Detached(Denoiser):
@@ -58,7 +58,7 @@ class TestNotFinite:
         assert list(table["state"]) == ["succeeded", "failed"]
         assert table["metrics.skipped_updates"][0] == 3
         assert math.isnan(table["metrics.error"][0])
-        assert [name for name in table if "/" in name] == ["metrics.stderr/error"]
+        assert [name for name in table if "/" in name] == []
         assert sweep[1].diverged
 
         trial = sweep.best

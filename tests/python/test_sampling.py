@@ -78,8 +78,8 @@ class Messages:
             self.child.worker.sampling.probe_sample, rows_file=self.files[0], batch=batch, count=3, measures=True
         )
 
-    def sample(self, first=0, measured=3, names=None):
-        """Returns the first tensor of each held-out row's sample, and the results of measure."""
+    def sample(self, first=0, names=None):
+        """Returns the first tensor of each held-out row's sample."""
         batch = {"indexes": [0, 1, 2], "is_held_out": True, "later": [], "parts": []}
         address = {"seed": 1, "series": 0, "first": first}
         rows = send(
@@ -88,12 +88,15 @@ class Messages:
             results_file=self.files[1],
             batch=batch,
             count=3,
-            measured=measured,
             names=names,
             **address,
         )
-        samples = [tensors.read(self.files[1], row["tensors"][0]) for row in rows]
-        return samples, [row["measures"]["numbers"] for row in rows]
+        return [tensors.read(self.files[1], row["tensors"][0]) for row in rows]
+
+    def measure(self, indexes=(0, 1, 2), number=0):
+        """Returns the answer for a batch of held-out rows."""
+        batch = {"indexes": indexes, "is_held_out": True, "later": [], "parts": []}
+        return send(self.child.worker.sampling.measure_batch, rows_file=-1, batch=batch, seed=0, number=number)
 
 
 def save(trial):
@@ -124,16 +127,15 @@ class TestSessions:
             messages.sample()
         assert trial.train(5).hash() == stand_in.Trial(Meddling).train(5).hash()
 
-    def test_sample_gets_the_needed_names_unless_its_results_are_measured(self):
+    def test_sample_gets_the_needed_names(self):
         class Choosy(Plain):
             def sample(self, batch, names=("image", "other")):
                 return {name: torch.full([len(batch["image"])], len(names)) for name in names}
 
         trial = stand_in.Trial(Choosy, shards=1)
         with sampling(trial, save(trial)) as messages:
-            for measured, names, expected in (0, ["other"], 1), (0, None, 2), (1, ["other"], 2):
-                samples, _ = messages.sample(measured=measured, names=names)
-                assert samples[0] == expected
+            assert messages.sample(names=["other"])[0] == 1
+            assert messages.sample(names=None)[0] == 2
 
     def test_samples_come_from_the_averages_of_the_checkpoint_even_after_more_steps(self, monkeypatch):
         monkeypatch.setattr("divco._child.training.state.state.FROZEN_BYTES", 0)
@@ -141,7 +143,7 @@ class TestSessions:
         weights, frozen = save(trial)
         assert "late.running_mean" in frozen
         with sampling(trial.train(4), (weights, frozen)) as messages:
-            samples, _ = messages.sample()
+            samples = messages.sample()
 
         plain = Plain().eval()
         averages = {name.removesuffix(".average"): one for name, one in weights.items() if name.endswith(".average")}
@@ -157,21 +159,6 @@ class TestSessions:
             assert first != messages.sample(first=3)
         with sampling(trial.train(2), save(trial)) as messages:
             assert first == messages.sample()
-
-    def test_measure_gets_each_row_as_it_was_even_if_they_cannot_be_collated(self):
-        class Measuring(Plain):
-            def sample(self, batch):
-                return {"image": batch["image"].zero_()}
-
-            def measure(self, batch, sample):
-                [text] = batch["text"]
-                return {"text": int(text), "side": sample["image"].shape[3], "kept": batch["image"].all()}
-
-        for sides in ((4, 4, 4), (4, 5, 3)):
-            trial = stand_in.Trial(type("Step", (Measuring,), {"held_out_sides": sides}))
-            with sampling(trial, save(trial)) as messages:
-                expected = [{"text": row, "side": side, "kept": 1} for row, side in enumerate(sides)]
-                assert messages.sample()[1] == expected
 
     @pytest.mark.parametrize("sampler_rows", [None, 2, 5])
     def test_a_collate_fn_only_gets_whole_batches(self, sampler_rows):
@@ -211,17 +198,21 @@ class TestSessions:
         survey = send(worker.dataset.survey_rows, rows=100, seconds=60)
         assert survey["held_out"]["tensors"][0]["max"] == 4
         with sampling(trial, save(trial)) as messages:
-            assert messages.probe()["rows"] == 3
-            samples, measures = messages.sample()
+            probed = messages.probe()
+            assert (probed["rows"], probed["measure"]["rows"]) == (3, whole)
+            samples = messages.sample()
             assert [sample.mean() for sample in samples] == [0, 2, 4]
-            assert measures == [{"error": 0}] * 3
 
             file = messages.files[1]
             rows = send(
                 worker.dataset.read_rows, results_file=file, indexes=[2, 0, 1], is_held_out=True, names=["image"]
             )
             assert [tensors.read(file, row["tensors"][0]).mean() for row in rows] == [4, 0, 2]
-        assert list(pathlib.Path().glob("* rows")) == []
+            assert list(pathlib.Path().glob("* rows")) == []
+
+            # As in a DataLoader, the last batch for measure is shorter: copies would count in its mean.
+            assert messages.measure([2])["numbers"] == {"error": 0}
+            assert pathlib.Path("1 rows").exists()
 
     def test_large_frozen_tensors_must_be_those_of_the_training_and_stay_so(self, monkeypatch):
         monkeypatch.setattr("divco._child.training.state.state.FROZEN_BYTES", 0)
@@ -278,35 +269,59 @@ class Remembering(Plain):
         return torch.tensor(self.seen)
 
 
-def measure_rows(measure, reduce=None):
-    """Measures twelve rows as a checkpoint does. `measure` gets the step and the row's number."""
-    methods = {"measure": lambda step, batch, _: measure(step, batch["label"].item()), "reduce_measures": reduce}
-    trial = stand_in.Trial(type("Step", (Remembering,), methods), shards=1)
+@contextlib.contextmanager
+def measuring(**attributes):
+    """Yields the messages of a session whose step has these methods, and twelve held-out rows."""
+    trial = stand_in.Trial(type("Step", (Remembering,), attributes), shards=1)
     with sampling(trial, save(trial)) as messages:
+        yield messages
+
+
+def measure_rows(measure, reduce=None):
+    """Measures twelve batches of one row, as a checkpoint does. `measure` gets the step and the row's number."""
+    with measuring(measure=lambda step, batch: measure(step, int(batch["label"][0])), reduce_measures=reduce) as messages:
         messages.probe()
-        session = trial.worker.sampling
-        rows_file, results_file = messages.files
-        batch = {"indexes": list(range(12)), "is_held_out": True, "later": [], "parts": []}
-        rows = send(
-            session.sample,
-            rows_file=rows_file,
-            results_file=results_file,
-            batch=batch,
-            count=12,
-            measured=12,
-            names=[],
-            seed=0,
-            series=0,
-            first=0,
-        )
-        lengths = [row["measures"]["bytes"] for row in rows]
-        metrics = send(session.reduce_measures, file=results_file, lengths=lengths) if reduce else None
+        for row in range(12):
+            messages.measure([row], number=row)
+        session = messages.child.worker.sampling
+        metrics = send(session.reduce_measures)["numbers"] if reduce else None
         send(session.check_measures, is_thorough=True)
     return metrics
 
 
 class TestMeasuring:
-    @pytest.mark.parametrize("reduce", [None, lambda *_: 0], ids=["means", "reduced"])
+    def test_measure_gets_a_whole_batch_and_costs_no_sample(self):
+        def measure(_, batch, batch_idx, step):
+            return {"rows": len(batch["text"]), "label": batch["label"], "batch_idx": batch_idx, "step": step}
+
+        with measuring(measure=measure, sample=lambda *_: 1 / 0) as messages:
+            expected = {"rows": 3, "label": 4, "batch_idx": 5, "step": 0}
+            assert messages.measure([1, 2, 9], number=5)["numbers"] == expected
+
+    @pytest.mark.parametrize(("sides", "rows"), [((4, 4, 4), 3), ((4, 5, 3), 1)])
+    def test_measure_gets_the_rows_as_they_were_even_if_they_cannot_be_collated(self, sides, rows):
+        def sample(_, batch):
+            return {"image": batch["image"].zero_()}
+
+        def measure(_, batch, sample):
+            return {"rows": len(sample["image"]), "side": sample["image"].shape[3], "kept": batch["image"].all()}
+
+        with measuring(sample=sample, measure=measure, held_out_sides=sides) as messages:
+            assert messages.measure()["numbers"] == {"rows": rows, "side": 4, "kept": 1}
+
+    def test_a_value_for_each_row_shows_which_one_is_not_finite(self):
+        def measure(_, batch):
+            values = 1 / (batch["label"] - 7)
+            return {"each": values, "mean": values.mean(), "good": batch["label"]}
+
+        with measuring(measure=measure) as messages:
+            assert messages.measure([5, 6, 7, 8])["bad_places"] == {"each": 2}
+
+    def test_an_unknown_parameter_is_named(self):
+        with pytest.raises(StepError, match="measure.*samples.*sample, batch_idx, step"):
+            with measuring(measure=lambda _, batch, samples: 0):
+                pass
+
     @pytest.mark.parametrize(
         "measure",
         [
@@ -321,9 +336,9 @@ class TestMeasuring:
             pytest.param(lambda step, _: next(step.counter), id="a counter that can't be rewound"),
         ],
     )
-    def test_results_that_depend_on_earlier_rows_are_refused(self, measure, reduce):
-        with pytest.raises(StepError, match="earlier rows.*reduce_measures"):
-            measure_rows(measure, reduce)
+    def test_means_that_depend_on_earlier_batches_are_refused(self, measure):
+        with pytest.raises(StepError, match="earlier batches.*reduce_measures"):
+            measure_rows(measure)
 
     def test_random_numbers_caches_and_logs_are_allowed(self):
         def project(step, row):
@@ -331,30 +346,33 @@ class TestMeasuring:
                 step.cache["direction"] = torch.randn(())
             return row * step.cache["direction"] + torch.rand(())
 
-        cases = [
-            project,
-            lambda step, row: step.cache.setdefault(row, random.random()),
-            lambda step, row: step.remember(row)[-1],
-            lambda *_: random.Random().random(),
-            lambda *_: float("nan"),
-        ]
-        for measure, reduce in itertools.product(cases, [None, lambda *_: 0]):
-            measure_rows(measure, reduce)
+        measure_rows(project)
+        measure_rows(lambda step, row: step.cache.setdefault(row, random.random()))
+        measure_rows(lambda step, row: step.remember(row)[-1])
+        measure_rows(lambda *_: random.Random().random())
+        measure_rows(lambda *_: float("nan"))
 
     def test_the_reduction_gets_each_result_as_it_was(self):
-        def measure(_, row):
-            return {"mask": torch.ones(row, 2, dtype=torch.bool), "half": torch.tensor(row).bfloat16(), "sum": row / 7}
+        def reduce(_, results):
+            assert results == [range(row) if row else None for row in range(12)]
+            return {"count": len(results)}
 
-        def reduce(step, rows):
-            assert [row.pop("text") for row in rows] == [["a" * row] for row in range(12)]
-            torch.testing.assert_close(rows, [measure(step, row) for row in range(12)], atol=0, rtol=0)
-            return {"count": len(rows), "mean": [row["half"] for row in rows]}
+        assert measure_rows(lambda _, row: range(row) if row else None, reduce) == {"count": 12}
+        with pytest.raises(StepError, match="3 values.*one number"):
+            measure_rows(lambda *_: None, lambda *_: torch.ones(3))
 
-        metrics = measure_rows(lambda step, row: measure(step, row) | {"text": ["a" * row]}, reduce)
-        assert metrics == {"count": [12], "mean": list(range(12))}
-        with pytest.raises(StepError, match="3 values.*12 rows"):
-            measure_rows(measure, lambda *_: torch.ones(3))
+    def test_a_step_that_reduces_may_collect_and_sees_each_batch_once(self):
+        def measure(step, batch):
+            step.seen += batch["label"].tolist()
+            step.calls += 1
 
-    def test_the_reduction_must_not_read_what_measure_has_collected(self):
-        with pytest.raises(StepError, match="reduce_measures depends.*step.seen"):
-            measure_rows(lambda step, row: step.remember(row)[-1], lambda step, _: sum(step.seen))
+        def reduce(step, _):
+            return {"sum": sum(step.seen), "rows": len(step.seen), "calls": step.calls}
+
+        with measuring(measure=measure, reduce_measures=reduce) as messages:
+            messages.probe()
+            for _ in range(2):
+                messages.measure([1, 2, 3], number=0)
+                messages.measure([4], number=1)
+                metrics = send(messages.child.worker.sampling.reduce_measures)["numbers"]
+                assert metrics == {"sum": 10, "rows": 4, "calls": 2}

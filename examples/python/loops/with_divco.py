@@ -23,7 +23,7 @@ class Classifier(nn.Module):
     def classify(self, batch):
         return F.cross_entropy(self.model(batch["image"]), batch["label"])
 
-    def measure(self, batch, sample):
+    def measure(self, batch):
         return {"accuracy": (self.model(batch["image"]).argmax(1) == batch["label"]).float().mean()}
 
     def create_optimizers(self):

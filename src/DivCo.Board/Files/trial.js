@@ -36,8 +36,8 @@ function groups() {
     ...chunks(starting('scale/')),
     ['samples_per_s'],
   ];
-  const taken = [...first.flat(), ...last.flat(), 'skipped_updates', 'measured_rows'];
-  const others = all.filter(name => !taken.includes(name) && !/^(mean|max|max_step|stderr|subset)\//.test(name));
+  const taken = [...first.flat(), ...last.flat(), 'skipped_updates'];
+  const others = all.filter(name => !taken.includes(name) && !/^(mean|max|max_step)\//.test(name));
   return [...first, ...others.map(alone), ...last]
     .map(group => group.filter(name => names.has(name)))
     .filter(group => group.length);

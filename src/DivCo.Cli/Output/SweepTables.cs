@@ -222,7 +222,7 @@ internal static class SweepTables
             new("step", 0, trial => $"{trial.Step}/{trial.Steps}"),
             .. CreateSkipColumns(sweep),
             new(MetricNames.Heading(compared), 0, trial => CreateValueCell(trial, compared, standings)),
-            .. CreateErrorColumns(sweep, standings, MetricNames.ErrorPrefix + compared),
+            .. CreateMeanColumns(sweep, standings),
             new("", 0, trial => new Cell(standings.Describe(trial.Id), ChooseColor(trial, standings))),
             .. goals.Select(name => CreateColumn(name, 0)),
             .. searched.Select(path => CreateParameterColumn(path, trials)),
@@ -287,7 +287,6 @@ internal static class SweepTables
             .. new[]
             {
                 sweep.Status.Verdict,
-                WarnOfOtherRows(sweep),
                 ExplainEarlyValue(sweep),
                 VarietyAdvice.Find(sweep),
             }
@@ -311,19 +310,6 @@ internal static class SweepTables
         return early is null
             ? null
             : $"{early.Id} has a better {ComparedMetric(sweep)}, but fewer steps; a trial that got further ranks higher";
-    }
-
-    /// <summary>Returns null unless finished trials differ in their measured rows. That happens if all rows are cheap for only some of them.</summary>
-    private static string? WarnOfOtherRows(Sweep sweep)
-    {
-        var counts = sweep
-            .Status.Trials.Where(trial => trial.State == State.Succeeded)
-            .Select(trial => trial.Metric(MetricNames.MeasuredRows))
-            .ToList();
-        return counts.Min() < counts.Max()
-            ? $"warning: measure got {counts.Min()} rows in some trials and {counts.Max()} in others, so its metrics can't rank them; "
-                + $"run the sweep with validation_rows: {counts.Max()} and resume=True (--resume), which only measures again"
-            : null;
     }
 
     /// <summary>Returns green for the winner, and for the trials that are tied with it.</summary>
@@ -419,22 +405,12 @@ internal static class SweepTables
             ? [new("skips", 4, trial => $"{SkipText.Count(trial)}")]
             : [];
 
-    /// <summary>Returns the mean over seeds with its error. Without seeds, returns the standard error of a measurement, if any trial has it.</summary>
-    private static Column<Trial>[] CreateErrorColumns(Sweep sweep, SeedStandings standings, string error)
+    /// <summary>Returns the mean over seeds with its error. There is no such column without seeds.</summary>
+    private static Column<Trial>[] CreateMeanColumns(Sweep sweep, SeedStandings standings)
     {
-        if (sweep.Status.Means.Count > 0)
-        {
-            return
-            [
-                new("mean of seeds", 0, trial =>
-                    standings.FindMean(trial.Id) is { } mean ? SeedStandings.Format(mean) : "-"
-                ),
-            ];
-        }
+        return sweep.Status.Means.Count > 0 ? [new("mean of seeds", 0, trial => Format(trial))] : [];
 
-        return sweep.Status.Trials.Any(trial => trial.Metrics.ContainsKey(error))
-            ? [new("+/-", 6, trial => FormatMetric(trial, error))]
-            : [];
+        string Format(Trial trial) => standings.FindMean(trial.Id) is { } mean ? SeedStandings.Format(mean) : "-";
     }
 
     private static Column<Trial> CreateColumn(string metric, int rank) =>

@@ -205,7 +205,6 @@ internal sealed class TrialLines(TimeProvider time)
     private static bool IsOfCheckpoint(string name, SweepSpec? spec) =>
         name
             is MetricNames.ImageDistance
-                or MetricNames.MeasuredRows
                 or MetricNames.RealismGap
                 or MetricNames.FitGap
                 or MetricNames.SpreadRatio

@@ -26,7 +26,7 @@ internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? S
     public static Checkpoint? FindBest(IEnumerable<Checkpoint> kept, Metric? metric) =>
         kept.Reverse()
             .Select(checkpoint =>
-                (Checkpoint: checkpoint, Estimate.ReadComparable(checkpoint.Metrics, metric?.Name ?? "").Value)
+                (Checkpoint: checkpoint, Estimate.Read(checkpoint.Metrics, metric?.Name ?? "").Value)
             )
             .Where(one => double.IsFinite(one.Value))
             .OrderBy(one => metric!.Goal == SweepSpecRules.Maximize ? -one.Value : one.Value)

@@ -68,7 +68,7 @@ internal static class CheckpointLedger
             : null;
 
     private static double? GetMetricValue(CheckpointEntry entry, SweepSpec spec) =>
-        Estimate.ReadComparable(entry.Metrics, spec.Metric.Name).Value is var value && double.IsFinite(value)
+        Estimate.Read(entry.Metrics, spec.Metric.Name).Value is var value && double.IsFinite(value)
             ? value
             : null;
 }

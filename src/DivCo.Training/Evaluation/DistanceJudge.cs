@@ -43,27 +43,18 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
     }
 
     /// <summary>Makes and describes the samples.</summary>
-    /// <param name="measuredRows">Number of held-out rows that the caller will measure. Samples that suit both purposes are made only once.</param>
     /// <param name="isLast">True for the checkpoint of a trial's last step.</param>
-    /// <returns>A function that computes the metrics and no longer needs the sampler, and the results of <c>measure</c> by row.</returns>
-    public (Func<MetricSet> Judge, Dictionary<int, Measures> Measured) Prepare(
-        Sampler sampler,
-        ulong seed,
-        int measuredRows,
-        bool isLast = false
-    )
+    /// <returns>A function that computes the metrics, and no longer needs the sampler.</returns>
+    public Func<MetricSet> Prepare(Sampler sampler, ulong seed, bool isLast = false)
     {
         var comparison = ChooseComparison(sampler.Probe);
-        var suitsMeasure =
-            comparison is { Classes: null, Fit: not FitKind.Label } && comparison.Rows == (heldOut ?? training);
-        Dictionary<int, Measures> measured = [];
         var hasRounds = isLast && comparison is { Fit: FitKind.Label, Form.ArePhotos: true, Probe.IsRandom: true };
         Direction[][] rounds =
         [
             .. from round in Enumerable.Range(0, hasRounds ? SampleCounts.LastRounds : 1)
             select comparison.Names.Select((name, direction) => Generate(name, direction, round)).ToArray(),
         ];
-        return (PrepareComparison(comparison, rounds), measured);
+        return PrepareComparison(comparison, rounds);
 
         Direction Generate(string name, int direction, int round)
         {
@@ -71,30 +62,15 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
             var samples = comparison.HasInputs
                 ? Repeat(comparison, sources, direction)
                 : Spread(comparison, sources, round);
-            var rows = samples.Count(sample => sample.Number == 0);
-            var request = new SampleRequest(seed, SampleRequest.Judged)
-            {
-                Names = [name],
-                Measured = suitsMeasure && direction == 0 && rows <= measuredRows ? rows : 0,
-            };
+            var request = new SampleRequest(seed, SampleRequest.Judged) { Names = [name] };
             var draws = samples.Select(sample => comparison.CreateDraw(sample.Condition, sample.Number));
-            var images = sampler.Sample(draws, request).Select(TakeImage);
+            var images = sampler.Sample(draws, request).Select(result => comparison.GetImage(result.Tensors, name));
             return new(
                 Describe(sampler, comparison, images),
                 samples,
                 sources,
                 GetReference(sampler, comparison, name)
             );
-
-            float[] TakeImage(SampleResult result, int position)
-            {
-                if (position < request.Measured)
-                {
-                    measured[comparison.GetRow(samples[position].Condition)] = result.Measures;
-                }
-
-                return comparison.GetImage(result.Tensors, name);
-            }
         }
     }
 

@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Pictures;
@@ -50,38 +51,39 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     public DataRow ReadExample() => _rows.Get(0);
 
     /// <summary>Returns a line for the user on the size of the rows that the metrics use. Null if all rows have the training's size.</summary>
-    public string? DescribeSizes(Sampler sampler, int measuredRows)
+    /// <param name="rows">The trial's <c>validation_rows</c>.</param>
+    public string? DescribeSizes(Sampler sampler, int? rows)
     {
-        var (plan, obstacle) = HasMetrics(sampler.Probe) ? Whole.Plan(sampler) : default;
+        var (plan, obstacle) = PlanWhole(sampler);
+        var subject = _measures.UsesLoader(sampler.Probe) ? "metrics of samples" : "metrics";
         if (plan is not null)
         {
-            return $"metrics use {Whole.Describe(plan, measuredRows, RowName)}";
+            return $"{subject} use {Whole.Describe(plan, rows ?? MeasureJudge.FewRows, RowName)}";
         }
 
-        return obstacle is null ? null : $"metrics use only the middle crop of each {RowName}, because {obstacle}";
+        return obstacle is null ? null : $"{subject} use only the middle crop of each {RowName}, because {obstacle}";
     }
 
-    /// <summary>Makes the samples for the metrics of <c>measure</c>, and for the default metric if they are images of the data.</summary>
+    /// <summary>Computes the metrics of <c>measure</c>, and makes the samples for the default metric if they are images of the data.</summary>
     /// <param name="seed">0 for the values of a checkpoint.</param>
-    /// <param name="limit">Null for <see cref="RowLimit.Usual"/>.</param>
+    /// <param name="rows">The trial's <c>validation_rows</c>.</param>
+    /// <param name="isLast">True for the checkpoint of a trial's last step.</param>
     /// <exception cref="DatasetException">The rows are damaged.</exception>
-    /// <exception cref="TrainingConfigException">The results of <c>measure</c> are too large, or have a name that isn't allowed.</exception>
-    public Func<IReadOnlyList<MetricSet>> PrepareMetrics(Sampler sampler, ulong seed, RowLimit? limit = null)
+    /// <exception cref="TrainingConfigException">A result of <c>measure</c> has a name that isn't allowed.</exception>
+    public Func<IReadOnlyList<MetricSet>> PrepareMetrics(
+        Sampler sampler,
+        ulong seed,
+        int? rows = null,
+        bool isLast = false
+    )
     {
-        limit ??= RowLimit.Usual;
-        if (HasMetrics(sampler.Probe) && Whole.Plan(sampler).Plan is { } plan)
+        if (PlanWhole(sampler).Plan is { } plan)
         {
-            return PrepareWhole(plan, seed, limit.Most);
+            return PrepareWhole(plan, seed, rows);
         }
 
-        Func<MetricSet>? judge = null;
-        Dictionary<int, Measures> shared = [];
-        if (sampler.Probe.HasImage)
-        {
-            (judge, shared) = _distance.Prepare(sampler, seed, sampler.Probe.HasMeasure ? limit.Most : 0, limit.IsLast);
-        }
-
-        MetricSet[] measured = sampler.Probe.HasMeasure ? [_measures.Measure(sampler, seed, shared, limit)] : [];
+        var judge = sampler.Probe.HasImage ? _distance.Prepare(sampler, seed, isLast) : null;
+        MetricSet[] measured = sampler.Probe.HasMeasure ? [Measure(sampler, seed, rows)] : [];
         return () => judge is null ? measured : [.. measured, judge()];
     }
 
@@ -91,7 +93,7 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     {
         var comparison = _distance.ChooseComparison(sampler.Probe);
         var real = RealImages.CreateStandIns(new(sampler.Probe, training), comparison, seed);
-        var all = _distance.Prepare(new StandInSampler(sampler, real), seed, measuredRows: 0).Judge();
+        var all = _distance.Prepare(new StandInSampler(sampler, real), seed)();
         var meaningful = RealImages.StandInsFitConditions(comparison)
             ? all.Metrics.Where(metric => metric.Key != MetricNames.CopiedShare)
             : all.Metrics.Where(metric => metric.Key == MetricNames.RealismGap);
@@ -157,31 +159,20 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
     }
 
     /// <summary>Tries <c>measure</c> before the training. It gets many rows only if the step reduces them, or may remember them.</summary>
-    /// <param name="last">The limit of the last checkpoint.</param>
+    /// <param name="rows">The trial's <c>validation_rows</c>.</param>
     /// <returns>The names of its metrics, and a line for the user on their rows. The line is null if there is no such method.</returns>
-    internal (IReadOnlyList<string> Names, string? Remark) RehearseMeasure(Sampler sampler, RowLimit last)
+    internal (IReadOnlyList<string> Names, string? Remark) RehearseMeasure(Sampler sampler, int? rows)
     {
         if (sampler.Probe.Measure is not { } probe)
         {
             return ([], null);
         }
 
-        var plan = Whole.Plan(sampler).Plan;
-        var tried = probe.Reduces || probe.KeepsState ? last.Most : 0;
-        var measured = plan is null || tried == 0 ? [] : Whole.Prepare(plan, seed: 0, tried).Measured;
-        if (plan is null)
-        {
-            _measures.Fill(sampler, seed: 0, measured, tried);
-        }
-
-        var rows = plan is null ? _measures.Forecast(sampler.Probe, measured, last) : $"whole {RowName}s";
-        if (probe.Names is { } names)
-        {
-            return (names, $"measure gets one row at a time, and its results are averaged over {rows}");
-        }
-
-        var reduced = _measures.Reduce(sampler, measured).Metrics.Keys.Where(name => !MetricNames.IsReserved(name));
-        return ([.. reduced], $"reduce_measures gets the results of measure for {rows}");
+        var tried = probe.Reduces || probe.KeepsState ? Measure(sampler, seed: 0, rows ?? MeasureJudge.FewRows) : null;
+        var batches = FindMeasuredWhole(sampler) is null
+            ? $"{_measures.Describe(_measures.ListBatches(sampler.Probe, rows))} (to change that, set validation_rows)"
+            : $"one whole {RowName} at a time";
+        return (probe.Names ?? [.. tried!.Metrics.Keys], $"measure gets {batches}");
     }
 
     /// <summary>Returns the mean of each of a trial's own metrics. All trials and checkpoints compute them from the same rows and latents.</summary>
@@ -213,21 +204,57 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
         }
     }
 
-    private static bool HasMetrics(SampleProbe probe) => probe.HasImage || probe.HasMeasure;
+    /// <inheritdoc cref="WholeJudge.Plan"/>
+    private (WholePlan? Plan, string? Obstacle) PlanWhole(Sampler sampler)
+    {
+        var probe = sampler.Probe;
+        var hasUse = probe.HasImage || (probe.HasMeasure && !_measures.UsesLoader(probe));
+        return hasUse ? Whole.Plan(sampler) : default;
+    }
+
+    /// <summary>Returns null unless <c>measure</c> gets whole rows, one at a time. A loader's batches always stay as they are.</summary>
+    private WholePlan? FindMeasuredWhole(Sampler sampler) =>
+        _measures.UsesLoader(sampler.Probe) ? null : PlanWhole(sampler).Plan;
+
+    private MetricSet Measure(Sampler sampler, ulong seed, int? rows)
+    {
+        if (FindMeasuredWhole(sampler) is not { } plan)
+        {
+            return _measures.Measure(sampler, seed, _measures.ListBatches(sampler.Probe, rows));
+        }
+
+        var most = rows ?? MeasureJudge.FewRows;
+        var (batches, measure) = Whole.PlanMeasures(plan, seed, most);
+        return _measures.Measure(sampler, batches, Whole.Describe(plan, most, RowName), measure);
+    }
 
     /// <inheritdoc cref="PrepareMetrics"/>
-    private Func<IReadOnlyList<MetricSet>> PrepareWhole(WholePlan plan, ulong seed, int measuredRows)
+    private Func<IReadOnlyList<MetricSet>> PrepareWhole(WholePlan plan, ulong seed, int? rows)
     {
-        var (windows, byRow) = Whole.Prepare(plan, seed, measuredRows);
-        var against = Whole.Describe(plan, measuredRows, RowName);
-        MetricSet[] measured =
-            byRow.Count > 0 ? [_measures.Reduce(plan.Sampler, byRow) with { Against = against }] : [];
+        var sampler = plan.Sampler;
+        var most = rows ?? MeasureJudge.FewRows;
+        var against = Whole.Describe(plan, most, RowName);
+
+        // Whole samples are expensive, so means come from those of the default metric.
+        var canShare = sampler.Probe.Measure is { Reduces: false } && !_measures.UsesLoader(sampler.Probe);
+        List<Measures> shared = [];
+        var windows = Whole.Prepare(plan, seed, most, canShare ? shared : null);
+        List<MetricSet> measured = [];
+        if (shared.Count > 0)
+        {
+            measured.Add(_measures.Average(Whole.PlanMeasures(plan, seed, most).Batches, shared, against));
+        }
+        else if (sampler.Probe.HasMeasure)
+        {
+            measured.Add(Measure(sampler, seed, rows));
+        }
+
         if (windows is not null)
         {
             return () => [.. measured, windows() with { Against = $"windows of {against}" }];
         }
 
-        var crops = plan.Sampler.Probe.HasImage ? _distance.Prepare(plan.Sampler, seed, measuredRows: 0).Judge : null;
+        var crops = sampler.Probe.HasImage ? _distance.Prepare(sampler, seed) : null;
         return () => crops is null ? measured : [.. measured, crops()];
     }
 

@@ -1,131 +1,127 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;
 
 /// <summary>
-/// The metrics of a Python step's method <c>measure</c>: the means of its results, or what <c>reduce_measures</c> makes of them. Both get the rows
-/// in the order of the data, whichever worker has measured them.
+/// The metrics of a Python step's method <c>measure</c>: the means of its results, or what <c>reduce_measures</c> makes of them. The batches depend
+/// only on the data and the settings, and their results are combined in their order, whichever worker has measured them.
 /// </summary>
 internal sealed class MeasureJudge(DataRows rows, bool isHeldOut)
 {
+    /// <summary>The default of <c>validation_rows</c> where all rows could take far longer than the training between two checkpoints.</summary>
+    public const int FewRows = 256;
+
     public string RowName => isHeldOut ? "validation row" : "training row";
 
-    /// <summary>Measures more rows of a fixed random order, until there are <paramref name="most"/> or all.</summary>
-    /// <param name="measured">The results so far, by row. It gets the new ones.</param>
-    /// <exception cref="TrainingConfigException">The results are too large.</exception>
-    public void Fill(Sampler sampler, ulong seed, Dictionary<int, Measures> measured, int most)
+    /// <summary>Returns true if <c>measure</c> gets the batches of the user's validation loader.</summary>
+    public bool UsesLoader(SampleProbe probe) => isHeldOut && probe.Measure is { HasLoader: true };
+
+    /// <summary>Returns the rows in each batch, in the order of the data. If they aren't all rows, they are a fixed random choice.</summary>
+    /// <param name="limit">The trial's <c>validation_rows</c>.</param>
+    public List<int[]> ListBatches(SampleProbe probe, int? limit)
     {
-        var others = rows.Choose(most).Except(measured.Keys).Take(most - measured.Count).ToList();
-        var request = new SampleRequest(seed, SampleRequest.MeasuredAlone)
-        {
-            Names = [],
-            Measured = most,
-            Skipped = measured.Count,
-        };
-        var draws = others.Select(row => new Draw(rows.Get(row), row, Number: 0));
-        var bytes = CountBytes(measured);
-        foreach (var (sample, row) in sampler.Sample(draws, request).Zip(others))
-        {
-            measured[row] = sample.Measures;
-            bytes += sample.Measures.Packed.Length;
-            Measures.CheckBytes(bytes, measured.Count);
-        }
+        var measure = probe.Measure!;
+        var takesAll = UsesLoader(probe) || (isHeldOut && !measure.NeedsSamples);
+        var most = limit ?? (takesAll ? rows.Count : FewRows);
+        return [.. rows.Choose(most).Order().Chunk(measure.Rows)];
     }
 
-    /// <summary>Returns the metrics of the rows that a limit allows. If it allows all, those of the usual rows remain, to compare checkpoints.</summary>
-    /// <inheritdoc cref="Fill"/>
-    public MetricSet Measure(Sampler sampler, ulong seed, Dictionary<int, Measures> measured, RowLimit limit)
+    /// <summary>Describes the batches, such as "256 of 1000 validation rows in 4 batches".</summary>
+    public string Describe(List<int[]> batches)
     {
-        Fill(sampler, seed, measured, limit.Most);
-        var usual = Reduce(sampler, measured);
-        if (!AllowsAll(sampler.Probe, measured, limit))
-        {
-            return usual;
-        }
-
-        Fill(sampler, seed, measured, rows.Count);
-        var all = Reduce(sampler, measured);
-        var subset = usual.Metrics.ToDictionary(one => MetricNames.SubsetPrefix + one.Key, one => one.Value);
-        return all with { Metrics = all.Metrics.Concat(subset).ToDictionary() };
+        var count = batches.Sum(batch => batch.Length);
+        var share = count < rows.Count ? $"{count} of " : "";
+        var noun = batches.Count == 1 ? "batch" : "batches";
+        return $"{share}{CountText.Format(rows.Count, RowName)} in {batches.Count} {noun}";
     }
 
-    /// <summary>Returns the metrics of measured rows, the standard errors of those that are means, and the number of rows.</summary>
-    /// <exception cref="TrainingConfigException">The results are too large, or a metric has a name that isn't allowed.</exception>
-    public MetricSet Reduce(Sampler sampler, Dictionary<int, Measures> measured)
+    /// <summary>Returns the metrics of the result of <see cref="ListBatches"/>.</summary>
+    /// <exception cref="TrainingConfigException">A metric has a name that isn't allowed.</exception>
+    public MetricSet Measure(Sampler sampler, ulong seed, List<int[]> batches)
     {
-        Measures.CheckBytes(CountBytes(measured), measured.Count);
-        int[] order = [.. measured.Keys.Order()];
-        var reduced = sampler.Probe.Measure!.Reduces
-            ? sampler.Reduce(Array.ConvertAll(order, row => measured[row]))
-            : [];
-        List<RowValue> values =
-        [
-            .. order.SelectMany(row => measured[row].Numbers, (row, one) => new RowValue(row, one.Key, one.Value)),
-            .. reduced
-                .Where(metric => metric.Value.Length > 1)
-                .SelectMany(metric => order.Zip(metric.Value, (row, value) => new RowValue(row, metric.Key, value))),
-        ];
-        var means = Average("measure", CountText.Format(order.Length, RowName), values);
-        var metrics = means.Metrics.ToDictionary();
-        foreach (var (name, single) in reduced.Where(metric => metric.Value.Length == 1))
+        Func<int, DataRow> getRow = UsesLoader(sampler.Probe) ? rows.GetWhole : rows.Get;
+        var turn = sampler.Probe.Measure!.Reduces ? 1 : sampler.Workers;
+        return Measure(sampler, batches, Describe(batches), number =>
         {
-            metrics[name] = single[0];
-        }
+            var later = Enumerable.Range(1, (batches.Count - 1 - number) / turn).Select(i => Get(number + (i * turn)));
+            return sampler.Alone.MeasureBatch(Get(number), later, seed, number);
+        });
 
-        SampleProbe.CheckNames(samples: [], metrics.Keys);
-        foreach (var metric in values.GroupBy(one => one.Metric, one => one.Value).Where(all => all.Count() > 1))
-        {
-            metrics[MetricNames.NameError(metric.Key)] = Estimate.Average([.. metric]).Error;
-        }
-
-        metrics[MetricNames.MeasuredRows] = order.Length;
-        return means with { Metrics = metrics };
+        DataRow[] Get(int number) => [.. batches[number].Select(getRow)];
     }
 
-    /// <summary>Returns the mean of each metric, over the rows that have it.</summary>
+    /// <summary>Returns the metrics of batches. The workers share them out, unless the step reduces the results.</summary>
+    /// <param name="against">Describes the rows.</param>
+    /// <param name="measure">Measures the batch with a number, on this worker.</param>
+    public MetricSet Measure(Sampler sampler, List<int[]> batches, string against, Func<int, Measures> measure)
+    {
+        var numbers = Enumerable.Range(0, batches.Count);
+        if (!sampler.Probe.Measure!.Reduces)
+        {
+            var results = sampler.Share(numbers, number => [new SampleResult([], measure(number))]);
+            return Average(batches, [.. results.Select(result => result.Measures)], against);
+        }
+
+        // Each batch is a job of its own, so that the waiting workers see progress.
+        foreach (var number in numbers)
+        {
+            RunOnFirstWorker(() => measure(number));
+        }
+
+        return new("measure", against, RunOnFirstWorker(sampler.Alone.Reduce).Numbers.ToDictionary());
+
+        Measures RunOnFirstWorker(Func<Measures> job) =>
+            sampler.Share([job], own => [new SampleResult([], own())]).Single().Measures;
+    }
+
+    /// <summary>Returns the mean of each metric over the batches that have it, weighted by their rows.</summary>
+    /// <inheritdoc cref="Measure(Sampler, List{int[]}, string, Func{int, Measures})" path="/param"/>
+    public MetricSet Average(List<int[]> batches, List<Measures> results, string against)
+    {
+        var values =
+            from batch in batches.Zip(results, (own, result) => (Rows: own, Result: result))
+            from metric in batch.Result.Numbers
+            let bad = batch.Result.BadPlaces.TryGetValue(metric.Key, out var place) ? batch.Rows[place] : (int?)null
+            select new RowValue(bad ?? batch.Rows[0], metric.Key, metric.Value)
+            {
+                Weight = batch.Rows.Length,
+                IsOfRow = bad is not null || batch.Rows.Length == 1,
+            };
+        var means = Average("measure", against, [.. values]);
+        SampleProbe.CheckNames(samples: [], [.. means.Metrics.Keys]);
+        return means;
+    }
+
+    /// <summary>Returns the weighted mean of each metric.</summary>
     public MetricSet Average(string net, string against, List<RowValue> values)
     {
         var means = values
             .GroupBy(one => one.Metric)
-            .ToDictionary(metric => metric.Key, metric => metric.Average(one => one.Value));
+            .ToDictionary(
+                metric => metric.Key,
+                metric => metric.Sum(one => one.Weight * one.Value) / metric.Sum(one => (long)one.Weight)
+            );
         var badRows = values
             .Where(one => !double.IsFinite(one.Value))
             .GroupBy(one => one.Metric)
-            .ToDictionary(metric => metric.Key, metric => rows.Describe(metric.Min(one => one.Row), isHeldOut));
+            .ToDictionary(metric => metric.Key, metric => Blame(metric.MinBy(one => one.Row)));
         return new(net, against, means) { BadRows = badRows };
     }
 
-    /// <summary>Describes the rows that checkpoints will use, such as "256 of 1000 validation rows".</summary>
-    /// <param name="measured">Any number of rows, from which to estimate the size of the results.</param>
-    /// <param name="last">The limit of the last checkpoint.</param>
-    /// <exception cref="TrainingConfigException">The results would be too large.</exception>
-    public string Forecast(SampleProbe probe, Dictionary<int, Measures> measured, RowLimit last)
-    {
-        var count = Math.Min(last.Most, rows.Count);
-        Measures.CheckBytes(count * AverageBytes(measured), count);
-        var all = CountText.Format(rows.Count, RowName);
-        if (count == rows.Count)
-        {
-            return $"all {all}";
-        }
-
-        var atEnd = AllowsAll(probe, measured, last) ? ", and all at the last checkpoint" : "";
-        return $"{count} of {all}{atEnd} (to change that, set validation_rows)";
-    }
-
-    private static long CountBytes(Dictionary<int, Measures> measured) =>
-        measured.Values.Sum(row => row.Packed.LongLength);
-
-    private static double AverageBytes(Dictionary<int, Measures> measured) =>
-        (double)CountBytes(measured) / Math.Max(1, measured.Count);
-
-    private bool AllowsAll(SampleProbe probe, Dictionary<int, Measures> measured, RowLimit limit)
-    {
-        double sampling = probe.Passes ?? CheckpointSteps.AssumedPasses;
-        return limit.AllowsAll(rows.Count, sampling + probe.Measure!.Passes, AverageBytes(measured));
-    }
+    private string Blame(RowValue bad) =>
+        (bad.IsOfRow ? "" : "the batch that begins with ") + rows.Describe(bad.Row, isHeldOut);
 }
 
-internal readonly record struct RowValue(int Row, string Metric, double Value);
+/// <summary>The value of a metric for one row, or its mean over a batch.</summary>
+/// <param name="Row">The row to name if the value isn't finite.</param>
+internal readonly record struct RowValue(int Row, string Metric, double Value)
+{
+    /// <summary>Number of rows from which the value comes.</summary>
+    public int Weight { get; init; } = 1;
+
+    /// <summary>False if <see cref="Row"/> is only the first of a batch.</summary>
+    public bool IsOfRow { get; init; } = true;
+}

@@ -31,11 +31,10 @@ public sealed record SampleCheck(
     {
         var probe = sampler.Probe;
         var judge = new Judge(training, heldOut, cancel) { Megapixels = config.ValidationMegapixels };
-        var limit = RowLimit.For(config, config.Steps);
-        var (measures, rows) = judge.RehearseMeasure(sampler, limit);
+        var (measures, rows) = judge.RehearseMeasure(sampler, config.ValidationRows);
         CheckOwnMetrics(config, probe, measures);
         List<string> metrics = [.. measures, .. config.Metrics.Keys];
-        string?[] onRows = [rows, judge.DescribeSizes(sampler, limit.Most)];
+        string?[] onRows = [rows, judge.DescribeSizes(sampler, config.ValidationRows)];
         List<string> remarks = [.. onRows.OfType<string>(), .. Video.DescribeVolumes(probe)];
         if (probe.HasImage)
         {

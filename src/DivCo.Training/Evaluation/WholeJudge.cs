@@ -110,28 +110,42 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         DataRow Read(Chosen row) => plan.Read(row.Index, leader, row.Size);
     }
 
-    /// <summary>Makes samples of each chosen row, measures the first one, and describes their windows.</summary>
+    /// <summary>Returns the rows for <c>measure</c>, each as a batch of its own, and a function that measures the one with a number on this worker.</summary>
     /// <param name="most">The most rows.</param>
-    /// <returns>A function that computes the default metric, or null if the windows don't suit it; and the results of <c>measure</c> by row.</returns>
-    public (Func<MetricSet>? Judge, Dictionary<int, Measures> Measured) Prepare(WholePlan plan, ulong seed, int most)
+    public (List<int[]> Batches, Func<int, Measures> Measure) PlanMeasures(WholePlan plan, ulong seed, int most)
+    {
+        var (leader, chosen) = ChooseDirections(plan, most)[0];
+        return (chosen.ConvertAll(row => new[] { row.Index }), Measure);
+
+        Measures Measure(int number)
+        {
+            abort.ThrowIfCancellationRequested();
+            var index = chosen[number].Index;
+            var row = plan.Read(index, leader, chosen[number].Size);
+            var request = new SampleRequest(seed, SampleRequest.Judged) { Position = number };
+            var sample = plan.Sampler.Probe.Measure!.NeedsSamples
+                ? plan.Tiled.Sample([new Draw(row, index, Number: 0)], request).Single().Tensors
+                : [];
+            return plan.Measure(row, sample, number);
+        }
+    }
+
+    /// <summary>Makes samples of each chosen row, and describes their windows.</summary>
+    /// <param name="most">The most rows.</param>
+    /// <param name="measured">Gets the results of the batches of <see cref="PlanMeasures"/>, which saves their samples. Null to measure nothing.</param>
+    /// <returns>A function that computes the default metric. Null if the windows don't suit it, and then nothing is measured.</returns>
+    public Func<MetricSet>? Prepare(WholePlan plan, ulong seed, int most, List<Measures>? measured)
     {
         var directions = ChooseDirections(plan, most);
         var comparison = FindComparison(plan);
         var windows = directions.ConvertAll(one => ChooseWindows(one.Rows, SampleCounts.Inputs, comparison));
-        Dictionary<int, Measures> measured = [];
         if (comparison is null || windows.Exists(some => some.Count < ImageDistance.LeastHeldOut))
         {
-            var samples = plan.Sampler.Probe.HasMeasure ? SampleAll(direction: 0, names: []) : [];
-            foreach (var (row, sample) in samples)
-            {
-                measured[row.Index] = sample.Measures;
-            }
-
-            return (null, measured);
+            return null;
         }
 
         DistanceJudge.Direction[] generated = [.. comparison.Names.Select(Generate)];
-        return (distance.PrepareComparison(comparison, generated), measured);
+        return distance.PrepareComparison(comparison, generated);
 
         DistanceJudge.Direction Generate(string name, int direction)
         {
@@ -140,7 +154,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             var numbers = Enumerable.Range(0, SampleCounts.CountDraws(comparison)).ToList();
             var images = numbers
                 .SelectMany(number => SampleAll(direction, [name], number))
-                .SelectMany(one => TakeWindows(one.Row, one.Sample));
+                .SelectMany(one => Cut(plan.Rule.Outputs, one.Sample.Tensors, name, byRow[one.Row]));
             var described = distance.Describe(plan.Sampler, comparison, images);
             var sources = GetReference(plan, comparison, comparison.GetSource(name), leader, windows[direction]);
             return new(
@@ -153,16 +167,6 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
                 sources,
                 comparison.Fit == FitKind.Input ? GetDomain(name) : sources
             );
-
-            IEnumerable<float[]> TakeWindows(Chosen row, SampleResult sample)
-            {
-                if (!sample.Measures.IsEmpty)
-                {
-                    measured[row.Index] = sample.Measures;
-                }
-
-                return Cut(plan.Rule.Outputs, sample.Tensors, name, byRow[row]);
-            }
         }
 
         DistanceJudge.Reference GetDomain(string name)
@@ -175,16 +179,25 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             return GetReference(plan, comparison, name, leader: name, real);
         }
 
-        IEnumerable<(Chosen Row, SampleResult Sample)> SampleAll(int direction, string[] names, int number = 0)
+        IEnumerable<(Chosen Row, SampleResult Sample)> SampleAll(int direction, string[] names, int number)
         {
             var chosen = directions[direction].Rows;
             var withWindows = windows[direction].Select(window => window.Row).ToHashSet();
             var wanted = chosen.Index().Where(row => number == 0 || withWindows.Contains(row.Item)).ToList();
             var positions = wanted.Select(row => (number * chosen.Count) + row.Index);
-            return wanted
-                .Select(row => row.Item)
-                .Zip(plan.Sampler.Share(positions, position => [Sample(direction, position, names)]));
+            var samples = plan.Sampler.Share(positions, position => [Sample(direction, position, names)]);
+            foreach (var (row, sample) in wanted.Zip(samples))
+            {
+                if (IsMeasured(direction, number))
+                {
+                    measured!.Add(sample.Measures);
+                }
+
+                yield return (row.Item, sample);
+            }
         }
+
+        bool IsMeasured(int direction, int number) => measured is not null && direction == 0 && number == 0;
 
         SampleResult Sample(int direction, int position, string[] names)
         {
@@ -193,7 +206,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             var (number, place) = Math.DivRem(position, chosen.Count);
             var index = chosen[place].Index;
             var row = plan.Read(index, leader, chosen[place].Size);
-            var measures = direction == 0 && number == 0 && plan.Sampler.Probe.HasMeasure;
+            var measures = IsMeasured(direction, number);
             var request = new SampleRequest(seed, SampleRequest.Judged)
             {
                 Names = measures ? null : names,
@@ -341,12 +354,12 @@ internal sealed record WholePlan(Sampler Sampler, TiledSampler Tiled, DataRows R
         return HasMultiples ? [.. size.Zip(Rule.Axes, (side, axis) => axis.RoundDown(side))] : size;
     }
 
-    /// <inheritdoc cref="Sampler.Measure"/>
-    public Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position)
+    /// <inheritdoc cref="Sampler.MeasureSample"/>
+    public Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int number)
     {
         try
         {
-            return Sampler.Measure(row, sample, position);
+            return Sampler.Alone.MeasureSample(row, sample, number);
         }
         catch (ChildException e) when (e.MayDependOnSize)
         {

@@ -15,6 +15,8 @@ internal sealed class SharedSampler(Sampler own, TrainingRun run, PauseExchange 
 
     internal override Sampler Alone => own;
 
+    internal override int Workers => run.Communicator.Size;
+
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request) =>
         Share(draws.Chunk(Probe.Rows).Index(), batch =>
             [.. own.Sample(batch.Item, request with { Skipped = request.Skipped + (batch.Index * Probe.Rows) })]
@@ -27,11 +29,6 @@ internal sealed class SharedSampler(Sampler own, TrainingRun run, PauseExchange 
 
     internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example) =>
         own.FindSizes(grid, input, example);
-
-    internal override Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position) =>
-        own.Measure(row, sample, position);
-
-    internal override Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => own.Reduce(rows);
 
     /// <param name="jobs">The job of each rank. The last ranks may have none.</param>
     private IEnumerable<SampleResult> ComputeRound<T>(T[] jobs, Func<T, IReadOnlyList<SampleResult>> compute)

@@ -6,7 +6,7 @@ using DivCo.Training.Data;
 
 namespace DivCo.Training.Sampling;
 
-/// <summary>Samples as ranks send them to each other: the length of a header, the header as JSON, and each sample's tensors and packed measures.</summary>
+/// <summary>Samples as ranks send them to each other: the length of a header, the header as JSON, and each sample's tensors.</summary>
 internal static class SampleRecord
 {
     public const int MaxBytes = 1 << 30;
@@ -21,9 +21,7 @@ internal static class SampleRecord
     public static byte[]? Encode(IReadOnlyList<SampleResult> samples)
     {
         var header = JsonSerializer.SerializeToUtf8Bytes(samples.Select(Describe), _json);
-        var values = samples.SelectMany(sample =>
-            sample.Tensors.Select(tensor => tensor.Bytes).Append(sample.Measures.Packed)
-        );
+        var values = samples.SelectMany(sample => sample.Tensors.Select(tensor => tensor.Bytes));
         List<byte[]> parts = [BitConverter.GetBytes(header.Length), header, .. values];
         var length = parts.Sum(part => part.LongLength);
         if (length > MaxBytes)
@@ -45,7 +43,7 @@ internal static class SampleRecord
         var samples = UntrustedJson.Parse<List<SampleEntry>>(header, _json);
         return samples.ConvertAll(sample => new SampleResult(
             [.. sample.Tensors.Select(ReadTensor)],
-            new(sample.Numbers, Take(sample.PackedBytes))
+            sample.Measures
         )
         {
             Strings = sample.Strings,
@@ -73,15 +71,13 @@ internal static class SampleRecord
         new(
             [.. sample.Tensors.Select(one => new FieldEntry(one.Field.Name, one.Field.Shape, one.Field.IsInteger))],
             sample.Strings,
-            sample.Measures.Numbers,
-            sample.Measures.Packed.Length
+            sample.Measures
         );
 
     private sealed record SampleEntry(
         FieldEntry[] Tensors,
         IReadOnlyList<RowString> Strings,
-        IReadOnlyDictionary<string, double> Numbers,
-        int PackedBytes
+        Measures Measures
     );
 
     private sealed record FieldEntry(string Name, long[] Shape, bool IsInteger);

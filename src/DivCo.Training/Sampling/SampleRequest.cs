@@ -10,9 +10,6 @@ internal sealed record SampleRequest(ulong Seed, int Series)
     /// <summary>The series of the default metric.</summary>
     public const int Judged = 1;
 
-    /// <summary>The series of <c>measure</c>, unless it can share that of the default metric.</summary>
-    public const int MeasuredAlone = 2;
-
     /// <summary>The series of the metrics in <c>trial.metrics</c>.</summary>
     public const int OwnMetrics = 3;
 
@@ -21,9 +18,6 @@ internal sealed record SampleRequest(ulong Seed, int Series)
 
     /// <summary>Names of the tensors to return. Null for all outputs.</summary>
     public IReadOnlyList<string>? Names { get; init; }
-
-    /// <summary>Number of samples, from the start of the series, for which a Python step calls <c>measure</c>.</summary>
-    public int Measured { get; init; }
 
     /// <summary>Number of draws of the series that come before the given ones.</summary>
     public int Skipped { get; init; }

@@ -3,7 +3,7 @@ using DivCo.Training.Children;
 namespace DivCo.Training.Sampling;
 
 /// <summary>One sample.</summary>
-/// <param name="Measures">Empty unless the request asks for them.</param>
+/// <param name="Measures">Empty unless a job of <see cref="Sampler.Share"/> has measured something.</param>
 internal sealed record SampleResult(IReadOnlyList<RowTensor> Tensors, Measures Measures)
 {
     /// <summary>Creates a sample without measures.</summary>

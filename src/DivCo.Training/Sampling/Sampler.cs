@@ -1,3 +1,5 @@
+using DivCo.Training.Children;
+
 namespace DivCo.Training.Sampling;
 
 /// <summary>
@@ -18,7 +20,10 @@ public abstract class Sampler
     /// <summary>The sampler that computes everything on this worker.</summary>
     internal virtual Sampler Alone => this;
 
-    /// <summary>Returns the results of independent jobs, in their order. Other workers of the trial may compute some of them.</summary>
+    /// <summary>Number of workers that take turns in <see cref="Share"/>.</summary>
+    internal virtual int Workers => 1;
+
+    /// <summary>Returns the results of independent jobs, in their order. Other workers of the trial may compute all but the first.</summary>
     /// <param name="compute">Computes one job. It may make samples only with <see cref="Alone"/>.</param>
     internal virtual IEnumerable<SampleResult> Share<T>(
         IEnumerable<T> jobs,
@@ -33,10 +38,15 @@ public abstract class Sampler
     /// <param name="example">A row of any size.</param>
     internal abstract SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example);
 
-    /// <summary>Returns the results of a Python step's method <c>measure</c> for a row and its whole sample.</summary>
-    /// <param name="position">Selects the random numbers.</param>
-    internal virtual Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position) => Measures.None;
+    /// <summary>Returns the results of a Python step's method <c>measure</c> for a batch. Call it on <see cref="Alone"/>.</summary>
+    /// <param name="later">The batches that this worker measures next.</param>
+    /// <param name="number">Counts the batches from 0. With the seed, it selects the random numbers.</param>
+    internal virtual Measures MeasureBatch(DataRow[] rows, IEnumerable<DataRow[]> later, ulong seed, int number) =>
+        Measures.None;
 
-    /// <summary>Returns the metrics of a Python step's method <c>reduce_measures</c>. Each has one value, or one for each row.</summary>
-    internal virtual Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => [];
+    /// <summary>Like <see cref="MeasureBatch"/>, for a whole row and its sample.</summary>
+    internal virtual Measures MeasureSample(DataRow row, IReadOnlyList<RowTensor> sample, int number) => Measures.None;
+
+    /// <summary>Returns the metrics that a Python step's method <c>reduce_measures</c> makes of all that this worker has measured.</summary>
+    internal virtual Measures Reduce() => Measures.None;
 }

@@ -58,12 +58,12 @@ public sealed class SharedSamplerTests
     {
         var sample = CreateSample(1, 2) with
         {
-            Measures = new(new Dictionary<string, double> { ["psnr"] = double.NaN }, [7, 8]),
+            Measures = new(new Dictionary<string, double> { ["psnr"] = double.NaN }, new Dictionary<string, int> { ["psnr"] = 7 }),
         };
         var record = SampleRecord.Encode([sample])!;
         var decoded = SampleRecord.Decode(record)[0].Measures;
         Assert.Equal(sample.Measures.Numbers, decoded.Numbers);
-        Assert.Equal(sample.Measures.Packed, decoded.Packed);
+        Assert.Equal(sample.Measures.BadPlaces, decoded.BadPlaces);
         Assert.All(Enumerable.Range(0, record.Length), length =>
             Assert.Throws<InvalidDataException>(() => SampleRecord.Decode(record[..length]))
         );

@@ -75,7 +75,7 @@ internal static class BestCheckpoint
             && !AreTied(best, kept[^1], metric)
         )
         {
-            var last = Estimate.ReadComparable(kept[^1].Metrics, metric.Name).Value;
+            var last = Estimate.Read(kept[^1].Metrics, metric.Name).Value;
             write(
                 $"{trial} was better at step {best.Step} ({metric.Name} {Terminal.FormatNumber(best.Metrics[metric.Name])}) than at its last "
                     + $"checkpoint ({Terminal.FormatNumber(last)}); to use that step, name {trial}@best (in Python: at_step=\"best\")"
@@ -93,6 +93,6 @@ internal static class BestCheckpoint
 
     private static bool AreTied(Checkpoint one, Checkpoint other, Metric metric) =>
         Estimate
-            .ReadComparable(one.Metrics, metric.Name)
-            .IsTiedWith(Estimate.ReadComparable(other.Metrics, metric.Name));
+            .Read(one.Metrics, metric.Name)
+            .IsTiedWith(Estimate.Read(other.Metrics, metric.Name));
 }

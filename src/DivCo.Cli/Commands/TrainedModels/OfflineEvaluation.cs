@@ -80,15 +80,15 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
         {
             Megapixels = HasChosenSamples && megapixels > 0 ? double.PositiveInfinity : megapixels,
         };
-        var rows = HasChosenSamples ? new RowLimit(settings.Samples) : RowLimit.For(config, step);
-        if (!IsReal && judge.DescribeSizes(sampler, rows.Most) is { } sizes)
+        var rows = HasChosenSamples ? settings.Samples : config.ValidationRows;
+        if (!IsReal && judge.DescribeSizes(sampler, rows) is { } sizes)
         {
             terminal.WriteRemark(sizes);
         }
 
         var sets = IsReal
             ? [judge.JudgeReal(sampler, settings.Seed)]
-            : judge.PrepareMetrics(sampler, settings.Seed, rows)();
+            : judge.PrepareMetrics(sampler, settings.Seed, rows, isLast: !HasChosenSamples && step == config.Steps)();
         if (reduces)
         {
             Check(probe, [.. sets.SelectMany(set => set.Metrics.Keys).Except(Judge.DistanceMetrics)]);

@@ -36,6 +36,6 @@ internal static class StartComparison
 
         double Score(IReadOnlyDictionary<string, double> metrics) => TrialScores.ToScore(metric, Read(metrics));
 
-        double Read(IReadOnlyDictionary<string, double> metrics) => Estimate.ReadComparable(metrics, metric.Name).Value;
+        double Read(IReadOnlyDictionary<string, double> metrics) => Estimate.Read(metrics, metric.Name).Value;
     }
 }

@@ -16,7 +16,6 @@ internal static class SamplingRole
     /// <summary>Writes the samples of a batch's first rows.</summary>
     /// <param name="Count">Number of rows without those that only fill the batch.</param>
     /// <param name="First">Position of the batch in its series. With the seed and the series, it selects the random numbers.</param>
-    /// <param name="Measured">Number of rows for which to call <c>measure</c>.</param>
     /// <param name="Names">The tensors to write. Null for all.</param>
     public sealed record Sample(
         SafeFileHandle RowsFile,
@@ -26,28 +25,30 @@ internal static class SamplingRole
         ulong Seed,
         int Series,
         long First,
-        long Measured,
         IReadOnlyList<string>? Names
     ) : ChildRequest<List<WrittenRow>>;
 
-    /// <summary>Calls <c>measure</c> with one row and its sample.</summary>
+    /// <summary>Calls <c>measure</c> with a batch, and first <c>sample</c> if it needs that.</summary>
+    /// <param name="Number">Counts the batches of a validation from 0. With the seed, it selects the random numbers.</param>
+    public sealed record MeasureBatch(SafeFileHandle RowsFile, SampledRows Batch, ulong Seed, int Number)
+        : ChildRequest<Measures>;
+
+    /// <summary>Calls <c>measure</c> with one whole row and its sample.</summary>
     /// <param name="Outputs">The sample's tensors, which the server has written to <paramref name="ResultsFile"/>.</param>
-    /// <param name="Position">Selects the random numbers.</param>
+    /// <param name="Number">Counts the rows of a validation from 0, and selects the random numbers.</param>
     public sealed record MeasureSample(
         SafeFileHandle RowsFile,
         SafeFileHandle ResultsFile,
         SampledRows Batch,
         IReadOnlyList<TensorEntry> Outputs,
-        int Position
-    ) : ChildRequest<WrittenMeasures>;
+        int Number
+    ) : ChildRequest<Measures>;
 
-    /// <summary>Calls <c>reduce_measures</c> with the packed results in a file. Each metric gets one value, or one for each row.</summary>
-    /// <param name="Lengths">The bytes of each row.</param>
-    public sealed record ReduceMeasures(SafeFileHandle File, IReadOnlyList<int> Lengths)
-        : ChildRequest<Dictionary<string, double[]>>;
+    /// <summary>Calls <c>reduce_measures</c> with the results that <c>measure</c> has returned in this child, and then forgets them.</summary>
+    public sealed record ReduceMeasures : ChildRequest<Measures>;
 
-    /// <summary>Fails if the results of <c>measure</c> have depended on earlier rows.</summary>
-    /// <param name="IsThorough">True to repeat more than two rows.</param>
+    /// <summary>Fails if the results of <c>measure</c> have depended on earlier batches.</summary>
+    /// <param name="IsThorough">True to repeat more than two batches.</param>
     public sealed record CheckMeasures(bool IsThorough) : ChildRequest;
 
     /// <summary>Writes two tensors for each of some images [rows, C, H, W]: its features and its layout.</summary>
@@ -107,14 +108,5 @@ internal sealed record ProbedSample(
     double? Fps
 );
 
-/// <summary>The tensors of one row in a file, its strings, and its results of <c>measure</c>.</summary>
-internal sealed record WrittenRow(
-    IReadOnlyList<TensorEntry> Tensors,
-    IReadOnlyList<RowString> Strings,
-    WrittenMeasures Measures
-);
-
-/// <param name="Numbers">The mean of each result. Empty if the step has <c>reduce_measures</c>.</param>
-/// <param name="Offset">Position of the packed results for that method in the file.</param>
-/// <param name="Bytes">Their length. 0 without that method.</param>
-internal sealed record WrittenMeasures(IReadOnlyDictionary<string, double> Numbers, long Offset, long Bytes);
+/// <summary>The tensors of one row in a file, and its strings.</summary>
+internal sealed record WrittenRow(IReadOnlyList<TensorEntry> Tensors, IReadOnlyList<RowString> Strings);

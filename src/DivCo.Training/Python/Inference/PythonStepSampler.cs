@@ -101,10 +101,16 @@ public sealed class PythonStepSampler : Sampler
         });
     }
 
-    internal override Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position) =>
-        _messages.Measure(row, sample, position);
+    internal override Measures MeasureBatch(DataRow[] rows, IEnumerable<DataRow[]> later, ulong seed, int number)
+    {
+        _abort.ThrowIfCancellationRequested();
+        return _messages.MeasureBatch(rows, later.Take(LaterBatches), seed, number);
+    }
 
-    internal override Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows) => _messages.Reduce(rows);
+    internal override Measures MeasureSample(DataRow row, IReadOnlyList<RowTensor> sample, int number) =>
+        _messages.MeasureSample(row, sample, number);
+
+    internal override Measures Reduce() => _messages.Reduce();
 
     /// <summary>Returns each batch with the next few.</summary>
     private static IEnumerable<(DataRow[] Rows, DataRow[][] Later)> LookAhead(IEnumerable<DataRow[]> batches)

@@ -18,8 +18,6 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
 
     private readonly SharedFile _rows = new();
     private readonly SharedFile _results = new();
-    private long _packedBytes;
-    private int _packedRows;
 
     /// <summary>Pauses the step's training until <see cref="End"/>.</summary>
     /// <param name="checkpoint">Null for a check before the training.</param>
@@ -40,8 +38,8 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         );
     }
 
-    /// <summary>Fails if the results of <c>measure</c> since <see cref="Begin"/> have depended on earlier rows.</summary>
-    /// <param name="isThorough">True to repeat more than two rows.</param>
+    /// <summary>Fails if the results of <c>measure</c> since <see cref="Begin"/> have depended on earlier batches.</summary>
+    /// <param name="isThorough">True to repeat more than two batches.</param>
     public void CheckMeasures(bool isThorough) => child.Call(new SamplingRole.CheckMeasures(isThorough));
 
     public EndedSampling End() => child.Call(new SetupRole.EndSampling());
@@ -55,6 +53,11 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         if (found.Rows != 1 && found.Rows != rows)
         {
             throw child.Reject($"it asks for batches of {found.Rows} rows");
+        }
+
+        if (found.Measure is { Rows: < 1 })
+        {
+            throw child.Reject("it asks to measure an empty batch");
         }
 
         if (found.Tiling is { IsValid: false })
@@ -111,7 +114,6 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             request.Seed,
             request.Series,
             batch.First,
-            Measured: Math.Clamp(request.Measured - batch.First, 0, batch.Count),
             request.Names
         );
         var samples = Call(message, batch.Count);
@@ -130,34 +132,23 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
         return samples;
     }
 
-    /// <summary>Calls <c>measure</c> with one row and its sample.</summary>
-    public Measures Measure(DataRow row, IReadOnlyList<RowTensor> sample, int position)
+    /// <inheritdoc cref="Sampler.MeasureBatch"/>
+    public Measures MeasureBatch(DataRow[] rows, IEnumerable<DataRow[]> later, ulong seed, int number)
+    {
+        var batch = WriteBatch(rows, later, blanks: []);
+        return Measure(new SamplingRole.MeasureBatch(_rows.Handle, batch, seed, number), rows.Length);
+    }
+
+    /// <inheritdoc cref="Sampler.MeasureSample"/>
+    public Measures MeasureSample(DataRow row, IReadOnlyList<RowTensor> sample, int number)
     {
         var batch = WriteBatch([row], later: [], blanks: []);
         var outputs = WriteTensors(_results, [sample]);
-        var answer = child.Call(
-            new SamplingRole.MeasureSample(_rows.Handle, _results.Handle, batch, outputs, position)
-        );
-        return ReadMeasures(answer);
+        return Measure(new SamplingRole.MeasureSample(_rows.Handle, _results.Handle, batch, outputs, number), rows: 1);
     }
 
     /// <inheritdoc cref="Sampler.Reduce"/>
-    public Dictionary<string, double[]> Reduce(IReadOnlyList<Measures> rows)
-    {
-        using var file = new SharedFile();
-        var offset = 0L;
-        foreach (var row in rows)
-        {
-            file.Write(offset, row.Packed);
-            offset += row.Packed.Length;
-        }
-
-        var request = new SamplingRole.ReduceMeasures(file.Handle, [.. rows.Select(row => row.Packed.Length)]);
-        var metrics = child.Call(request);
-        return metrics.Values.All(values => values is not null && (values.Length == 1 || values.Length == rows.Count))
-            ? metrics
-            : throw child.Reject($"its answer to {request.MessageName} doesn't fit the rows");
-    }
+    public Measures Reduce() => Measure(new SamplingRole.ReduceMeasures(), rows: 0);
 
     /// <inheritdoc cref="FeatureSource.Describe"/>
     public (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images)
@@ -239,34 +230,19 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
             throw child.Reject($"its answer to {request.MessageName} has more bytes than its file");
         }
 
-        return answers.ConvertAll(answer => new SampleResult(
-            [.. answer.Tensors.Select(ReadTensor)],
-            ReadMeasures(answer.Measures)
-        )
+        return answers.ConvertAll(answer => new SampleResult([.. answer.Tensors.Select(ReadTensor)])
         {
             Strings = answer.Strings,
         });
     }
 
-    private Measures ReadMeasures(WrittenMeasures answer)
+    private Measures Measure(ChildRequest<Measures> request, int rows)
     {
+        var answer = child.Call(request);
         SampleProbe.CheckNames(samples: [], [.. answer.Numbers.Keys]);
-        if (answer.Bytes == 0)
-        {
-            return new(answer.Numbers, Packed: []);
-        }
-
-        if (answer.Bytes < 0 || answer.Offset < 0 || answer.Offset > _results.Length - answer.Bytes)
-        {
-            throw child.Reject("the results of measure lie outside their file");
-        }
-
-        _packedRows++;
-        Measures.CheckBytes((double)_packedBytes + answer.Bytes, _packedRows);
-        _packedBytes += answer.Bytes;
-        var packed = new byte[answer.Bytes];
-        _results.Read(answer.Offset, packed);
-        return new(answer.Numbers, packed);
+        return answer.BadPlaces.Values.All(place => place >= 0 && place < rows)
+            ? answer
+            : throw child.Reject($"its answer to {request.MessageName} doesn't fit the rows");
     }
 
     private RowTensor ReadTensor(TensorEntry entry)

@@ -200,7 +200,7 @@ public sealed record TrainingConfig
         "Most validation rows for your step's method measure at each checkpoint; also the most whole rows.",
         Min = 1,
         Max = 1_000_000,
-        DefaultText = "256; all at the last checkpoint if that's cheap beside the training",
+        DefaultText = "all; 256 if they need samples, are whole or are training rows, unless a DataLoader gives them",
         OtherNames = ["limit_val_batches", "max_eval_samples", "val_rows", "held_out_rows"]
     )]
     public int? ValidationRows { get; init; }

@@ -66,9 +66,6 @@ public static class KnownMetrics
                 "distance between samples of one input, divided by their distance from its target: 1 for the right variety, 0 for none",
             CopiedShare =>
                 "share of generated images that copy a training image; only for at most 1,000 training images",
-            MeasuredRows => "number of rows that the step's method measure got",
-            _ when metric.StartsWith(ErrorPrefix, StringComparison.Ordinal) =>
-                $"standard error of {metric[ErrorPrefix.Length..]}: how much it would change with other rows",
             _ when IsError(metric) =>
                 $"standard error of {metric[..^ErrorSuffix.Length]}: how much it would change with other latents",
             Diversity => "pixel difference between images of one condition; it doesn't measure their quality",

@@ -33,7 +33,7 @@ internal sealed class PythonWay : TrainingWay
         var shown = reported.Where(name =>
             name is not (MetricNames.SamplesPerS or MetricNames.SkippedUpdates) && !MetricNames.IsError(name)
         );
-        return [.. shown.OrderBy(name => name == MetricNames.MeasuredRows).ThenBy(MetricNames.IsLoss)];
+        return [.. shown.OrderBy(MetricNames.IsLoss)];
     }
 
     public override string NameMethod(TrialSpec trial) => Path.GetFileName(UploadName.Split(trial.Step).Name);

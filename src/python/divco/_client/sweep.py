@@ -102,7 +102,7 @@ class Sweep:
 
         To find the best trials, sort by rank (1 is the best). Settings with several seeds are ranked by their mean,
         which has the standard error mean_error. They are tied if the noise between seeds can explain the winner's lead;
-        without seeds, tied is NA. A mean of `measure` has its standard error in metrics.stderr/NAME.
+        without seeds, tied is NA.
         Values of different steps can't be compared, and a collapsed trial may have a good one.
         The weights of an inexact trial can't be reproduced bit for bit.
         changed_at lists the steps after which `resume="ID"` gave a trial other code or data.

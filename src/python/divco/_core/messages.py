@@ -33,6 +33,7 @@ Name = Literal[
     "prove_route",
     "check_measures",
     "describe_images",
+    "measure_batch",
     "measure_sample",
     "probe_sample",
     "reduce_measures",
@@ -287,16 +288,9 @@ class RowString(TypedDict):
     is_sample: bool
 
 
-class WrittenMeasures(TypedDict):
-    numbers: dict[str, float]
-    offset: int
-    bytes: int
-
-
 class WrittenRow(TypedDict):
     tensors: list[TensorEntry]
     strings: list[RowString]
-    measures: WrittenMeasures
 
 
 class TensorSurvey(TypedDict):
@@ -392,9 +386,16 @@ class LoadedRows(TypedDict):
 SampledRows = ServedRows | LoadedRows
 
 
+class Measures(TypedDict):
+    numbers: dict[str, float]
+    bad_places: dict[str, int]
+
+
 class MeasureProbe(TypedDict):
     names: list[str] | None
-    passes: int
+    needs_samples: bool
+    rows: int
+    has_loader: bool
     keeps_state: bool
     accumulator: str | None
 
@@ -433,6 +434,8 @@ class SamplingRole(Protocol):
         weights_folder: str | None,
     ) -> list[WrittenRow]: ...
 
+    def measure_batch(self, *, rows_file: File, batch: SampledRows, seed: int, number: int) -> Measures: ...
+
     def measure_sample(
         self,
         *,
@@ -440,12 +443,12 @@ class SamplingRole(Protocol):
         results_file: File,
         batch: SampledRows,
         outputs: list[TensorEntry],
-        position: int,
-    ) -> WrittenMeasures: ...
+        number: int,
+    ) -> Measures: ...
 
     def probe_sample(self, *, rows_file: File, batch: SampledRows, count: int, measures: bool) -> ProbedSample: ...
 
-    def reduce_measures(self, *, file: File, lengths: list[int]) -> dict[str, list[float]]: ...
+    def reduce_measures(self) -> Measures: ...
 
     def sample(
         self,
@@ -457,7 +460,6 @@ class SamplingRole(Protocol):
         seed: int,
         series: int,
         first: int,
-        measured: int,
         names: list[str] | None,
     ) -> list[WrittenRow]: ...
 
@@ -837,6 +839,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "prove_route": lambda child: child.route.prove_route,
     "check_measures": lambda child: child.sampling.check_measures,
     "describe_images": lambda child: child.sampling.describe_images,
+    "measure_batch": lambda child: child.sampling.measure_batch,
     "measure_sample": lambda child: child.sampling.measure_sample,
     "probe_sample": lambda child: child.sampling.probe_sample,
     "reduce_measures": lambda child: child.sampling.reduce_measures,

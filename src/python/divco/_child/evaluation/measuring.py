@@ -1,8 +1,8 @@
-"""Calls a step's methods `measure` and `reduce_measures`, and checks that neither depends on earlier calls."""
+"""Calls a step's methods `measure` and `reduce_measures`, and checks that means don't depend on earlier calls."""
 
 import dataclasses
+import inspect
 import itertools
-import json
 import math
 import zlib
 from collections.abc import Callable, Mapping
@@ -13,97 +13,95 @@ from torch import Tensor
 
 from divco._child.process.device import Device
 from divco._child.training.seeds import Generators
-from divco._child.training.state import object_graph, serialization
+from divco._child.training.state import object_graph
 from divco._child.training.step import Step
 from divco._core import messages, tensors
 from divco._core.errors import StepError, format_names, summarize
 
 REDUCE = "reduce_measures"
 PROBE = "probe"
-"""The position of a session's first row. It's the same row on all workers."""
+"""The position of a session's first batch. It's the same batch on all workers."""
 
-_ADVICE = (
-    f"For a metric of all rows, return each row's tensors from measure, and compute it in {REDUCE}(self, rows): "
-    "see docs/step-results.md"
-)
+_PARAMETERS = ("sample", "batch_idx", "step")
+_ADVICE = f"For a metric of all batches, compute it in {REDUCE}(self, results): see docs/step-results.md"
 _KEPT_CALLS = (0, 1, 2, 4, 8, 16, 32)
 _LARGEST_WATCHED = 1024
 _REPEATS = 16
 _ROUNDING = 1e-4
-_LENGTH_BYTES = 8
 
-
-@dataclasses.dataclass
-class Measures:
-    """The results of `measure` for one row.
-
-    Attributes:
-        numbers: The mean of each result. Empty if the step reduces the results itself.
-        packed: The results for `reduce_measures`, which only a child can read. Empty without that method.
-    """
-
-    numbers: dict[str, float] = dataclasses.field(default_factory=dict)
-    packed: bytes = b""
-
-    def write(self, file: int, offset: int) -> messages.WrittenMeasures:
-        """Writes the packed results to a file, and returns the part of an answer."""
-        if self.packed:
-            tensors.write(file, offset, torch.frombuffer(bytearray(self.packed), dtype=torch.uint8))
-        return {"numbers": self.numbers, "offset": offset, "bytes": len(self.packed)}
-
-    def condense(self) -> dict[str, float]:
-        """Returns a number for each result, to compare two calls."""
-        results = _unpack(memoryview(self.packed), "cpu") if self.packed else self.numbers
-        return {name: _condense(value) for name, value in results.items()}
+CopyArguments = Callable[[], tuple[Any, dict[str, Any]]]
+"""Returns a batch and its sample, which `measure` may change."""
 
 
 @dataclasses.dataclass
 class _Call:
-    copy_arguments: Callable[[], tuple[Any, Any]]
+    copy_arguments: CopyArguments
     position: int | str
-    result: Measures
+    means: dict[str, float]
 
 
 class Measurer:
-    """Measures the rows of one session.
+    """Measures the batches of one session.
 
     Args:
-        call: Calls a method of the step by its name, and returns the results by theirs.
+        call: Calls a method of the step by its name.
+        completed_steps: The step of the weights.
+
+    Attributes:
+        reduces: True if the step has `reduce_measures`. One child then gets all batches, in their order.
+        needs_samples: True if `measure` takes the results of the step's method `sample`.
     """
 
-    def __init__(self, step: Step, device: Device, generators: Generators, call: Callable[..., Mapping[str, Any]]):
+    def __init__(
+        self, step: Step, device: Device, generators: Generators, call: Callable[..., Any], completed_steps: int
+    ):
         self._step = step
         self._device = device
         self._generators = generators
         self._call = call
+        self._completed_steps = completed_steps
         self.exists = callable(getattr(step.module, "measure", None))
         self.reduces = self.exists and callable(getattr(step.module, REDUCE, None))
+        self._parameters = _list_parameters(step) if self.exists else []
+        self.needs_samples = "sample" in self._parameters and callable(getattr(step.module, "sample", None))
         self._before: object_graph.Snapshot | None = None
+        self._results: list[Any] = []
         self._count = 0
         self._kept: list[_Call] = []
         self._last: _Call | None = None
 
     def watch(self) -> object_graph.Snapshot:
-        """Returns the step's state before the first row. The first call remembers it."""
+        """Returns the step's state before the first batch. The first call remembers it."""
         if self._before is None:
             buffers = [buffer.tensor for buffer in self._step.buffers.values()]
             large = [*self._step.parameters.values(), *(one for one in buffers if one.numel() > _LARGEST_WATCHED)]
             self._before = object_graph.Snapshot({"step": self._step.module}, large, self._generators.by_path.values())
         return self._before
 
-    def measure(self, copy_arguments: Callable[[], tuple[Any, Any]], position: int | str) -> Measures:
-        """Measures one row. `copy_arguments` returns its batch and sample; `position` selects the random numbers."""
-        if not self.exists:
-            return Measures()
+    def measure(self, copy_arguments: CopyArguments, position: int | str, rows: int) -> messages.Measures:
+        """Measures a batch with so many rows. `position` is its number or PROBE, and selects the random numbers."""
         self.watch()
-        self._last = _Call(copy_arguments, position, self._run(copy_arguments, position))
+        results = self._run(copy_arguments, position)
+        if self.reduces:
+            self._results.append(results)
+            return {"numbers": {}, "bad_places": {}}
+
+        means = self._average(results)
+        self._last = _Call(copy_arguments, position, means)
         if self._count in _KEPT_CALLS:
             self._kept.append(self._last)
         self._count += 1
-        return self._last.result
+        named = name_results(self._step, "measure", results)
+        bad = {name: _find_bad_place(named[name], rows) for name, mean in means.items() if not math.isfinite(mean)}
+        return {"numbers": means, "bad_places": {name: place for name, place in bad.items() if place is not None}}
+
+    def try_out(self, copy_arguments: CopyArguments) -> dict[str, float]:
+        """Returns a number for each result of a call, to compare it with another one. Keeps nothing."""
+        results = self._run(copy_arguments, PROBE)
+        return {"results": _condense(results)} if self.reduces else self._average(results)
 
     def list_changes(self) -> list[str]:
-        """Returns the paths of what has changed in the step since before the first row."""
+        """Returns the paths of what has changed in the step since before the first batch."""
         return [change.name for change in self.watch().list_changes()]
 
     def find_accumulator(self, changes: list[str]) -> str | None:
@@ -114,102 +112,75 @@ class Measurer:
                 return path
         return None
 
-    def reduce(self, file: int, lengths: list[int]) -> dict[str, list[float]]:
-        """Calls `reduce_measures` with the packed rows in a file. Each metric has one value, or one for each row."""
-
-        def repeat() -> dict[str, float]:
-            self.watch().restore()
-            return {name: _condense(values) for name, values in self._reduce(file, lengths).items()}
-
-        changes = self.list_changes()
-        metrics = self._reduce(file, lengths)
-        if changes:
-            self._compare(REDUCE, {name: _condense(values) for name, values in metrics.items()}, [repeat], changes)
+    def reduce(self) -> messages.Measures:
+        """Calls `reduce_measures`, and undoes all that the validation has changed: other workers haven't seen that."""
+        results, self._results = self._results, []
+        self._generators.seed(REDUCE)
+        metrics = {}
+        for name, value in name_results(self._step, REDUCE, self._call(REDUCE, results)).items():
+            count = len(value) if isinstance(value, (list, tuple)) else math.prod(getattr(value, "shape", ()))
+            if count != 1:
+                raise StepError(f"{self._step.name}.{REDUCE} returns {count} values for {name!r}; return one number")
+            metrics[name] = self._compute_mean(REDUCE, name, value)
         self.watch().restore()
-        if changes:  # more rows may follow, and all workers need the same caches for them
-            self._run(self._kept[0].copy_arguments, PROBE)
-        return metrics
+        return {"numbers": metrics, "bad_places": {}}
 
     def check(self, is_thorough: bool) -> None:
-        """Raises StepError if a row gets other results when no other row comes before it.
+        """Raises StepError if a batch gets other means when no other batch comes before it.
 
-        The last row shows state that can be rewound, and the first one after the probe any other state. Each rewind
-        empties the step's caches, so only a thorough check repeats more rows.
+        The last batch shows state that can be rewound, and the first one after the probe any other state. Each rewind
+        empties the step's caches, so only a thorough check repeats more batches.
         """
         if self._last is None:
             return
         changes = self.list_changes()
         for call in [self._last, *(self._kept[1:] if is_thorough else self._kept[1:2])]:
-            self._check_call(call, changes)
+            if difference := self._find_difference(call):
+                changed = f"; they have changed {format_names(changes)}" if changes else ""
+                raise StepError(
+                    f"{self._step.name}.measure depends on the calls for earlier batches, but each worker gets other "
+                    f"batches: without these calls, it {difference}{changed}. {_ADVICE}"
+                )
 
-    def _check_call(self, call: _Call, changes: list[str]) -> None:
+    def _find_difference(self, call: _Call) -> str | None:
+        """Returns None if some way to repeat a call gives its results, or if those are just noise."""
+
         def repeat() -> dict[str, float]:
             self.watch().restore()
-            return self._run(call.copy_arguments, call.position).condense()
+            return self._average(self._run(call.copy_arguments, call.position))
 
         def repeat_with_caches() -> dict[str, float]:
             # A cache may hold the random numbers of the call that has filled it.
             self.watch().restore()
             self._run(call.copy_arguments, PROBE)
-            return self._run(call.copy_arguments, call.position).condense()
+            return self._average(self._run(call.copy_arguments, call.position))
 
-        self._compare("measure", call.result.condense(), [repeat, repeat_with_caches], changes)
-
-    def _compare(
-        self, method: str, found: dict[str, float], ways: list[Callable[[], dict[str, float]]], changes: list[str]
-    ) -> None:
-        """Raises StepError if no way to repeat a call gives its results, unless those are just noise."""
         try:
-            names = list(found)
-            for repeat in ways:
-                again = repeat()
-                names = [name for name in names if not _is_close(found[name], again.get(name, math.nan))]
+            names = list(call.means)
+            for way in repeat, repeat_with_caches:
+                again = way()
+                names = [name for name in names if not _is_close(call.means[name], again.get(name, math.nan))]
                 if not names:
-                    return
-            repeats = [ways[0]() for _ in range(_REPEATS)]
-            names = [name for name in names if not _is_noise([one.get(name, math.nan) for one in repeats])]
-            if not names:
-                return
-            difference = f"returns other values for {format_names(names)}"
+                    return None
+            repeats = [repeat() for _ in range(_REPEATS)]
         except Exception as error:
             if self._device.explain(error):
                 raise
-            difference = f"fails with {summarize(error)}"
-        changed = f"; they have changed {format_names(changes)}" if changes else ""
-        raise StepError(
-            f"{self._step.name}.{method} depends on the calls for earlier rows, but each worker gets other rows: "
-            f"without these calls, it {difference}{changed}. {_ADVICE}"
-        )
+            return f"fails with {summarize(error)}"
+        names = [name for name in names if not _is_noise([one.get(name, math.nan) for one in repeats])]
+        return f"returns other values for {format_names(names)}" if names else None
 
-    def _run(self, copy_arguments: Callable[[], tuple[Any, Any]], position: int | str) -> Measures:
+    def _run(self, copy_arguments: CopyArguments, position: int | str) -> Any:
+        batch, sample = copy_arguments()
+        offered = {"sample": sample, "batch_idx": 0 if position == PROBE else position, "step": self._completed_steps}
         self._generators.seed("measure", position)
-        results = self._call("measure", *copy_arguments())
-        if self.reduces:
-            return Measures(packed=_pack(results, f"{self._step.name}.measure()", self._device.name))
-        return Measures({name: self._average("measure", name, value) for name, value in results.items()})
+        return self._call("measure", batch, **{name: offered[name] for name in self._parameters})
 
-    def _reduce(self, file: int, lengths: list[int]) -> dict[str, list[float]]:
-        rows = []
-        offset = 0
-        for length in lengths:
-            packed = tensors.read(file, {"name": "packed", "dtype": "U8", "shape": [length], "offset": offset})
-            rows.append(_unpack(tensors.view_memory(packed), self._device.name))
-            offset += length
-        self._generators.seed(REDUCE)
-        return {name: self._to_values(name, value, len(lengths)) for name, value in self._call(REDUCE, rows).items()}
+    def _average(self, results: Any) -> dict[str, float]:
+        named = name_results(self._step, "measure", results)
+        return {name: self._compute_mean("measure", name, value) for name, value in named.items()}
 
-    def _to_values(self, name: str, value: Any, rows: int) -> list[float]:
-        if isinstance(value, list) and len(value) == rows:
-            return [self._average(REDUCE, name, one) for one in value]
-        count = len(value) if isinstance(value, (list, tuple)) else math.prod(getattr(value, "shape", ()))
-        if count != 1:
-            raise StepError(
-                f"{self._step.name}.{REDUCE} returns {count} values for {name!r}; "
-                f"return one number, or for a mean, a Python list with a number for each of the {rows} rows"
-            )
-        return [self._average(REDUCE, name, value)]
-
-    def _average(self, method: str, name: str, value: Any) -> float:
+    def _compute_mean(self, method: str, name: str, value: Any) -> float:
         if isinstance(value, (int, float)):
             return float(value)
         try:
@@ -222,6 +193,35 @@ class Measurer:
                 f"return a tensor, an array or a number. {_ADVICE}"
             ) from None
         return values.mean().item()
+
+
+def name_results(step: Step, method: str, results: Any) -> Mapping[str, Any]:
+    """Returns a method's results by name. A single one has the name of the method."""
+    named = results if isinstance(results, Mapping) else {method: results}
+    if not all(isinstance(name, str) for name in named):
+        raise StepError(f"{step.name}.{method} returns {results!r:.60}; return a dictionary with names as keys")
+    return named
+
+
+def _list_parameters(step: Step) -> list[str]:
+    """Returns the parameters that `measure` has after the batch, and that divco fills."""
+    _, *others = inspect.signature(step.module.measure).parameters.values() or [None]
+    for one in others:
+        is_optional = one.default is not one.empty or one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
+        if one.name not in _PARAMETERS and not is_optional:
+            raise StepError(
+                f"{step.name}.measure has the parameter {one.name}, which divco can't fill; "
+                f"after the batch, it may have {', '.join(_PARAMETERS)}"
+            )
+    return [one.name for one in others if one.name in _PARAMETERS]
+
+
+def _find_bad_place(value: Any, rows: int) -> int | None:
+    """Returns the first row whose values aren't finite. None unless the result has values for each row."""
+    if getattr(value, "shape", ())[:1] != (rows,):
+        return None
+    is_bad = _to_doubles(value).isfinite().logical_not().nonzero()
+    return int(is_bad[0, 0]) if len(is_bad) else None
 
 
 def _to_doubles(value: Any) -> Tensor:
@@ -250,25 +250,3 @@ def _is_noise(values: list[float]) -> bool:
     """A clock or an unseeded generator moves a result both ways. A counter or a running mean moves it only one way."""
     steps = [later - earlier for earlier, later in itertools.pairwise(values)]
     return any(step > 0 for step in steps) and any(step < 0 for step in steps)
-
-
-def _pack(results: Mapping[str, Any], path: str, device: str) -> bytes:
-    """Returns the length of a header, the header as JSON, and the values of all tensors."""
-    encoder = serialization.Encoder(device)
-    tree = encoder.encode(dict(results), path)
-    header = json.dumps([tree, [tensors.describe(*named) for named in encoder.tensors.items()]]).encode()
-    values = map(tensors.to_bytes, encoder.tensors.values())
-    return b"".join([len(header).to_bytes(_LENGTH_BYTES, "little"), header, *values])
-
-
-def _unpack(packed: memoryview, device: str) -> dict[str, Any]:
-    end = _LENGTH_BYTES + int.from_bytes(packed[:_LENGTH_BYTES], "little")
-    entries: list[messages.TensorForm]
-    tree, entries = json.loads(bytes(packed[_LENGTH_BYTES:end]))
-    stored = {}
-    for entry in entries:
-        tensor = stored[entry["name"]] = torch.empty(entry["shape"], dtype=tensors.TYPES[entry["dtype"]], device="cpu")
-        if tensor.nbytes:
-            tensors.view_memory(tensor)[:] = packed[end : end + tensor.nbytes]
-        end += tensor.nbytes
-    return serialization.decode(tree, read=stored.__getitem__, device=device)

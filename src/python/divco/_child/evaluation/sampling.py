@@ -5,6 +5,7 @@ import dataclasses
 import functools
 import inspect
 import io
+import math
 import numbers
 import pathlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -19,7 +20,7 @@ from divco._child.data.loaders import Loaders
 from divco._child.data.rows import Request, Rows
 from divco._child.evaluation import image_features
 from divco._child.evaluation.call_counts import counting_calls
-from divco._child.evaluation.measuring import PROBE, REDUCE, Measurer, Measures
+from divco._child.evaluation.measuring import PROBE, REDUCE, CopyArguments, Measurer, name_results
 from divco._child.evaluation.pause import Pause
 from divco._child.evaluation.tiling import read_tiling
 from divco._child.process import compilations, interruption
@@ -43,7 +44,7 @@ _MOST_PROMPTS = 8
 
 @dataclasses.dataclass
 class Row:
-    """The tensors of one row, without the axis of the rows, and the results of `measure`.
+    """The tensors of one row, without the axis of the rows.
 
     Attributes:
         strings: Those that `sample` has returned.
@@ -51,7 +52,6 @@ class Row:
     """
 
     tensors: dict[str, Tensor]
-    measures: Measures = dataclasses.field(default_factory=Measures)
     strings: dict[str, str] = dataclasses.field(default_factory=dict)
     prompts: dict[str, str] = dataclasses.field(default_factory=dict)
 
@@ -159,7 +159,7 @@ class Session(messages.SamplingRole):
         step = self._step
         self._pause.rewind(kept)
         self._generators = Generators({"step": step.module}, self._device.name)
-        self._measurer = Measurer(step, self._device, self._generators, self._call)
+        self._measurer = Measurer(step, self._device, self._generators, self._call, self._number)
         if self._checkpoint:
             self._checkpoint.load(step)
         else:
@@ -180,13 +180,15 @@ class Session(messages.SamplingRole):
         with self._device.checking():
             single = self._read(rows_file, batch)
             data = split_rows(single, 1)[0]
-            lost = self._checkpoint.lost if self._checkpoint else ()
-            if self._pause.refuse_unsaved(functools.partial(self._attempt, single, measures), lost):
-                self._load_checkpoint()
             if self._is_larger_than_training(batch, data):
                 count = 1
             self._takes_single_rows = count == 1
             copies = self._count_collated(batch) or min(count, _PROBED_ROWS)
+            measures = measures and self._measurer.exists
+            read_measured = functools.partial(self._read_probed_batch, rows_file, batch) if measures else None
+            lost = self._checkpoint.lost if self._checkpoint else ()
+            if self._pause.refuse_unsaved(functools.partial(self._attempt, single, read_measured), lost):
+                self._load_checkpoint()
             watched = _WatchedBatch(create_batch(self._read(rows_file, batch, copies), self._number), self._step)
             self._generators.seed("probe")
             before = object_graph.Snapshot({"generators": list(self._generators.by_path.values())})
@@ -205,7 +207,7 @@ class Session(messages.SamplingRole):
                 "inputs": [name for name in single if name in watched.inputs],
                 "sized": [name for name in single if name in watched.sized - watched.inputs],
                 "is_random": is_random,
-                "measure": self._probe_measure(single, sample) if measures else None,
+                "measure": self._probe_measure(rows_file, batch, count) if measures else None,
                 "rows": count,
                 "passes": max(calls.values(), default=None) if results else 0,
                 "tiling": read_tiling(self._step),
@@ -225,22 +227,25 @@ class Session(messages.SamplingRole):
         seed: int,
         series: int,
         first: int,
-        measured: int,
         names: list[str] | None,
     ) -> list[messages.WrittenRow]:
         with self._device.checking():
             rows: list[Row] = []
             for part, size in self._read_parts(rows_file, batch, count):
                 start = len(rows)
-                unchanged = [take_rows(part, slice(row, row + 1), size) for row in range(min(size, measured - start))]
                 self._generators.seed(seed, "sample", series, first + start)
                 prompts = _split_strings(part, size)
-                needed = None if unchanged else names  # measure may read any result
-                samples = self._split_samples(self._call_sample(create_batch(part, self._number), needed), size)
+                samples = self._split_samples(self._call_sample(create_batch(part, self._number), names), size)
                 rows += [dataclasses.replace(sample, prompts=own) for sample, own in zip(samples, prompts)]
-                for position, single in enumerate(unchanged, start):
-                    rows[position].measures = self._call_measure(single, rows[position], first + position)
             return write_rows(results_file, rows[:count], names)
+
+    def measure_batch(self, *, rows_file: int, batch: messages.SampledRows, seed: int, number: int) -> messages.Measures:
+        with self._device.checking():
+            parts = []
+            for place, (part, size) in enumerate(self._read_measured(rows_file, batch)):
+                arguments = self._prepare_arguments(part, seed, number, place)
+                parts.append(self._measurer.measure(arguments, number, size))
+            return parts[0] if len(parts) == 1 else _join_single_rows(parts)
 
     def measure_sample(
         self,
@@ -249,16 +254,17 @@ class Session(messages.SamplingRole):
         results_file: int,
         batch: messages.SampledRows,
         outputs: list[messages.TensorEntry],
-        position: int,
-    ) -> messages.WrittenMeasures:
+        number: int,
+    ) -> messages.Measures:
         with self._device.checking():
             row = self._read(rows_file, batch)
-            sample = {entry["name"]: tensors.read(results_file, entry)[0].to(self._device.name) for entry in outputs}
-            return self._call_measure(row, Row(sample), position).write(results_file, 0)
+            sample = {entry["name"]: tensors.read(results_file, entry).to(self._device.name) for entry in outputs}
+            arguments = functools.partial(_copy_arguments, row, sample, self._number)
+            return self._measurer.measure(arguments, number, rows=1)
 
-    def reduce_measures(self, *, file: int, lengths: list[int]) -> dict[str, list[float]]:
+    def reduce_measures(self) -> messages.Measures:
         with self._device.checking():
-            return self._measurer.reduce(file, lengths)
+            return self._measurer.reduce()
 
     def check_measures(self, *, is_thorough: bool) -> None:
         with self._device.checking():
@@ -321,6 +327,34 @@ class Session(messages.SamplingRole):
             return [(self._load(request), len(request.rows)) for request in requests]
         return [(self._load(_to_request([index], batch["is_held_out"])), 1) for index in batch["indexes"][:count]]
 
+    def _read_measured(self, file: int, batch: messages.SampledRows) -> list[tuple[dict[str, Any], int]]:
+        """Returns a batch as a DataLoader gives it, and its number of rows. If they can't be collated, returns each."""
+        if "tensors" in batch or batch["parts"]:
+            return self._read_parts(file, batch, count=1)
+        request, *later = (_to_batch(indexes, batch["is_held_out"]) for indexes in [batch["indexes"], *batch["later"]])
+        for one in request, *later:
+            self._loaders.prefetch(one)
+        try:
+            return [(self._load(request), len(request.rows))]
+        except CollateError:
+            if self._count_loaded(batch):
+                raise
+        return [(self._load(_to_request([index], batch["is_held_out"])), 1) for index in batch["indexes"]]
+
+    def _read_probed_batch(self, file: int, batch: messages.SampledRows) -> dict[str, Any]:
+        """Returns the validation loader's first batch, or else copies of the only row."""
+        if count := self._count_loaded(batch):
+            return self._load(_to_batch(list(range(count)), is_held_out=True))
+        copies = 1 if self._takes_single_rows else self._count_collated(batch) or _PROBED_ROWS
+        return self._read(file, batch, copies)
+
+    def _count_loaded(self, batch: messages.SampledRows) -> int | None:
+        """Returns the rows in the validation loader's first batch. None unless the batch's rows are that loader's."""
+        if "tensors" in batch or not batch["is_held_out"]:
+            return None
+        rows = require(self._rows, after="open")
+        return min(rows.validation_batch_size, rows.held_out_count) if rows.validation_loader else None
+
     def _create_requests(self, batch: messages.LoadedRows, indexes: list[int]) -> list[Request]:
         """Repeats the last row until the batches are whole: only the user's code knows what else is in them."""
         size = self._count_collated(batch) or len(indexes)
@@ -344,26 +378,38 @@ class Session(messages.SamplingRole):
     def _call_sample(self, batch: Batch, names: list[str] | None = None) -> dict[str, Tensor | list[str]]:
         """`names` are the results that are needed, or None for all. Only a method with that parameter gets them."""
         method = getattr(self._step.module, "sample", None)
+        if not callable(method):
+            return {}
         takes_names = inspect.ismethod(method) and "names" in inspect.signature(method).parameters
         keywords = {"names": names} if names and takes_names else {}
-        results = self._call("sample", batch, **keywords)
+        results = name_results(self._step, "sample", self._call("sample", batch, **keywords))
+        if not results:
+            raise StepError(f"{self._step.name}.sample returns nothing; return a dictionary with names as keys")
         return {name: self._convert_result(name, value) for name, value in results.items()}
 
-    def _call_measure(self, row: Mapping[str, Any], sample: Row, position: int | str) -> Measures:
-        return self._measurer.measure(functools.partial(_copy_arguments, row, sample, self._number), position)
+    def _prepare_arguments(self, batch: Mapping[str, Any], *address: object) -> CopyArguments:
+        """Makes the sample of a batch, if `measure` needs one. The address selects its random numbers."""
+        sample = {}
+        if self._measurer.needs_samples:
+            self._generators.seed("measured sample", *address)
+            sample = self._call_sample(_copy_batch(batch, self._number))
+        return functools.partial(_copy_arguments, batch, sample, self._number)
 
     def _attempt(
-        self, row: Mapping[str, Any], measures: bool, kept: Collection[Attribute], blocked: Collection[Attribute]
+        self,
+        row: Mapping[str, Any],
+        read_measured: Callable[[], Mapping[str, Any]] | None,
+        kept: Collection[Attribute],
+        blocked: Collection[Attribute],
     ) -> dict[str, str] | Exception:
-        """Implements `pause.Attempt`."""
+        """Implements `pause.Attempt`. `read_measured` is None to call only `sample`."""
         self._load_checkpoint(kept)
         self._pause.block(blocked)
         self._generators.seed("probe")
         try:
             with contextlib.redirect_stdout(io.StringIO()):
-                batch, _ = _copy_arguments(row, Row({}), self._number)
-                sample = self._split_samples(self._call_sample(batch), 1)[0]
-                metrics = self._call_measure(row, sample, PROBE).condense() if measures else {}
+                sample = self._split_samples(self._call_sample(_copy_batch(row, self._number)), 1)[0]
+                metrics = self._measurer.try_out(self._prepare_arguments(read_measured(), PROBE)) if read_measured else {}
         except Exception as error:
             if self._device.explain(error):
                 raise
@@ -372,16 +418,19 @@ class Session(messages.SamplingRole):
             f"measure {name}": repr(value) for name, value in metrics.items()
         }
 
-    def _probe_measure(self, row: Mapping[str, Any], sample: Row) -> messages.MeasureProbe | None:
-        if not self._measurer.exists:
-            return None
-        self._measurer.watch()  # before the hooks that count, or a rewind would bring them back
-        with counting_calls(self._step.module) as calls:
-            measures = self._call_measure(row, sample, PROBE)
-        changes = self._measurer.list_changes()
+    def _probe_measure(self, file: int, batch: messages.SampledRows, count: int) -> messages.MeasureProbe:
+        """A step with `reduce_measures` gets no call, because it may remember each one."""
+        names = None
+        changes = []
+        if not self._measurer.reduces:
+            arguments = self._prepare_arguments(self._read_probed_batch(file, batch), PROBE)
+            names = list(self._measurer.measure(arguments, PROBE, rows=1)["numbers"])
+            changes = self._measurer.list_changes()
         return {
-            "names": None if self._measurer.reduces else list(measures.numbers),
-            "passes": max(calls.values(), default=0),
+            "names": names,
+            "needs_samples": self._measurer.needs_samples,
+            "rows": self._count_loaded(batch) or self._count_collated(batch) or count,
+            "has_loader": self._count_loaded(batch) is not None,
             "keeps_state": bool(changes),
             "accumulator": self._measurer.find_accumulator(changes),
         }
@@ -414,19 +463,28 @@ def _to_request(indexes: list[int], is_held_out: bool) -> Request:
     return Request(tuple((index, 0) for index in indexes), is_held_out=is_held_out)
 
 
-def _call_method(step: Step, switches: Switches, method: str, *arguments: Any, **keywords: Any) -> Mapping[str, Any]:
-    """Returns a method's results by name. Empty if the step has no such method."""
-    function = getattr(step.module, method, None)
-    if not callable(function):
-        return {}
+def _to_batch(indexes: list[int], is_held_out: bool) -> Request:
+    """Returns a request that no copies fill up, because they would count in a mean."""
+    return dataclasses.replace(_to_request(indexes, is_held_out), is_trained=True)
+
+
+def _call_method(step: Step, switches: Switches, method: str, /, *arguments: Any, **keywords: Any) -> Any:
     precision = contextlib.nullcontext() if method == REDUCE else step.autocast()
     with torch.no_grad(), precision, interruption.allowed():
-        result = function(*arguments, **keywords)
+        result = getattr(step.module, method)(*arguments, **keywords)
     switches.check(method)
-    named = result if isinstance(result, Mapping) else {method: result}
-    if not named or not all(isinstance(name, str) for name in named):
-        raise StepError(f"{step.name}.{method} returns {result!r:.60}; return a dictionary with names as keys")
-    return named
+    return result
+
+
+def _join_single_rows(rows: list[messages.Measures]) -> messages.Measures:
+    """Returns the means of a batch whose rows were measured one by one."""
+    joined: messages.Measures = {"numbers": {}, "bad_places": {}}
+    for name in dict.fromkeys(name for row in rows for name in row["numbers"]):
+        values = {place: row["numbers"][name] for place, row in enumerate(rows) if name in row["numbers"]}
+        joined["numbers"][name] = sum(values.values()) / len(values)
+        if bad := [place for place, value in values.items() if not math.isfinite(value)]:
+            joined["bad_places"][name] = bad[0]
+    return joined
 
 
 class _WatchedBatch(Batch):
@@ -576,11 +634,13 @@ def _describe_string(name: str, value: str, is_sample: bool) -> messages.RowStri
     return {"name": name, "value": valid, "is_sample": is_sample}
 
 
-def _copy_arguments(row: Mapping[str, Any], sample: Row, number: int) -> tuple[Batch, dict[str, Any]]:
-    """Returns the arguments of `measure`, which may change them."""
-    copies: dict[str, Any] = {name: tensor[None].clone() for name, tensor in sample.tensors.items()}
-    copies |= {name: [value] for name, value in sample.strings.items()}
-    return create_batch(pytree.tree_map_only(Tensor, Tensor.clone, dict(row)), number), copies
+def _copy_batch(batch: Mapping[str, Any], number: int) -> Batch:
+    return create_batch(pytree.tree_map_only(Tensor, Tensor.clone, dict(batch)), number)
+
+
+def _copy_arguments(batch: Mapping[str, Any], sample: Mapping[str, Any], number: int) -> tuple[Batch, dict[str, Any]]:
+    """Implements `measuring.CopyArguments`."""
+    return _copy_batch(batch, number), pytree.tree_map_only(Tensor, Tensor.clone, dict(sample))
 
 
 def write_rows(file: int, rows: Iterable[Row], names: list[str] | None = None) -> list[messages.WrittenRow]:
@@ -598,8 +658,7 @@ def write_rows(file: int, rows: Iterable[Row], names: list[str] | None = None) -
         for name, value in row.strings.items():
             if names is None or name in names:
                 strings.append(_describe_string(name, value, is_sample=True))
-        answers.append({"tensors": entries, "strings": strings, "measures": row.measures.write(file, end)})
-        end += len(row.measures.packed)
+        answers.append({"tensors": entries, "strings": strings})
     return answers
 
 
