@@ -2,6 +2,7 @@
 
 import ast
 import copy
+import inspect
 import json
 import os
 import pathlib
@@ -341,11 +342,12 @@ class Measured:
     def load_data(self):
         return divco.Data(self.rows, validation=Subset(self.rows, range(HELD_OUT)))
 
-    def measure(self, batch, sample):
+    def measure(self, batch):
         torch.manual_seed(0)
         sample = self.sample(batch) if hasattr(self, "sample") else {"logits": self.model(batch["image"])}
         values = torch.cat([tensor.flatten() for tensor in sample.values()]).double()
-        own = super().measure(batch, sample) if hasattr(super(), "measure") else {}
+        method = getattr(super(), "measure", lambda _: {})
+        own = method(batch, sample) if "sample" in inspect.signature(method).parameters else method(batch)
         return own | {"trace": values @ torch.arange(len(values)).double().cos()}
 
 
@@ -363,7 +365,6 @@ def create(case):
 
 @torch.no_grad()
 def measure(step, rows):
-    """Returns the metrics of the held-out rows in plain PyTorch."""
-    results = [step.measure(default_collate([rows[row]]), {}) for row in range(HELD_OUT)]
-    means = [{name: torch.as_tensor(value).double().mean().item() for name, value in one.items()} for one in results]
-    return {name: sum(one[name] for one in means) / HELD_OUT for name in means[0]}
+    """Returns the metrics of the held-out rows in plain PyTorch. They fit into one batch."""
+    results = step.measure(default_collate([rows[row] for row in range(HELD_OUT)]))
+    return {name: torch.as_tensor(value).double().mean().item() for name, value in results.items()}

@@ -353,7 +353,7 @@ class Session(messages.SamplingRole):
         if "tensors" in batch or not batch["is_held_out"]:
             return None
         rows = require(self._rows, after="open")
-        return min(rows.validation_batch_size, rows.held_out_count) if rows.validation_loader else None
+        return min(rows.validation_batch_size, rows.held_out_count) if getattr(rows, "validation_loader", None) else None
 
     def _create_requests(self, batch: messages.LoadedRows, indexes: list[int]) -> list[Request]:
         """Repeats the last row until the batches are whole: only the user's code knows what else is in them."""
