@@ -14,6 +14,7 @@ from torch import Tensor
 from divco._bundle import bundle
 from divco._child.checks import group_users
 from divco._child.checks.rehearsals import Rehearsals
+from divco._child.data import rank_samplers
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.observing import describe_rows
 from divco._child.data.rows import Rows
@@ -36,6 +37,7 @@ from divco._child.training.exchange.link import Announce, Link
 from divco._child.training.iterations.agreement import find_equal_generators, take_first_weights
 from divco._child.training.iterations.iteration import Iteration
 from divco._child.training.optimizers import Optimizers
+from divco._child.training.positions import Positions
 from divco._child.training.seeds import Generators
 from divco._child.training.state.carried import Carried
 from divco._child.training.state.shard_states import ShardStates
@@ -208,8 +210,10 @@ class Worker(messages.Child):
         if dataloader_workers is not None:
             copies = HostCopies(data) if self.device.is_gpu or redirection.is_needed else None
             with forks.leaving_out(construction.list_unused_weights(module, data) if self.device.is_gpu else []):
-                rows, fingerprint = self._open_rows(data, dataloader_workers, batch_rows, is_exact, copies)
-                self._dataset = OwnDataset(rows, seed, self.device)
+                keeps_form = not getattr(module, "named_batches", False)
+                rows, fingerprint = self._open_rows(data, dataloader_workers, batch_rows, is_exact, copies, keeps_form)
+                rank_samplers.check_ranks(rows.data.batch_sampler, shards)
+                self._dataset = OwnDataset(rows, seed, self.device, accumulation)
                 if is_exact and self.device.is_gpu:
                     rows.keep_witness()
             described_rows = _describe_rows(rows, fingerprint)
@@ -300,7 +304,7 @@ class Worker(messages.Child):
             return steps // steps_per_epoch
 
         opened.optimizers.configure(optimizers, count_epochs)
-        training = self._create_training(opened, sums_file, slot_length, loss_weights)
+        training = self._create_training(opened, sums_file, slot_length, loss_weights, Positions(step, count_epochs))
         seeded = list(training.generators.by_path.values())
         state = State(step, opened.optimizers, training.states, opened.constructor, seeded)
         self._carried = carried = Carried(state)
@@ -418,12 +422,12 @@ class Worker(messages.Child):
             )
 
     def _create_training(
-        self, opened: _Opened, sums_file: int, slot_length: int, loss_weights: dict[str, float]
+        self, opened: _Opened, sums_file: int, slot_length: int, loss_weights: dict[str, float], positions: Positions
     ) -> Updates | Iteration:
         step = opened.step
         states = ShardStates(step, opened.is_exact)
         generators = Generators(_list_roots(step, opened.optimizers), self.device.name, opened.equal_generators)
-        parts = (step, opened.seed, opened.is_exact, opened.optimizers, states, generators, opened.switches)
+        parts = (step, opened.seed, opened.is_exact, opened.optimizers, states, generators, opened.switches, positions)
         if opened.buffers is None:
             return Iteration(*parts, self.collectives, opened.common)
         slots = Slots(sums_file, slot_length, self.device)
@@ -449,10 +453,10 @@ class Worker(messages.Child):
         return bundle.load(open(f"/proc/self/fd/{file}", "rb"))  # other children read it too, at other positions
 
     def _open_rows(
-        self, data: Any, loaders: int, batch_rows: int, is_exact: bool, copies: HostCopies | None
+        self, data: Any, loaders: int, batch_rows: int, is_exact: bool, copies: HostCopies | None, keeps_form: bool
     ) -> tuple[Rows, str]:
         """Returns the rows of the step's own Dataset, and their fingerprint."""
-        rows = Rows(data, loaders, copies=copies, batch_rows=batch_rows)
+        rows = Rows(data, loaders, copies=copies, batch_rows=batch_rows, keeps_form=keeps_form)
         try:
             return rows, rows.fingerprint(is_exact)
         except RowError as error:

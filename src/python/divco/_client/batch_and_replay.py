@@ -18,24 +18,25 @@ class Batch:
     Attributes:
         step: The step's number, counted from 1.
         names: Each row's file, its number in the data, or both. The rows of two domains are joined by " + ".
-        shards: The values that each shard or micro-batch got, by name. A built-in task has one entry with all its rows.
+        shards: The batch of each shard or micro-batch, in the form in which the step got it. A built-in task has one
+            dictionary with all its rows.
         approximation: Why these may not be the step's rows. None if nothing is known to have changed.
     """
 
     step: int
     names: list[str]
-    shards: list[dict[str, Any]] = dataclasses.field(repr=False)
+    shards: list[Any] = dataclasses.field(repr=False)
     approximation: str | None = None
 
     def keys(self) -> list[str]:
-        """Returns the names of the values, such as image and label."""
-        return list(self.shards[0])
+        """Returns the names of the values, such as image and label. The parts of a pair have such names too."""
+        return list(_name_values(self.shards[0]))
 
     def __getitem__(self, name: str) -> Any:
         """Joins the shards' tensors or lists. Raises ValueError for other values, and for rows of unequal shapes."""
         import torch
 
-        parts = [shard[name] for shard in self.shards]
+        parts = [_name_values(shard)[name] for shard in self.shards]
         if len(parts) == 1:
             return parts[0]
         if all(isinstance(part, (list, tuple)) for part in parts):
@@ -43,7 +44,7 @@ class Batch:
         if all(isinstance(part, torch.Tensor) and part.dim() for part in parts):
             if len({part.shape[1:] for part in parts}) == 1:
                 return torch.cat(parts)
-        raise ValueError(f"the shards' values of {name} can't be joined; read batch.shards[0][{name!r}] and so on")
+        raise ValueError(f"the shards' values of {name} can't be joined; read them from batch.shards[0] and so on")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -67,16 +68,24 @@ class Replay:
     difference: str | None
 
 
+def _name_values(batch: Any) -> dict[str, Any]:
+    from divco._core.batch import drop_form, name_values
+
+    return drop_form(name_values(batch))
+
+
 def read_batch(step: int, written: Json) -> Batch:
     """Reads the result of `divco batch`."""
     import torch
 
     from divco._core import messages, tensors
+    from divco._core.batch import create_batch
 
     entries: list[list[messages.TensorEntry]] | None = written["shards"]
     with open(written["file"], "rb") as file:
         if entries is None:
-            shards = torch.load(file, "cpu", weights_only=False)  # the user's own Dataset has made these objects
+            named = torch.load(file, "cpu", weights_only=False)  # the user's own Dataset has made these objects
         else:
-            shards = [{one["name"]: tensors.read(file.fileno(), one) for one in shard} for shard in entries]
+            named = [{one["name"]: tensors.read(file.fileno(), one) for one in shard} for shard in entries]
+    shards = [create_batch(values, step - 1) for values in named]
     return Batch(step, written["names"], shards, written["approximation"])

@@ -119,11 +119,22 @@ class AloneError(RaisedError):
     """An exception of a shard that runs without the others, whose parts of a collective were made up."""
 
 
+def _reads_name(frames: traceback.StackSummary) -> bool:
+    return bool(frames and re.search(r"""\bbatch\[["']""", frames[-1].line or ""))
+
+
 def suggest_fix(error: BaseException) -> str | None:
     """Returns advice for an error that a habit from training loops has caused. None for other errors."""
     frames = traceback.extract_tb(error.__traceback__)
     if "values to unpack" in str(error) and frames and re.search(r"=\s*batch\s*(#|$)", frames[-1].line or ""):
-        return 'a batch is a dictionary, so read its values by name, as in batch["image"]'
+        return 'a batch has the form of the rows; those of a folder are dictionaries, as in batch["image"]'
+    if re.search("indices must be integers|invalid data type 'str'|too many indices", str(error)) and _reads_name(
+        frames
+    ):
+        return (
+            "a batch has the form that the Dataset gives it, so unpack a pair with x, y = batch. "
+            "For the number of the step, give the method a parameter step"
+        )
     if re.search("not compiled with CUDA|No CUDA GPUs are available|no NVIDIA driver", str(error)):
         return 'in a step, take the device from a weight or from the data, as in batch["image"].device'
     if re.search("invalid device (ordinal|id|index)|different devices.*cuda:[1-9]", str(error), re.IGNORECASE):

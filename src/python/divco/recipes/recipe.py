@@ -23,6 +23,7 @@ class Recipe(nn.Module):
         absent: The optional networks that the user has left out.
 
     Attributes:
+        named_batches: The methods get dictionaries, even if the Dataset's rows are pairs or single tensors.
         network_inputs: The names of each network's inputs, for messages.
         tiling: The sizes that `sample` takes; see docs/full-size.md. By default, those that the generator declares.
 
@@ -30,6 +31,7 @@ class Recipe(nn.Module):
         ValueError: `calls` names no network.
     """
 
+    named_batches = True
     network_inputs: Mapping[str, Sequence[str]] = {}
     tiling: Mapping[str, Any] | None = None
     loss_weights: dict[str, float]

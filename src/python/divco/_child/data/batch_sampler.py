@@ -6,11 +6,12 @@ whatever the sampler remembers, and no checkpoint has to hold that.
 
 import bisect
 import dataclasses
+import functools
 import itertools
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from divco._child.data import epochs
+from divco._child.data import epochs, rank_samplers
 from divco._child.data.loaders import Loaders
 from divco._child.process.device import Device
 from divco._child.training.seeds import Generators
@@ -54,6 +55,8 @@ class Pages:
         self._seed = seed
         self._generators = generators
         self._enter_epoch = enter_epoch
+        shared = [*epochs.list_parts(data.train), *generators.by_path.values()]
+        self._samplers = rank_samplers.copy_for_ranks(data.batch_sampler, shared)
         self._coming = (page for epoch in itertools.count() for page in self._list_epoch(epoch))
         self._number = -1
         self._latest: Page | StepError = Page(0, [], ends_epoch=False)
@@ -72,13 +75,14 @@ class Pages:
         return self._latest
 
     def start_epoch(self, epoch: int) -> Iterator[list[Any]]:
-        """Returns the batches of the next epoch."""
-        sampler = self._data.batch_sampler
-        assert sampler is not None
+        """Returns the batches of the next epoch. If the sampler knows its rank, the ranks take turns."""
+        seed = functools.partial(self._generators.seed, self._seed, "batch_sampler", epoch)
         self._enter_epoch(epoch)
-        self._generators.seed(self._seed, "batch_sampler", epoch)
-        epochs.set_epoch(epochs.find_followers(sampler, besides=self._data.train), epoch)
-        return map(_check_batch, sampler)
+        for sampler in self._samplers:
+            seed()
+            epochs.set_epoch(epochs.find_followers(sampler, besides=self._data.train), epoch)
+        batches = self._samplers[0] if len(self._samplers) == 1 else rank_samplers.interleave(self._samplers, seed)
+        return map(_check_batch, batches)
 
     def _list_epoch(self, epoch: int) -> Iterator[Page]:
         batches: list[list[Any]] = []
@@ -101,9 +105,13 @@ class SampledBatches:
 
     Args:
         may_fork: False to run the sampler in this process, which then must not ask for much earlier batches.
+        ranks: The number of ranks whose batches take turns in the pages.
+        accumulation: The number of micro-batches in a shard.
     """
 
-    def __init__(self, pages: Pages, may_fork: bool):
+    def __init__(self, pages: Pages, may_fork: bool, ranks: int = 1, accumulation: int = 1):
+        self._ranks = ranks
+        self._accumulation = accumulation
         self._process = Loaders(pages.read, int(may_fork), find_position=lambda request: request.number)
         self._kept: dict[int, Page] = {}
         self._starts = [0]
@@ -112,6 +120,7 @@ class SampledBatches:
 
     def get(self, number: int) -> messages.DatasetBatch:
         """Returns a batch. Each row has a draw of its own, because a sampler may repeat a row within an epoch."""
+        number = self._find_turn(number)
         self._reach(number + 1)
         page_number = bisect.bisect_right(self._starts, number) - 1
         page = self._read(page_number)
@@ -126,6 +135,12 @@ class SampledBatches:
 
     def close(self) -> None:
         self._process.close()
+
+    def _find_turn(self, number: int) -> int:
+        """Returns a batch's place in the pages. The server numbers all micro-batches of a shard before the next one."""
+        step, part = divmod(number, self._ranks * self._accumulation)
+        rank, micro_batch = divmod(part, self._accumulation)
+        return (step * self._accumulation + micro_batch) * self._ranks + rank
 
     def _reach(self, batches: int) -> None:
         while self._starts[-1] < batches:

@@ -21,7 +21,7 @@ from torch.utils.data import (
 )
 
 from divco._bundle import digests, environment
-from divco._child.data import epochs
+from divco._child.data import data_loader, epochs, rank_samplers
 from divco._child.data.batch_parts import copy_row, take_rows
 from divco._child.data.batch_sampler import Page, PageRequest, Pages, SampledBatches
 from divco._child.data.host_copies import HostCopies
@@ -31,6 +31,7 @@ from divco._child.process.device import Device
 from divco._child.training.seeds import Generators
 from divco._child.training.state import object_graph
 from divco._core import tensors
+from divco._core.batch import drop_form, name_values
 from divco._core.errors import (
     CollateError,
     MissingError,
@@ -86,24 +87,35 @@ class Rows:
         may_fork: False to do everything in this process, which then can't return to an earlier epoch.
         copies: None if the data can't have been written for a GPU.
         batch_rows: The rows of a micro-batch, unless a `batch_sampler` decides.
+        keeps_form: False if the step gets each batch as a dictionary, as a recipe does.
 
     Attributes:
+        loader, validation_loader: The options of the user's DataLoaders. None where the user gives a Dataset.
         count, held_out_count: The numbers of rows.
         first_drawn: The rows in the first batches of the `batch_sampler`, which may never draw the others. Empty if
             there is none.
     """
 
     def __init__(
-        self, source: Any, loaders: int, may_fork: bool = True, copies: HostCopies | None = None, batch_rows: int = 1
+        self,
+        source: Any,
+        loaders: int,
+        may_fork: bool = True,
+        copies: HostCopies | None = None,
+        batch_rows: int = 1,
+        keeps_form: bool = True,
     ):
-        self._data = data = source if isinstance(source, Data) else Data(source)
+        data, self.loader, self.validation_loader = data_loader.take_apart(source)
+        self._data = data
         _check_kind(data.train, "train")
         if data.validation is not None:
             _check_kind(data.validation, "validation")
         self._may_fork = may_fork
+        self._keeps_form = keeps_form
         self._on_host = copies.reading if copies else contextlib.nullcontext
         self._first_process = self._process = os.getpid()
-        self._generators = Generators({"data": data})
+        self._prepared_process: int | None = None
+        self._generators = self._find_generators()
         self._may_have_names = True
         self._witness: Loaders | None = None
 
@@ -115,7 +127,9 @@ class Rows:
             self.held_out_count = 0 if data.validation is None else _count(data.validation, "validation")
 
         self.first_batches = self._list_first_batches() if self.has_sampler and may_fork else []
-        self._batch_rows = len(self.first_batches[0]) if self.first_batches else batch_rows
+        rank_samplers.refuse_equal_ranks(data.batch_sampler, self.first_batches)
+        first_rows = len(self.first_batches[0]) if self.first_batches else batch_rows
+        self._batch_rows = (self.loader and self.loader.batch_size) or first_rows
         drawn = list(dict.fromkeys(itertools.chain(*self.first_batches)))
         numbers = [index for index in drawn if isinstance(index, int)]
         self._keys = [] if numbers else drawn
@@ -140,9 +154,22 @@ class Rows:
         is_own = self.has_sampler or _reads_batches(self._data.train)
         return not is_own and self.get_collate_fn(is_held_out=False) is None
 
-    def open_sampler(self, seed: int) -> SampledBatches | None:
+    @property
+    def batch_size(self) -> int:
+        """The usual number of rows in a training batch of one shard."""
+        return self._batch_rows
+
+    @property
+    def validation_batch_size(self) -> int:
+        """The batch size of the validation loader. Without one, that of the training."""
+        return (self.validation_loader and self.validation_loader.batch_size) or self._batch_rows
+
+    def open_sampler(self, seed: int, accumulation: int = 1) -> SampledBatches | None:
         """Returns the batches of a trial. None if there is no `batch_sampler`."""
-        return SampledBatches(self._create_pages(seed), self._may_fork) if self.has_sampler else None
+        if not self.has_sampler:
+            return None
+        ranks = rank_samplers.count_ranks(self._data.batch_sampler)
+        return SampledBatches(self._create_pages(seed), self._may_fork, ranks, accumulation)
 
     @functools.cached_property
     def declared(self) -> dict[str, str]:
@@ -223,11 +250,15 @@ class Rows:
 
     def get_collate_fn(self, is_held_out: bool) -> Callable[[list[Any]], Any] | None:
         """Returns the user's own function. None if PyTorch's stacks the rows."""
+        if loader := self.validation_loader if is_held_out else self.loader:
+            return loader.collate_fn
         return self._data.collate_fn or getattr(self.get_dataset(is_held_out), "collate_fn", None)
 
     def count_collated(self, is_held_out: bool) -> int:
         """Returns the number of rows that the user's `collate_fn` gets outside the training. 1 if there is none."""
-        return 1 if self.get_collate_fn(is_held_out) is None else self._batch_rows
+        if self.get_collate_fn(is_held_out) is None:
+            return 1
+        return self.validation_batch_size if is_held_out else self._batch_rows
 
     def create_requests(self, indexes: Sequence[int], is_held_out: bool = False, draw: int = 0) -> list[Request]:
         """Returns requests for a check. Rows that could meet in the training share one, which saves copies."""
@@ -246,6 +277,7 @@ class Rows:
             begin_row: Gets the place of each row in the request, unless the Dataset reads them together.
         """
         self._enter_epoch(request.epoch)
+        self._prepare_process()
         dataset = self.get_dataset(request.is_held_out)
         indexes = self.list_indexes(request)
         fillers = self._count_fillers(request)
@@ -263,13 +295,13 @@ class Rows:
         return rows + [copy_row(rows[-1]) for _ in range(fillers)]
 
     def collate(self, request: Request, rows: Any) -> dict[str, Any]:
-        """Returns the batch of a request, without the copies that `fetch` has added."""
+        """Returns the named values of a request's batch, without the copies that `fetch` has added."""
         self._generators.seed(request.seed, "collate", request.rows)
         collate = self.get_collate_fn(request.is_held_out) or _collate
-        batch = _name(collate(rows))
+        batch = name_values(collate(rows))
         if fillers := self._count_fillers(request):
             batch = take_rows(batch, slice(len(request.rows)), len(request.rows) + fillers)
-        return batch
+        return batch if self._keeps_form else drop_form(batch)
 
     def _count_fillers(self, request: Request) -> int:
         return 0 if request.is_trained else max(0, self.count_collated(request.is_held_out) - len(request.rows))
@@ -298,9 +330,22 @@ class Rows:
         if self._epochs.followers and not self.has_sampler and len(self._data.train) != self.count:
             raise StepError(
                 f"train: set_epoch({epoch}) changes the Dataset's length from {self.count} to {len(self._data.train)}; "
-                "for epochs of several lengths, give divco.Data a batch_sampler, "
-                "such as BatchSampler(RandomSampler(train), 8, drop_last=True)"
+                "for epochs of several lengths, give divco a DataLoader, whose batch_sampler then follows the length"
             )
+
+    def _prepare_process(self) -> None:
+        """Calls each `worker_init_fn` before the first row of this process."""
+        if self._prepared_process == os.getpid():
+            return
+        for loader in (self.loader, self.validation_loader):
+            if loader and loader.worker_init_fn:
+                self._generators.seed("worker_init_fn")
+                loader.prepare_process()
+                self._generators = self._find_generators()  # it may have created some
+        self._prepared_process = os.getpid()
+
+    def _find_generators(self) -> Generators:
+        return Generators({"data": self._data, "loaders": [self.loader, self.validation_loader]})
 
     def _create_pages(self, seed: int) -> Pages:
         return Pages(self._data, seed, self._generators, self._enter_epoch)
@@ -468,11 +513,6 @@ def checksum_batch(value: Any) -> str:
 
 def _check_kind(dataset: Any, field: str) -> None:
     name = type(dataset).__name__
-    if isinstance(dataset, DataLoader):
-        raise StepError(
-            f"{field}: expected a Dataset, found a DataLoader. Give divco.Data(loader.dataset, "
-            "collate_fn=loader.collate_fn), and either set batch_size, or add batch_sampler=loader.batch_sampler"
-        )
     if isinstance(dataset, IterableDataset) or not _is_indexed(dataset):
         raise StepError(
             f"{field}: {name} can't give a row by its index, but any worker must be able to read any row after a "
@@ -481,8 +521,8 @@ def _check_kind(dataset: Any, field: str) -> None:
         )
     if _has_several(dataset):
         raise StepError(
-            f"{field}: expected one Dataset, found a {name} of {len(dataset)}. To mix sources, join them in a "
-            "ConcatDataset, and give divco.Data a batch_sampler that takes each batch from one of them. "
+            f"{field}: expected one Dataset or DataLoader, found a {name} of {len(dataset)}. To mix sources, join "
+            "them in a ConcatDataset, and give its DataLoader a batch_sampler that takes each batch from one of them. "
             "For splits, use divco.Data(train, validation=test). For tensors by name, use StackDataset(**tensors)"
         )
 
@@ -512,26 +552,3 @@ def _count(dataset: Any, field: str) -> int:
             "length, such as 100000, and let __getitem__ draw a random one of your rows; each epoch then draws others"
         )
     return count
-
-
-def _name(batch: Any) -> dict[str, Any]:
-    """Returns a collated batch as a dictionary."""
-    if isinstance(batch, Mapping):
-        named = dict(batch)
-    elif hasattr(batch, "_asdict"):
-        named = batch._asdict()
-    else:
-        values = list(batch) if isinstance(batch, (list, tuple)) else [batch]
-        named = dict(zip(_choose_names(values), values))
-    if "step" in named:
-        raise StepError("the Dataset's rows have a value named 'step', which is the number of the step; rename it")
-    return named
-
-
-def _choose_names(values: list[Any]) -> list[str]:
-    if len(values) == 1:
-        return ["image"]
-    if len(values) == 2:
-        first, second = (getattr(value, "ndim", 1) for value in values)
-        return ["image", "label"] if second <= 2 and second < first else ["input", "target"]
-    raise StepError(f"the Dataset's rows are tuples of {len(values)}; return dictionaries, there or from collate_fn")

@@ -33,7 +33,7 @@ from divco._child.training.state.carried import Carried
 from divco._child.training.state.state import StoredFile, read_found, read_tree
 from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, switches, tensors
-from divco._core.batch import Batch, create_batch
+from divco._core.batch import FORM, Batch, create_batch, create_number
 from divco._core.errors import ChangedError, CollateError, StepError, format_names, require
 
 _PROBED_ROWS = 2
@@ -187,11 +187,11 @@ class Session(messages.SamplingRole):
                 count = 1
             self._takes_single_rows = count == 1
             copies = self._count_collated(batch) or min(count, _PROBED_ROWS)
-            watched = _WatchedBatch(create_batch(self._read(rows_file, batch, copies), self._number), self._step)
+            watched = _WatchedBatch(self._read(rows_file, batch, copies), self._number, self._step)
             self._generators.seed("probe")
             before = object_graph.Snapshot({"generators": list(self._generators.by_path.values())})
             with counting_calls(self._step.module) as calls:
-                results = self._call_sample(watched)
+                results = self._call_sample(watched.restore_form())
             is_random = bool(before.list_changes())
             if results and all(_find_shape(value)[:1] == [1] for value in results.values()):
                 count = copies = 1
@@ -341,7 +341,7 @@ class Session(messages.SamplingRole):
         training = split_rows(self._load(_to_request([0], is_held_out=False)), 1)[0]
         return sum(map(torch.numel, data.values())) > 2 * sum(map(torch.numel, training.values()))
 
-    def _call_sample(self, batch: Batch, names: list[str] | None = None) -> dict[str, Tensor | list[str]]:
+    def _call_sample(self, batch: Any, names: list[str] | None = None) -> dict[str, Tensor | list[str]]:
         """`names` are the results that are needed, or None for all. Only a method with that parameter gets them."""
         method = getattr(self._step.module, "sample", None)
         takes_names = inspect.ismethod(method) and "names" in inspect.signature(method).parameters
@@ -432,8 +432,9 @@ def _call_method(step: Step, switches: Switches, method: str, *arguments: Any, *
 class _WatchedBatch(Batch):
     """Notes what `sample` reads. `inputs` are names whose values it uses, and `sized` those whose shapes it uses."""
 
-    def __init__(self, batch: Batch, step: Step):
+    def __init__(self, batch: Mapping[str, Any], number: int, step: Step):
         super().__init__(batch)
+        self.number = create_number(number)
         self._fetched: set[str] = set()
         self._used: set[str] = set()
         self.sized: set[str] = set()
@@ -441,12 +442,21 @@ class _WatchedBatch(Batch):
         # A scripted module uses a tensor without a call in Python.
         if not any(isinstance(layer, torch.jit.ScriptModule) for layer in step.module.modules()):
             for name, value in batch.items():
-                if type(value) is Tensor and name != "step":
+                if type(value) is Tensor:
                     self[name] = _watch(value, functools.partial(self._note, name))
 
     @property
     def inputs(self) -> set[str]:
         return self._used | (self._fetched - self.sized)
+
+    def restore_form(self) -> Any:
+        """Returns the argument of `sample`. Another form than a dictionary only shows the uses of watched tensors."""
+        if FORM not in self:
+            return self
+        values = dict(super().items())
+        self._fetched.update(name for name, value in values.items() if not isinstance(value, _WatchedTensor))
+        self._fetched.discard(FORM)
+        return values[FORM].fill(values)
 
     def __getitem__(self, name: str) -> Any:
         self._fetched.add(name)
@@ -576,7 +586,7 @@ def _describe_string(name: str, value: str, is_sample: bool) -> messages.RowStri
     return {"name": name, "value": valid, "is_sample": is_sample}
 
 
-def _copy_arguments(row: Mapping[str, Any], sample: Row, number: int) -> tuple[Batch, dict[str, Any]]:
+def _copy_arguments(row: Mapping[str, Any], sample: Row, number: int) -> tuple[Any, dict[str, Any]]:
     """Returns the arguments of `measure`, which may change them."""
     copies: dict[str, Any] = {name: tensor[None].clone() for name, tensor in sample.tensors.items()}
     copies |= {name: [value] for name, value in sample.strings.items()}

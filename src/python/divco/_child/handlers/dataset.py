@@ -23,9 +23,10 @@ class OwnDataset(messages.DatasetRole):
     rows: Rows
     seed: int
     device: Device
+    accumulation: int = 1
 
     def __post_init__(self) -> None:
-        self.sampler = self.rows.open_sampler(self.seed)
+        self.sampler = self.rows.open_sampler(self.seed, self.accumulation)
 
     def survey_rows(self, *, rows: int, seconds: float) -> messages.DataSurvey:
         return survey(self.rows, rows, seconds)

@@ -4,6 +4,7 @@ import dataclasses
 
 from divco._child.process.backend_flags import Switches
 from divco._child.training.optimizers import Optimizers
+from divco._child.training.positions import Positions
 from divco._child.training.seeds import Generators
 from divco._child.training.state.shard_states import ShardStates
 from divco._child.training.step import Step
@@ -20,3 +21,4 @@ class Training:
     states: ShardStates
     generators: Generators
     switches: Switches
+    positions: Positions

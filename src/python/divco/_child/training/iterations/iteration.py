@@ -49,17 +49,19 @@ class Iteration(Training):
 
     def draw_for(self, step: int, shard: int) -> None:
         """Gives the next call the random numbers of a step and a shard."""
+        self.positions.find(self.name, step)  # it may run a sampler, which must not draw after this
         self.generators.seed_iteration(self.seed, step, shard)
 
     def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool = False) -> Outcome:
         """Calls the user's method.
 
         Args:
-            step: Becomes batch["step"]. The method may save its model under that number, so the weights must not
+            step: The number that the method gets. It may save its model under that number, so the weights must not
                 have had this step yet.
             on_step: Gets each step of an optimizer.
             is_past_end: True if the method may fail in some shards, so that the others must not wait for those.
         """
+        position = self.positions.find(self.name, step)
         with self.collectives.stepping(), interruption.allowed():
             with (
                 torch.enable_grad(),
@@ -67,7 +69,7 @@ class Iteration(Training):
                 self._broadcast.following_networks(),
                 self._calls.intercepting(on_step),
             ):
-                result = getattr(self.step.module, self.name)(create_batch(rows, step))
+                result = getattr(self.step.module, self.name)(create_batch(rows, step), **position)
             self.switches.check(self.name)
             self.step.check_parameters(self.name)
             self.step.keep_assigned_buffers()

@@ -290,6 +290,7 @@ class Updates(Training):
         if total.calls:
             self.step.set_flags(update)
         versions = [weight._version for weight in self.step.trained.values()]
+        position = self.positions.find(update, step)
         self.generators.seed(self.seed, step, update, number)
         scale = self.optimizers.scales[update].value if self.optimizers.scales else None
         with torch.enable_grad():
@@ -298,7 +299,7 @@ class Updates(Training):
                 self.step.autocast(),
                 interruption.allowed(),
             ):
-                result = getattr(self.step.module, update)(create_batch(rows, step))
+                result = getattr(self.step.module, update)(create_batch(rows, step), **position)
             total.check_unchanged()
             outcome = self.losses.backpropagate(update, result, backpropagated, scale, total)
 

@@ -1,0 +1,162 @@
+"""Takes a DataLoader apart. divco never iterates over one, because any worker must be able to read any batch."""
+
+import dataclasses
+from collections.abc import Callable, Sized
+from typing import Any
+from unittest import mock
+
+import torch
+from torch.utils.data import (
+    BatchSampler,
+    DataLoader,
+    DistributedSampler,
+    IterableDataset,
+    RandomSampler,
+    SequentialSampler,
+    Subset,
+    SubsetRandomSampler,
+    default_collate,
+)
+from torch.utils.data._utils import worker
+
+from divco._child.data.rank_samplers import count_ranks
+from divco._child.process import remarks
+from divco._core.errors import RowError, StepError, format_traceback, summarize
+from divco.data import Data
+
+_PREPARED = "accelerate.data_loader.DataLoaderShard"
+
+
+@dataclasses.dataclass(frozen=True)
+class LoaderOptions:
+    """The options of a DataLoader that `Data` has no place for.
+
+    Attributes:
+        collate_fn: None for PyTorch's own.
+        batch_size: None if a `batch_sampler` of the user decides.
+        worker_init_fn: None if the DataLoader wouldn't call it.
+    """
+
+    dataset: Any
+    collate_fn: Callable[[list[Any]], Any] | None
+    batch_size: int | None
+    num_workers: int
+    worker_init_fn: Callable[[int], object] | None
+
+    def prepare_process(self) -> None:
+        """Calls `worker_init_fn`. Any process may read any row, so each is the first and only worker."""
+        if self.worker_init_fn is None:
+            return
+        info = worker.WorkerInfo(id=0, num_workers=1, seed=torch.initial_seed() >> 1, dataset=self.dataset)
+        try:
+            # Only for this call: in a worker, default_collate would put its tensors into /dev/shm.
+            with mock.patch.object(worker, "_worker_info", info):
+                self.worker_init_fn(0)
+        except Exception as error:
+            raise RowError(f"worker_init_fn has failed with {summarize(error)}\n{format_traceback(error)}") from None
+
+
+def take_apart(source: Any) -> tuple[Data, LoaderOptions | None, LoaderOptions | None]:
+    """Returns data without DataLoaders, and the options of those for training and for validation.
+
+    Raises StepError for a DataLoader whose batches divco can't give.
+    """
+    data = source if isinstance(source, Data) else Data(source)
+    training = validation = None
+    if isinstance(data.train, DataLoader):
+        for name in ("collate_fn", "batch_sampler"):
+            if getattr(data, name) is not None:
+                raise StepError(f"divco.Data has both a DataLoader and {name}=; give the {name} to the DataLoader")
+        loader = data.train
+        training = _read_options(loader, "train")
+        data = dataclasses.replace(
+            data, train=loader.dataset, collate_fn=training.collate_fn, batch_sampler=loader.batch_sampler
+        )
+    if isinstance(data.validation, DataLoader):
+        validation = _read_options(data.validation, "validation")
+        rows, batch_size = _select_validation(data.validation)
+        validation = dataclasses.replace(validation, batch_size=batch_size)
+        data = dataclasses.replace(data, validation=rows)
+    return data, training, validation
+
+
+def count_epoch_rows(batch_sampler: Any, batch_size: int) -> int | None:
+    """Returns the rows of all ranks in an epoch, from which the server computes `len(loader)`. None without a length.
+
+    Each batch of the user's own `batch_sampler` counts as a full one.
+    """
+    ranks = count_ranks(batch_sampler)
+    try:
+        if type(batch_sampler) is not BatchSampler:
+            return len(batch_sampler) * batch_size * ranks
+        sampler: Any = batch_sampler.sampler
+        if type(sampler) is DistributedSampler and not sampler.drop_last and isinstance(sampler.dataset, Sized):
+            return len(sampler.dataset)  # the same for any number of ranks
+        return len(sampler) * ranks
+    except (TypeError, NotImplementedError):
+        return None
+
+
+def drops_last(batch_sampler: Any) -> bool:
+    return type(batch_sampler) is BatchSampler and batch_sampler.drop_last
+
+
+def _read_options(loader: DataLoader[Any], field: str) -> LoaderOptions:
+    kind = type(loader)
+    is_prepared = f"{kind.__module__}.{kind.__name__}" == _PREPARED
+    if kind.__iter__ is not DataLoader.__iter__ and not is_prepared:
+        raise StepError(
+            f"{field}: {kind.__name__} has its own __iter__, but divco reads the batches by their indexes and wouldn't "
+            "call it; give a plain DataLoader, and move what it does to the batches into collate_fn or into the step"
+        )
+    if loader.batch_sampler is None and not isinstance(loader.dataset, IterableDataset):
+        raise StepError(
+            f"{field}: the DataLoader has batch_size=None, but divco needs the rows of each batch; if a row of your "
+            "Dataset is a whole batch, use batch_size=1 and collate_fn=operator.itemgetter(0)"
+        )
+    if is_prepared and field == "train":
+        remarks.add(
+            "has a DataLoader of Accelerate. It gets the same batches, but nothing iterates over it, so "
+            "accelerator.accumulate doesn't notice the end of an epoch; use the parameter is_last_batch for that"
+        )
+    return LoaderOptions(
+        loader.dataset,
+        None if loader.collate_fn is default_collate else loader.collate_fn,
+        loader.batch_sampler.batch_size if type(loader.batch_sampler) is BatchSampler else None,
+        loader.num_workers,
+        loader.worker_init_fn if loader.num_workers else None,
+    )
+
+
+def _select_validation(loader: DataLoader[Any]) -> tuple[Any, int | None]:
+    """Returns the rows that a validation loader draws in all its ranks, in a fixed order, and its batch size."""
+    dataset: Any = loader.dataset
+    if isinstance(dataset, IterableDataset):
+        return dataset, None  # `Rows` refuses it
+    batches: Any = getattr(loader.batch_sampler, "batch_sampler", loader.batch_sampler)  # Accelerate wraps it
+    if type(batches) is not BatchSampler:
+        raise StepError(
+            f"validation: the DataLoader has the batch_sampler {type(batches).__name__}, but divco chooses which "
+            "validation rows meet in a batch; give it a batch_size instead"
+        )
+
+    indexes = _list_drawn(batches.sampler, len(dataset))
+    if batches.drop_last:
+        indexes = indexes[: len(indexes) - len(indexes) % batches.batch_size]
+    rows = dataset if indexes == range(len(dataset)) else Subset(dataset, indexes)
+    return rows, batches.batch_size
+
+
+def _list_drawn(sampler: Any, count: int) -> range | list[int]:
+    is_shuffled = isinstance(sampler, RandomSampler) and not sampler.replacement and len(sampler) == count
+    if is_shuffled or type(sampler) is SequentialSampler or count_ranks(sampler) > 1:
+        return range(count)
+    if type(sampler) is SubsetRandomSampler:
+        return sorted(map(int, sampler.indices))
+    indexes = sorted(map(int, sampler)) if isinstance(sampler, Sized) else None
+    if indexes is None or indexes != sorted(map(int, sampler)):
+        raise StepError(
+            f"validation: {type(sampler).__name__} is endless or draws other rows each time, but all checkpoints must "
+            "be measured alike; remove that sampler, and choose the rows with a Subset"
+        )
+    return range(count) if indexes == list(range(count)) else indexes
