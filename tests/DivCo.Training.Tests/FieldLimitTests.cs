@@ -4,6 +4,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
@@ -83,6 +84,9 @@ public sealed class FieldLimitTests
         ),
         ["repeats"] = ("confirm.top confirm.seeds", "", spec => TrialCount.Maximum(SweepDefaults.Apply(spec))),
         ["early stopping"] = ("trial.steps early_terminate.eta", "", EstimateStopping),
+        ["patience"] = ("trial.steps early_terminate.patience early_terminate.min_delta", "checkpoint.every=1", spec =>
+            Assert.Null(new Patience(spec.EarlyTerminate, spec.Metric).FindEnd(Plateau.None))
+        ),
     };
 
     /// <summary>Fields that must stay below <c>steps</c>, and have the same limit.</summary>

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using DivCo.Collectives;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Gan;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;
@@ -40,6 +41,8 @@ internal sealed class TrainingFolder : IDisposable
     public List<WrittenCheckpoint> Written { get; } = [];
 
     public Dataset Data { get; init; } = TestTrials.Modes;
+
+    public Patience? Patience { get; init; }
 
     /// <summary>Returns the device of a rank.</summary>
     public Func<int, ComputeDevice> DeviceOf { get; init; } = _ => ComputeDevice.Cpu;
@@ -105,6 +108,7 @@ internal sealed class TrainingFolder : IDisposable
             Skipped = Skips.Add,
             CheckpointWritten = Keep,
             StopRequested = () => false,
+            Patience = Patience,
         };
 
     /// <summary>

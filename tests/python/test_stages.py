@@ -207,8 +207,8 @@ class MeasuredMore(Tuned):
     def measure(self, batch, sample):
         return super().measure(batch, sample) | {"judged": self.judge.running_var}
 
-    def reduce_measures(self, rows):
-        return {name: [row[name] for row in rows] for name in rows[0]}
+    def reduce_measures(self, results):
+        return {name: torch.cat([one[name].flatten() for one in results]).double().mean() for name in results[0]}
 
 
 @pytest.mark.long

@@ -24,7 +24,6 @@ from divco._client.weights import read_file
 from test_inputs import write_project
 from test_run import PNG, write_images
 from torch import nn
-from torch.nn import functional
 
 SMALL = {"steps": 4, "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2}, "report_every": 2}
 MODES = {"trial": {"dataset": {"name": "modes"}, "model": {"channels": 1, "image_size": 32}}}
@@ -56,7 +55,8 @@ class Restoring(nn.Module):
         return {"target": self.gain * self.G(batch["input"])}
 
     def measure(self, batch, sample):
-        return {"psnr": -10 * torch.log10(functional.mse_loss(sample["target"], batch["target"]) / 4)}
+        errors = (sample["target"] - batch["target"]).square().flatten(1).mean(1)
+        return {"psnr": -10 * torch.log10(errors / 4)}
 
 
 class Drawing(nn.Module):
@@ -274,7 +274,6 @@ class TestPairs:
             "spread_ratio",
             "copied_share",
         )
-        names += ("stderr/psnr", "measured_rows")
         figures = _program.call("evaluate", best.id, "--metrics", "psnr", "fit_gap")["figures"]
         assert figures == {name: best.metrics[name] for name in names}
 
@@ -347,8 +346,7 @@ class TestCommands:
         best = run(divco.Data(clips[4:], validation=clips[:4]), Vocoder()).best
         assert PIL.Image.open(io.BytesIO(best.picture().png)).format == "PNG"
 
-        expected = {"error": best.value, "stderr/error": best.metrics["stderr/error"], "measured_rows": 4}
-        assert _program.call("evaluate", best.id)["figures"] == expected
+        assert _program.call("evaluate", best.id)["figures"] == {"error": best.value}
         with pytest.raises(ValueError, match="recall.*image"):
             _program.call("evaluate", best.id, "--metrics", "recall")
 

@@ -1,11 +1,12 @@
-"""Tests the metrics of `measure`, and the rank without any."""
+"""Tests the metrics of `measure`, the end of a trial that no longer improves them, and the rank without any."""
 
 import contextlib
 import io
 import math
+import os
 import pathlib
 import re
-import statistics
+import signal
 
 import divco
 import pytest
@@ -13,6 +14,7 @@ import torch
 from test_step_results import command
 from torch import nn
 from torch.nn import functional as F
+from torch.utils.data import DataLoader, TensorDataset
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("pandas", "torchmetrics")]
 
@@ -52,7 +54,7 @@ class Shifted(Fit):
         super().__init__()
         self.shift = shift
 
-    def measure(self, batch, sample):
+    def measure(self, batch):
         return {"x": batch["row"] + self.shift, "x_error": 1e6}
 
 
@@ -63,15 +65,37 @@ class Collecting(Fit):
         return {"x": 2 * batch["x"]}
 
     def measure(self, batch, sample):
-        return {"values": sample["x"].flatten(), "row": batch["row"].item(), "noise": torch.rand(())}
+        return sample["x"].flatten(), batch["row"].tolist()
 
-    def reduce_measures(self, rows):
-        numbers = [row["row"] for row in rows]
-        return {
-            "median": torch.cat([row["values"] for row in rows]).median(),
-            "is_in_order": numbers == sorted(set(numbers)),
-            "noise": [row["noise"] for row in rows],
-        }
+    def reduce_measures(self, results):
+        numbers = [number for _, rows in results for number in rows]
+        median = torch.cat([values for values, _ in results]).median()
+        return {"median": median, "rows": len(numbers), "is_in_order": numbers == sorted(set(numbers))}
+
+
+class Overshooting(nn.Module):
+    """Its weight grows by 1 in each step, and the validation's targets have the mean 5."""
+
+    def __init__(self, killed_step=None):
+        super().__init__()
+        self.weight = nn.Parameter(torch.zeros(()))
+        self.optimizer = torch.optim.SGD(self.parameters(), 1.0)
+        self.killed_step = killed_step
+
+    @divco.iteration
+    def run(self, batch, step):
+        if step == self.killed_step and not os.path.exists("killed"):
+            pathlib.Path("killed").touch()
+            os.kill(os.getpid(), signal.SIGKILL)
+        loss = -self.weight
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        return loss
+
+    def measure(self, batch, batch_idx):
+        _, targets = batch
+        return {"val_loss": (self.weight - targets).square(), "rows": len(targets), "batch_idx": batch_idx}
 
 
 def create_data(validation, length=lambda _: 8):
@@ -103,7 +127,7 @@ class TestPerplexity:
         assert trials[0].value == pytest.approx(math.exp(-(2 * rare + 30 * common) / 32), abs=5e-6)
         assert round(trials[0].value, 2) == 1.26
 
-    def test_a_mean_of_single_rows_gets_a_warning_and_a_running_value_is_refused(self):
+    def test_a_mean_of_batches_gets_a_warning_and_a_running_value_is_refused(self):
         from torchmetrics import text
 
         class Called(Unigram):
@@ -111,70 +135,85 @@ class TestPerplexity:
                 super().__init__()
                 self.metric = text.Perplexity(ignore_index=-100)
 
-            def measure(self, batch, sample):
+            def measure(self, batch):
                 return {"called": self.metric(self.predict(batch["tokens"]), batch["tokens"])}
 
         class Running(Called):
-            def measure(self, batch, sample):
-                return super().measure(batch, sample) | {"running": self.metric.compute()}
+            def measure(self, batch):
+                return super().measure(batch) | {"running": self.metric.compute()}
 
         with contextlib.redirect_stderr(io.StringIO()) as remarks:
             run(self.data, Called)
         assert re.search("warning.*step.metric.*reduce_measures", remarks.getvalue())
-        with pytest.raises(divco.InputError, match="earlier rows.*running.*reduce_measures"):
+        with pytest.raises(divco.InputError, match="earlier batches.*running.*reduce_measures"):
             run(self.data, Running)
 
 
 class TestRows:
     def assert_median(self, trial, data):
         assert trial.value == 2 * torch.cat([row["x"][0] for row in data.validation]).median()
-        assert (trial.metrics["measured_rows"], trial.metrics["is_in_order"]) == (len(data.validation), 1)
+        assert (trial.metrics["rows"], trial.metrics["is_in_order"]) == (len(data.validation), 1)
         assert trial.evaluate().items() <= trial.history().iloc[-1].to_dict().items()
 
     def test_whole_rows_of_unequal_lengths_are_reduced(self):
         data = create_data(5, length=lambda row: 20 + row)
         self.assert_median(run(data, Collecting, workers=2, steps=2).best, data)
 
-    def test_only_the_last_checkpoint_gets_all_rows_also_after_more_steps(self):
-        class Counted(Collecting):
-            def sample(self, batch):
-                return {"x": 2 * batch["x"] + 0 * self.net(batch["x"])}
-
+    def test_samples_are_made_for_256_rows_unless_the_trial_says_otherwise(self):
         data = create_data(300)
-        settings = {"checkpoint": {"every": 10}}
-        short = run(data, Counted, workers=2, **settings).best
-        self.assert_median(short, data)
-        history = short.history()
-        assert history["subset/noise"][20] == history["noise"][10]
+        usual = run(data, Collecting, workers=2, steps=2).best
+        assert (usual.metrics["rows"], usual.metrics["is_in_order"]) == (256, 1)
+        more = run(data, Collecting, steps=2, validation_rows=1000, results="results2", resume=True).best
+        self.assert_median(more, data)
+        assert more.weights_sha256 == usual.weights_sha256
 
-        longer = run(data, Counted, steps=21, results="results2", resume=True, **settings).best
-        assert longer.history()["measured_rows"].dropna().to_dict() == {0: 256, 10: 256, 20: 256, 21: 300}
-        few = run(data, Counted, validation_rows=7, results="results2", **settings).best
-        assert set(few.history()["measured_rows"].dropna()) == {7}
-        assert few.weights_sha256 == short.weights_sha256
-
-    def test_means_have_errors_but_only_seeds_show_a_lead(self):
-        sweep = run(create_data(50), Shifted, steps=1, method="grid", parameters={"arguments.shift": [0, 30]})
-        assert sweep.best.metrics["stderr/x"] == pytest.approx(statistics.stdev(range(50)) / math.sqrt(50), abs=5e-8)
+    def test_a_mean_has_all_rows_and_only_seeds_show_a_lead(self):
+        sweep = run(create_data(300), Shifted, steps=1, method="grid", parameters={"arguments.shift": [0, 30]})
         assert sweep.trials()["tied"].isna().all()
         table = command("get", sweep.id, "--results", "results1")
-        assert re.search(rf"(?s)24\.5\d* +2\.06\d* +first.*trained once.*extend\s+{sweep.id}\s+--confirm", table)
+        assert re.search(rf"(?s)149\.5\d* +first.*trained once.*extend\s+{sweep.id}\s+--confirm", table)
 
         repeats = sweep.extend(confirm=True).trials().sort_values("rank")[:8]
-        assert list(repeats["mean"]) == [24.5] * 4 + [54.5] * 4
+        assert list(repeats["mean"]) == [149.5] * 4 + [179.5] * 4
         assert not repeats["tied"].any()
         assert "larger than the noise" in sweep.verdict
         assert sweep.verdict in " ".join(command("get", sweep.id, "--results", "results1").split())
 
-    def test_an_unknown_goal_and_too_many_bytes_are_refused_before_the_training(self):
-        class Large(Collecting):
-            def measure(self, batch, sample):
-                return super().measure(batch, sample) | {"logits": torch.zeros(1 << 17)}
-
-        with pytest.raises(divco.InputError, match="loss_none.*noise, median, is_in_order, loss_fit"):
+    def test_an_unknown_goal_is_refused_before_the_training(self):
+        with pytest.raises(divco.InputError, match="loss_none.*median, rows, is_in_order, loss_fit"):
             run(create_data(3), Collecting, goal="loss_none")
-        with pytest.raises(divco.InputError, match="validation_rows.*1024 MiB.*below 2047"):
-            run(create_data(2100), Large, validation_rows=5000)
+
+
+class TestPatience:
+    def run(self, **settings):
+        rows = TensorDataset(torch.zeros(11, 2), torch.arange(11.0))
+        data = divco.Data(DataLoader(rows, batch_size=2), validation=DataLoader(rows, batch_size=4))
+        return divco.run(data, step=Overshooting, steps=40, early_terminate={"patience": 2}, **settings).best
+
+    def test_a_trial_ends_at_the_same_step_on_two_workers_and_after_a_kill(self, capsys):
+        trial = self.run(
+            goal={"val_loss": "minimize"},
+            arguments={"killed_step": 7},
+            devices="cpu:2",
+            shards={"data": 2},
+            resources={"workers": 2},
+        )
+        assert os.path.exists("killed")
+
+        # The batches have 4, 4 and 3 rows, and the targets have the variance 10. The value of step 6 is only a tie.
+        history = trial.history()
+        assert history["val_loss"].dropna().to_dict() == pytest.approx({2: 19, 4: 11, 6: 11, 8: 19})
+        assert (trial.metrics["rows"], trial.metrics["batch_idx"]) == pytest.approx((41 / 11, 10 / 11))
+        assert (trial.state, history.index[-1], trial.load().weight.item()) == ("succeeded", 8, 8)
+        assert re.search(
+            r"step 8.*val_loss.*2 checkpoints.*early_terminate.patience.*11 at step 4", capsys.readouterr().err
+        )
+
+    def test_it_does_not_watch_the_training_loss_by_mistake(self):
+        with pytest.raises(
+            divco.InputError, match='patience.*val_loss, rows, batch_idx.*goal={"val_loss": "minimize"}'
+        ):
+            self.run(devices="cpu:1")
 
 
 class TestLosses:

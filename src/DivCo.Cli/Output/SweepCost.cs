@@ -38,14 +38,14 @@ internal sealed record SweepCost(
             workers = Math.Max(workers, WorkerCount.RoundDown(offered, widest));
         }
 
-        var (share, ground) = spec.EarlyTerminate is { } rule
-            ? StoppingRules.Get(rule.Type).EstimateSteps((int)steps, Curves.Create(spec, []))
+        var (share, ground) = StoppingRules.ComparesTrials(spec)
+            ? StoppingRules.Get(spec.EarlyTerminate.Type).EstimateSteps((int)steps, Curves.Create(spec, []))
             : (1.0, "");
         var whole = steps * cost.StepSeconds / workers;
 
         // Without early stopping, trials train in rounds, and a round with few trials takes as long as a full one. With early stopping, a new
         // trial starts whenever another one stops.
-        var wall = spec.EarlyTerminate is null
+        var wall = !StoppingRules.ComparesTrials(spec)
             ? Math.Ceiling((double)trials / atOnce) * whole
             : Math.Max(whole, trials * share * whole / atOnce);
         List<string> grounds = [cost.Explanation];

@@ -284,12 +284,7 @@ internal static class SweepTables
     /// <summary>Returns the reasons why the best trial may not be what the user wants.</summary>
     private static List<string> ListDoubts(Sweep sweep) =>
         [
-            .. new[]
-            {
-                sweep.Status.Verdict,
-                ExplainEarlyValue(sweep),
-                VarietyAdvice.Find(sweep),
-            }
+            .. new[] { sweep.Status.Verdict, ExplainEarlyValue(sweep), VarietyAdvice.Find(sweep) }
                 .OfType<string>()
                 .Where(doubt => doubt != ""),
         ];
@@ -319,14 +314,15 @@ internal static class SweepTables
     public static string ComparedMetric(Sweep sweep) => sweep.Spec?.Metric?.Name ?? MetricNames.ImageDistance;
 
     /// <summary>Returns the reason for a trial's state, and whether it has collapsed. Empty if there is nothing to report.</summary>
-    /// <param name="isNormal">True to leave out the reason for the state. For a successful trial, it's always left out.</param>
+    /// <param name="isNormal">True to leave out the reason for the state. For a trial that has made all its steps, it's always left out.</param>
     private static string Remark(Trial trial, bool isNormal = false)
     {
         // A trial that has diverged counts as collapsed, too.
         var collapse = trial is { State: not State.Failed, Collapse: { } found }
             ? CollapseText.Describe(found.Step, found.Reason)
             : "";
-        if (isNormal || trial.State == State.Succeeded || trial.Reason.Length == 0)
+        var hasAllSteps = trial.State == State.Succeeded && trial.Step >= trial.Steps;
+        if (isNormal || hasAllSteps || trial.Reason.Length == 0)
         {
             return collapse;
         }

@@ -25,9 +25,7 @@ internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? S
     /// <summary>Returns the checkpoint with the best value, or the last of equally good ones. Null if none has a value.</summary>
     public static Checkpoint? FindBest(IEnumerable<Checkpoint> kept, Metric? metric) =>
         kept.Reverse()
-            .Select(checkpoint =>
-                (Checkpoint: checkpoint, Estimate.Read(checkpoint.Metrics, metric?.Name ?? "").Value)
-            )
+            .Select(checkpoint => (Checkpoint: checkpoint, Estimate.Read(checkpoint.Metrics, metric?.Name ?? "").Value))
             .Where(one => double.IsFinite(one.Value))
             .OrderBy(one => metric!.Goal == SweepSpecRules.Maximize ? -one.Value : one.Value)
             .Select(one => one.Checkpoint)

@@ -101,6 +101,12 @@ public sealed class SweepSpecConverter() : MessageConverter<SweepSpec>(SweepSpec
 public sealed class TrialSpecConverter() : MessageConverter<TrialSpec>(TrialSpec.Parser);
 
 [RegisterConverter]
+public sealed class EarlyTerminateConverter() : MessageConverter<EarlyTerminate>(EarlyTerminate.Parser);
+
+[RegisterConverter]
+public sealed class MetricConverter() : MessageConverter<Metric>(Metric.Parser);
+
+[RegisterConverter]
 public sealed class ResourcesConverter() : MessageConverter<Resources>(Resources.Parser);
 
 [RegisterConverter]

@@ -68,7 +68,5 @@ internal static class CheckpointLedger
             : null;
 
     private static double? GetMetricValue(CheckpointEntry entry, SweepSpec spec) =>
-        Estimate.Read(entry.Metrics, spec.Metric.Name).Value is var value && double.IsFinite(value)
-            ? value
-            : null;
+        Estimate.Read(entry.Metrics, spec.Metric.Name).Value is var value && double.IsFinite(value) ? value : null;
 }

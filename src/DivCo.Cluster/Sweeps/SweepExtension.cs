@@ -24,6 +24,14 @@ internal static class SweepExtension
             );
         }
 
+        if (!Equals(ReadPatience(old), ReadPatience(spec)))
+        {
+            yield return new(
+                "early_terminate.patience",
+                "would end new trials by another rule than the existing ones; keep it, min_delta and min_steps as they are, or submit a new sweep"
+            );
+        }
+
         foreach (
             var path in ParameterPath
                 .In(old.Trial, spec.Trial)
@@ -121,6 +129,9 @@ internal static class SweepExtension
         var space = SweepSpace.Create(grid);
         return state.Trials.Count(trial => trial.Repeats is null && space.Locate(trial.Parameters.Fields) is null);
     }
+
+    private static EarlyTerminate? ReadPatience(SweepSpec spec) =>
+        spec.EarlyTerminate is { HasPatience: true } rule ? new(rule) { Type = "", Eta = 0 } : null;
 
     private static string? CheckExhausted(CoordinatorState state, SweepSpec spec) =>
         TriedCombinations.Find(state with { Spec = spec })?.AreExhausted == true

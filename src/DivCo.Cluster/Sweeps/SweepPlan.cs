@@ -1,5 +1,6 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
+using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 
@@ -158,6 +159,8 @@ internal static class SweepPlan
             Inexact = state.Inexact,
             MaxConcurrent = state.Spec.Limits.MaxConcurrent,
             PauseStep = trial.PauseStep,
+            EarlyTerminate = state.Spec.EarlyTerminate,
+            WatchedMetric = state.Spec.Metric,
             StopsAs = trial switch
             {
                 { Halt: TrialHalt.Time } => State.CutShort,
@@ -284,6 +287,12 @@ internal static class SweepPlan
     public static TrialSpec Resolve(SweepSpec spec, TrialRecord trial) =>
         trial.Resolved ?? SweepDefaults.Resolve(spec, trial.Parameters.Fields);
 
+    /// <summary>Returns the step of the trial's final values. It lies before its last step if its patience has run out.</summary>
+    public static int GetFinalStep(SweepSpec spec, TrialRecord trial) =>
+        spec.EarlyTerminate is { HasPatience: true } && trial.Phase == TrialPhase.Succeeded
+            ? trial.Step
+            : GetLastStep(spec, trial);
+
     /// <summary>Returns the step at which the trial ends.</summary>
     public static int GetLastStep(SweepSpec spec, TrialRecord trial) =>
         trial.Parameters.Fields.TryGetValue("steps", out var drawn) ? (int)drawn.NumberValue : spec.Trial.Steps;
@@ -342,7 +351,7 @@ internal static class SweepPlan
             return known;
         }
 
-        return spec.EarlyTerminate is null ? [news[^1]] : [.. known, .. news];
+        return StoppingRules.ComparesTrials(spec) ? [.. known, .. news] : [news[^1]];
 
         static bool HasGap(StepValues step) => step.Values.Any(double.IsNaN);
     }

@@ -41,6 +41,12 @@ public sealed record TrialOrder(
     /// <summary>The step after which this run saves a checkpoint and stops by itself. Null if it trains to the trial's last step.</summary>
     public int? PauseStep { get; init; }
 
+    /// <summary>The sweep's <c>early_terminate</c>, whose <c>patience</c> the trial's workers apply. Null if it has none.</summary>
+    public EarlyTerminate? EarlyTerminate { get; init; }
+
+    /// <summary>The metric that this patience watches.</summary>
+    public Metric? WatchedMetric { get; init; }
+
     /// <summary>Name of the user who submitted the sweep. Null if it isn't known.</summary>
     public string? Owner { get; init; }
 

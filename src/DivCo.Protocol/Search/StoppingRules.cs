@@ -1,3 +1,5 @@
+using DivCo.Protocol.V1;
+
 namespace DivCo.Protocol.Search;
 
 /// <summary>All stopping rules. To add one, write its class and add a row here.</summary>
@@ -12,6 +14,10 @@ public static class StoppingRules
         ),
         new("median", "stops trials that are worse than the median of the others at the same step", new MedianRule()),
     ];
+
+    /// <summary>Returns true if a sweep's <c>early_terminate</c> asks for one of these rules. With only <c>patience</c>, no trials are compared.</summary>
+    public static bool ComparesTrials(SweepSpec spec) =>
+        spec.EarlyTerminate is { HasType: true } or { HasPatience: false };
 
     /// <summary>Returns the rule with this name. The name must be valid.</summary>
     public static IStoppingRule Get(string name) => All.First(rule => rule.Name == name).Rule;

@@ -44,6 +44,9 @@ public sealed record CheckpointFacts(
     /// <inheritdoc cref="CheckpointManifest.RecentLoss"/>
     public RecentLoss? RecentLoss { get; init; }
 
+    /// <inheritdoc cref="CheckpointManifest.Plateau"/>
+    public Plateau? Plateau { get; init; }
+
     /// <inheritdoc cref="CheckpointManifest.Approximation"/>
     public string? Approximation { get; init; }
 

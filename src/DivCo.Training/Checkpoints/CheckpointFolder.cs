@@ -465,6 +465,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             Skips = facts.Skips,
             Timeline = facts.Timeline,
             RecentLoss = facts.RecentLoss,
+            Plateau = facts.Plateau,
             Approximation = facts.Approximation,
         };
         return manifest with { Seal = facts.Trust?.Sign(manifest.DescribeState()) };

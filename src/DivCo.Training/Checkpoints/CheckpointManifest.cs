@@ -104,6 +104,10 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public RecentLoss? RecentLoss { get; init; }
 
+    /// <summary>The count of <c>early_terminate.patience</c> when this state was saved, and so before its own metrics. Absent if there is none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public Plateau? Plateau { get; init; }
+
     /// <summary>Why this recomputed state isn't the one that the trial had at its step. Absent if it is.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Approximation { get; init; }

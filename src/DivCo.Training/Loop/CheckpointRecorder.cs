@@ -53,6 +53,7 @@ internal sealed class CheckpointRecorder : IDisposable
             Skips = history.Skips.Total > 0 ? history.Skips : null,
             Timeline = history.Timeline,
             RecentLoss = history.RecentLoss,
+            Plateau = history.Plateau,
             PixelsSha256 = run.Replica.Dataset?.PixelsSha256,
             Trust = run.Replica.Config.Step?.Trust,
         };

@@ -146,6 +146,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         {
             Losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary(),
             RecentLoss = manifest.RecentLoss,
+            Plateau = manifest.Plateau,
             Skips = manifest.Skips ?? SkipHistory.None,
             Timeline = manifest.Timeline ?? Timeline.Empty,
             HasUpdates = true,
@@ -238,6 +239,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         RecentReports = [.. RecentReports.TakeLast(StateTrailer.CountFitting(report, MaxReports) - 1), report];
         ReplaceHistory(ReadHistory().AfterReport());
     }
+
+    internal void SetPlateau(Plateau plateau) => ReplaceHistory(ReadHistory() with { Plateau = plateau });
 
     /// <summary>Returns the names of the state's tensors that have a NaN or an infinity. Call it between two steps.</summary>
     internal abstract IReadOnlyList<string> ListNonFinite();

@@ -109,11 +109,13 @@ public static class TrainingLoop
         var reports = new RunReports(run, metrics);
         var checks = new RunChecks(run, checkpoints, exchange, abort);
         var start = new StartMeasurement(run, results, checkpoints.Samples, exchange, abort);
+        var patience = new RunPatience(run, exchange, abort);
 
         start.Begin(checkpoints.OpenEvaluation);
         checks.Begin();
         checkpoints.CompleteEarlierRuns();
-        while (!steps.HaveEnded)
+        patience.Check();
+        while (!steps.HaveEnded && patience.End is null)
         {
             telemetry.BeginStep(run.Replica.Step);
             var due = steps.TrainNext();
@@ -127,9 +129,11 @@ public static class TrainingLoop
             start.CatchUp(due);
             checks.ThrowIfDiverged(divergence);
             checkpoints.Save(due);
+            patience.Check();
             telemetry.EndStep();
         }
 
-        return checkpoints.Finish();
+        var outcome = checkpoints.Finish();
+        return patience.End is null ? outcome : outcome with { Stopped = false, EarlyEnd = patience.End };
     }
 }

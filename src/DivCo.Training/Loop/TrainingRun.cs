@@ -1,6 +1,7 @@
 using DivCo.Collectives;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Evaluation;
 
 namespace DivCo.Training.Loop;
@@ -124,6 +125,9 @@ public sealed record TrainingRun
     /// </summary>
     public int? EndsAfter { get; init; }
 
+    /// <summary>Null if the trial trains on whatever its metric does. Must be the same on all ranks.</summary>
+    public Patience? Patience { get; init; }
+
     /// <summary>The step after which the run ends, unless it's stopped before.</summary>
     internal int LastStep => Math.Min(EndsAfter ?? int.MaxValue, Replica.Config.Steps);
 
@@ -135,6 +139,9 @@ public sealed record TrainingRun
 /// <param name="Stopped">True if the run ended before the last step because a stop was requested.</param>
 public sealed record TrainingOutcome(int Step, bool Stopped)
 {
+    /// <summary>Why the trial is complete before its last step. Null if it isn't.</summary>
+    public string? EarlyEnd { get; init; }
+
     /// <summary>
     /// Time that the steps waited for checkpoints: copying the state, a full queue, and the flush at the end. Zero on ranks that write none.
     /// </summary>

@@ -41,10 +41,7 @@ internal static class SampleRecord
         var end = 0;
         var header = Take(BitConverter.ToInt32(Take(sizeof(int))));
         var samples = UntrustedJson.Parse<List<SampleEntry>>(header, _json);
-        return samples.ConvertAll(sample => new SampleResult(
-            [.. sample.Tensors.Select(ReadTensor)],
-            sample.Measures
-        )
+        return samples.ConvertAll(sample => new SampleResult([.. sample.Tensors.Select(ReadTensor)], sample.Measures)
         {
             Strings = sample.Strings,
         });
@@ -74,11 +71,7 @@ internal static class SampleRecord
             sample.Measures
         );
 
-    private sealed record SampleEntry(
-        FieldEntry[] Tensors,
-        IReadOnlyList<RowString> Strings,
-        Measures Measures
-    );
+    private sealed record SampleEntry(FieldEntry[] Tensors, IReadOnlyList<RowString> Strings, Measures Measures);
 
     private sealed record FieldEntry(string Name, long[] Shape, bool IsInteger);
 }

@@ -1,6 +1,7 @@
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 
@@ -30,6 +31,29 @@ public sealed class EarlyStoppingTests
         // continue, and some trials are already past step 20 when the rule compares them.
         Assert.InRange(state.Trials.Count(trial => trial.Phase == TrialPhase.Succeeded), 3, 12);
         Assert.InRange(state.Trials.Sum(trial => trial.Step), 27 * 20, 27 * (20 * checkpoints) + (12 * 100));
+    }
+
+    [Fact]
+    public void Patience_alone_halts_no_trial_and_one_that_it_has_ended_is_ranked_by_its_value()
+    {
+        var spec = Specs.Random(maxTrials: 2, maxConcurrent: 2);
+        spec.EarlyTerminate = new EarlyTerminate { Patience = 1 };
+        var state = SweepPlan.Next(SweepPlan.Create(SweepDefaults.Apply(spec), DateTimeOffset.UnixEpoch));
+        Assert.False(state.Spec!.EarlyTerminate.HasType);
+        Assert.Equal(spec.EarlyTerminate, SweepPlan.CreateOrder(state, state.Trials[0]).EarlyTerminate);
+
+        var reports = new Dictionary<int, TrialReport> { [0] = End(spec.Trial.Steps, 2), [1] = End(40, 1) };
+        state = SweepPlan.Next(SweepPlan.ApplyReports(state, reports));
+        Assert.Equal((SweepPhase.Succeeded, 1), (state.Phase, TrialRanking.FindBest(state)!.Index));
+
+        var longer = new SweepSpec(state.Spec) { EarlyTerminate = new() { Patience = 2 } };
+        Assert.Single(SweepExtension.Check(state, longer));
+
+        static TrialReport End(int step, double value) =>
+            Specs.Report(TrialPhase.Succeeded, 1, Specs.Checkpoint(step, value)) with
+            {
+                Step = step,
+            };
     }
 
     private static double Lambda(TrialRecord trial, int index) => trial.Parameters.Fields["lambda_contra"].NumberValue;

@@ -2,6 +2,7 @@ using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Protocol.V1;
+using DivCo.Training.Loop;
 using Microsoft.Extensions.Logging.Abstractions;
 using Device = DivCo.Cluster.Devices.Device;
 
@@ -162,7 +163,7 @@ public sealed class TrainingSessionTests
         protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort) =>
             throw new NotSupportedException();
 
-        protected override (int Step, bool Stopped) Train(
+        protected override TrainingOutcome Train(
             Communicator communicator,
             ReportSender reports,
             Func<bool> stopRequested,

@@ -143,6 +143,13 @@ public sealed class SweepSpecRulesTests
         "checkpoint",
         "image_distance"
     )]
+    [InlineData(
+        """{"early_terminate": {"patience": 3}, "trial": {"steps": 400, "checkpoint": {"every": 100}}}""",
+        "early_terminate.patience",
+        "image_distance",
+        "checkpoint.every"
+    )]
+    [InlineData("""{"early_terminate": {"min_delta": 0.1}}""", "early_terminate.min_delta", "patience")]
     [InlineData("""{"limits": {"max_hours": 0}}""", "limits.max_hours", "above 0")]
     [InlineData("""{"resources": {"priority": 5000}}""", "resources.priority", "at most 1000")]
     [InlineData("""{"trial": {"origin": "aa"}}""", "trial.origin", "start_from")]

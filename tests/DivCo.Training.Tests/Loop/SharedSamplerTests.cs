@@ -58,7 +58,10 @@ public sealed class SharedSamplerTests
     {
         var sample = CreateSample(1, 2) with
         {
-            Measures = new(new Dictionary<string, double> { ["psnr"] = double.NaN }, new Dictionary<string, int> { ["psnr"] = 7 }),
+            Measures = new(
+                new Dictionary<string, double> { ["psnr"] = double.NaN },
+                new Dictionary<string, int> { ["psnr"] = 7 }
+            ),
         };
         var record = SampleRecord.Encode([sample])!;
         var decoded = SampleRecord.Decode(record)[0].Measures;

@@ -227,7 +227,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     }
 
     /// <summary>Gives a sweep without a metric the recent loss, if only a call of <c>sample</c> has shown that it returns no image.</summary>
-    private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal)
+    /// <param name="isUnnamed">True if neither the sweep nor its step names a goal.</param>
+    private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal, bool isUnnamed)
     {
         var hasMetric = file.Spec is { Metric: not null } or { Metrics.Count: > 0 };
         if (!hasMetric && !rehearsal.Metrics.Contains(MetricNames.ImageDistance))
@@ -236,15 +237,26 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             file = file.With(GoalRules.CheckSearchedWeights(SweepDefaults.Apply(file.Spec)), []);
         }
 
+        if (file.Spec.Metric?.Name != MetricNames.RecentLoss)
+        {
+            return file;
+        }
+
+        var measured = rehearsal.Metrics.Where(name => !MetricNames.IsLoss(name)).ToList();
+        var advice = measured is [var first, ..]
+            ? $"name one of its metrics ({string.Join(", ", measured)}) with its direction, minimize or maximize, as in goal={{\"{first}\": \"minimize\"}}"
+            : "give the step a method measure, and name one of its results as goal";
+        if (isUnnamed && measured.Count > 0 && file.Spec.EarlyTerminate is { HasPatience: true })
+        {
+            var error =
+                $"would watch the training's loss, because the sweep has no goal; for the step's validation, {advice}";
+            return file.With([new("early_terminate.patience", error)], []);
+        }
+
         var remark =
             $"trials are ranked by {MetricNames.RecentLoss}, {KnownMetrics.Describe(MetricNames.RecentLoss)}; "
-            + "to rank by validation rows, name a result of the step's method measure as goal";
-        return file.Spec.Metric?.Name == MetricNames.RecentLoss
-            ? file with
-            {
-                StepSummary = [.. file.StepSummary, remark],
-            }
-            : file;
+            + $"to rank by the step's validation, {advice}";
+        return file with { StepSummary = [.. file.StepSummary, remark] };
     }
 
     private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu, int deviceCount, CancellationToken kill)
@@ -271,12 +283,14 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 rehearsal.Memory.ThrowIfAbove(HostMemory.JobBytes, workers, StepMemory.UsesGrpc(resources));
             }
 
+            var isUnnamed =
+                file.WithoutStepGoals is { Metric: null, Metrics.Count: 0 } && rehearsal.Goals.Directions.Count == 0;
             file = AddObservations(file, rehearsal.Observations, rehearsal.Goals);
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
             file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
             file = file with { SamplePasses = Math.Max(file.SamplePasses ?? 0, rehearsal.Passes) };
-            file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
+            file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal, isUnnamed);
             return file.With(
                 CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics)
                     .Concat(CheckSampler(file.Spec, rehearsal)),

@@ -92,7 +92,5 @@ internal static class BestCheckpoint
             ?.Id;
 
     private static bool AreTied(Checkpoint one, Checkpoint other, Metric metric) =>
-        Estimate
-            .Read(one.Metrics, metric.Name)
-            .IsTiedWith(Estimate.Read(other.Metrics, metric.Name));
+        Estimate.Read(one.Metrics, metric.Name).IsTiedWith(Estimate.Read(other.Metrics, metric.Name));
 }

@@ -86,9 +86,9 @@ internal sealed class TrialRanking
         return last?.Values.All(double.IsFinite) == true ? last : null;
     }
 
-    /// <summary>Returns true if these values are final: they belong to the trial's last step, or the trial has reached its time limit.</summary>
+    /// <summary>Returns true if these values are final: they belong to the trial's last step, or its patience or its time has run out.</summary>
     public static bool IsWhole(CoordinatorState state, TrialRecord trial, StepValues values) =>
-        values.Step >= SweepPlan.GetLastStep(state.Spec!, trial)
+        values.Step >= SweepPlan.GetFinalStep(state.Spec!, trial)
         || (trial.Halt == TrialHalt.Time && TimeLimits.IsOver(state, trial));
 
     /// <summary>Returns the trial's rank, 1 for the best. Null if it isn't ranked.</summary>

@@ -53,7 +53,7 @@ internal static class TrialScores
         var last = state.Trials.Select(trial => trial.IsLost ? null : GetLatestValues(trial, metrics)).ToList();
         var whole = state
             .Trials.Where(
-                (trial, i) => last[i]?.Step >= SweepPlan.GetLastStep(state.Spec!, trial) && trial.Values.Count > 1
+                (trial, i) => last[i]?.Step >= SweepPlan.GetFinalStep(state.Spec!, trial) && trial.Values.Count > 1
             )
             .ToList();
         Dictionary<int, double[]> gains = [];
@@ -61,7 +61,7 @@ internal static class TrialScores
 
         StepValues Expected(TrialRecord trial, StepValues values)
         {
-            var steps = SweepPlan.GetLastStep(state.Spec!, trial);
+            var steps = SweepPlan.GetFinalStep(state.Spec!, trial);
             if (values.Step >= steps || whole.Count == 0)
             {
                 return values;

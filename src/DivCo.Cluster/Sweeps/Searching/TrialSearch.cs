@@ -50,7 +50,7 @@ internal static class TrialSearch
         var areShort =
             ended >= 0 && state.Trials[ended] is { StartedAt: { } from, EndedAt: { } to } && to - from < _short;
         var isSettled =
-            spec.EarlyTerminate is null
+            !StoppingRules.ComparesTrials(spec)
             && (spec.Order == SweepSpecRules.LogicalOrder || !SearchMethods.Get(spec.Method).Learns);
         return areShort && isSettled ? 2 * spec.Limits.MaxConcurrent : spec.Limits.MaxConcurrent;
     }

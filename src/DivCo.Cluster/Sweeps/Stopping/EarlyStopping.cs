@@ -62,7 +62,7 @@ internal static class EarlyStopping
 
     /// <summary>Returns the sweep's stopping rule. Null if there is none.</summary>
     private static IStoppingRule? FindRule(SweepSpec spec) =>
-        spec.EarlyTerminate is { } settings ? StoppingRules.Get(settings.Type) : null;
+        StoppingRules.ComparesTrials(spec) ? StoppingRules.Get(spec.EarlyTerminate.Type) : null;
 
     private static CoordinatorState Resume(CoordinatorState state, TrialRecord trial, StoppingDecision verdict)
     {

@@ -87,8 +87,10 @@ internal sealed class SuccessorFolder(
         var oldId = $"{new TrialId(_snapshot.Id, trial.Index)}";
         var changedFrom = call.HasChanged ? oldId : null;
         var found = earlier.IsDeleted ? [] : FindCheckpoints(earlier, TrialHash.Of(before));
+        var keepsPlateau = MeasuresAlike(before, now) && Equals(old.Spec!.Metric, spec.Metric);
         var linked = found
             .Where(checkpoint => IsOnTheWay(checkpoint, before, now))
+            .Select(checkpoint => keepsPlateau ? checkpoint : ForgetPlateau(checkpoint))
             .Select(checkpoint => Link(checkpoint, trial.Index, now, changedFrom))
             .ToList();
         trial = KeptTrials.Keep(trial, linked, changedFrom);
@@ -124,6 +126,13 @@ internal sealed class SuccessorFolder(
         return checkpoint.Manifest.Step
             <= Math.Min(now.Steps, LearningRateSchedule.FindLastSharedStep(before, now, networks));
     }
+
+    /// <summary>Makes the trial's patience count anew, because its best value can't be compared with the new ones.</summary>
+    private static WrittenCheckpoint ForgetPlateau(WrittenCheckpoint checkpoint) =>
+        checkpoint with
+        {
+            Manifest = checkpoint.Manifest with { Plateau = null },
+        };
 
     private CheckpointEntry Link(WrittenCheckpoint checkpoint, int index, TrialSpec trial, string? changedFrom)
     {

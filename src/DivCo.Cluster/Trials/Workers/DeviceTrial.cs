@@ -149,7 +149,7 @@ internal abstract class DeviceTrial<TReplica>(
     /// Trains the trial. If the training diverges, all ranks learn of it. Rank 0 reports
     /// the last losses and fails, which ends the trial. The other ranks wait until the trial cancels them.
     /// </summary>
-    protected override (int Step, bool Stopped) Train(
+    protected override TrainingOutcome Train(
         Communicator communicator,
         ReportSender reports,
         Func<bool> stopRequested,
@@ -186,6 +186,7 @@ internal abstract class DeviceTrial<TReplica>(
                 reports.EnqueueCheckpoint(replica.IsInexact ? MarkIfKept(checkpoint) : checkpoint),
             StopRequested = stopRequested,
             Halt = Halt,
+            Patience = Ticket.FindPatience(),
         };
         _roomMeasuredAt = null;
         if (communicator.Rank == 0)
@@ -196,8 +197,7 @@ internal abstract class DeviceTrial<TReplica>(
         _stepFlag = run.StepFlag;
         try
         {
-            var outcome = TrainingLoop.Run(run, abort);
-            return (outcome.Step, outcome.Stopped);
+            return TrainingLoop.Run(run, abort);
         }
         catch (DivergedException)
         {

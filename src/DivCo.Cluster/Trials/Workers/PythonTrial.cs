@@ -175,7 +175,7 @@ internal sealed class PythonTrial(
         }
     }
 
-    protected override (int Step, bool Stopped) Train(
+    protected override TrainingOutcome Train(
         Communicator communicator,
         ReportSender reports,
         Func<bool> stopRequested,

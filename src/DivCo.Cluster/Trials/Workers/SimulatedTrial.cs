@@ -5,6 +5,7 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;
 
@@ -55,7 +56,7 @@ internal sealed class SimulatedTrial(
         return new DeviceExit(QuorumExit.Received, Held, $"ready to train from {source}");
     }
 
-    protected override (int Step, bool Stopped) Train(
+    protected override TrainingOutcome Train(
         Communicator communicator,
         ReportSender reports,
         Func<bool> stopRequested,
@@ -75,7 +76,8 @@ internal sealed class SimulatedTrial(
             );
         }
 
-        var end = Math.Min(trial.Steps, Ticket.PauseStep ?? options.StopAfterStep ?? trial.Steps);
+        var (last, earlyEnd) = FindEnd();
+        var end = Math.Min(last, Ticket.PauseStep ?? options.StopAfterStep ?? trial.Steps);
         if (isFirst && _step == end && !_isCheckpoint)
         {
             Write(reports, abort);
@@ -105,11 +107,33 @@ internal sealed class SimulatedTrial(
             }
         }
 
-        return (_step, _step < trial.Steps);
+        return new(_step, Stopped: _step < last) { EarlyEnd = _step < last ? null : earlyEnd };
     }
 
     protected override string ComputeSha256() =>
         Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes($"{Ticket.TrialHash} at step {_step}")));
+
+    /// <summary>Returns the step at which the trial is complete, and the reason if that isn't its last step.</summary>
+    private (int Step, string? Reason) FindEnd()
+    {
+        var trial = Ticket.Trial;
+        var patience = Ticket.FindPatience();
+        var plateau = Plateau.None;
+        for (
+            var step = trial.Checkpoint.Every;
+            patience is not null && step < trial.Steps;
+            step += trial.Checkpoint.Every
+        )
+        {
+            plateau = patience.Count(plateau, step, _curve.CheckpointMetrics(step));
+            if (patience.FindEnd(plateau) is { } reason)
+            {
+                return (step, reason);
+            }
+        }
+
+        return (trial.Steps, null);
+    }
 
     /// <summary>Waits until this much time has passed since the start, or until a stop is requested.</summary>
     private void Wait(long began, TimeSpan until, Func<bool> stopRequested, CancellationToken abort)

@@ -92,6 +92,8 @@ internal sealed class WorkerRoster(TrialMetrics metrics, IGrainFactory grains, A
             Trace = state.Trace,
             Identity = state.Order.Identity,
             PauseStep = state.Order.PauseStep,
+            EarlyTerminate = state.Order.EarlyTerminate,
+            WatchedMetric = state.Order.WatchedMetric,
         };
 
     private Task Send(Device device, Func<IWorkerGrain, Task<QuorumReport?>> request)

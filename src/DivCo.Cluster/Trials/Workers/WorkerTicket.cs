@@ -2,6 +2,7 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Diagnosis;
 
 namespace DivCo.Cluster.Trials;
 
@@ -24,6 +25,12 @@ public sealed record WorkerTicket(
 
     /// <inheritdoc cref="TrialOrder.PauseStep"/>
     public int? PauseStep { get; init; }
+
+    /// <inheritdoc cref="TrialOrder.EarlyTerminate"/>
+    public EarlyTerminate? EarlyTerminate { get; init; }
+
+    /// <inheritdoc cref="TrialOrder.WatchedMetric"/>
+    public Metric? WatchedMetric { get; init; }
 
     /// <inheritdoc cref="TrialRetries.Hangs"/>
     public int Hangs { get; init; }
@@ -49,6 +56,9 @@ public sealed record WorkerTicket(
         && Identity == other.Identity
         && TrialHash == other.TrialHash
         && PauseStep == other.PauseStep;
+
+    /// <inheritdoc cref="Patience.Create"/>
+    internal Patience? FindPatience() => Patience.Create(EarlyTerminate, WatchedMetric);
 
     internal SweepClaim? GetClaim(ServerOptions options) =>
         options.GetClaim(Protocol.TrialId.Parse(TrialId).Sweep, Identity);

@@ -163,8 +163,8 @@ internal abstract class WorkerTrial(
     /// <summary>Copies, loads or creates the state from which a quorum starts, and sets <see cref="Held"/>.</summary>
     protected abstract DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort);
 
-    /// <summary>Trains until the last step or a stop. Returns the last step that it trained, and whether it stopped.</summary>
-    protected abstract (int Step, bool Stopped) Train(
+    /// <summary>Trains until the last step, a stop, or the end of the trial's patience.</summary>
+    protected abstract TrainingOutcome Train(
         Communicator communicator,
         ReportSender reports,
         Func<bool> stopRequested,
@@ -241,11 +241,13 @@ internal abstract class WorkerTrial(
         using var halt = Halt = new HaltGate(time, abort);
         using var communicator = hub.Join(quorum, assignment.Rank, ExchangeTimeouts.Default, halt.Abort);
         using var reports = new ReportSender(Grain, ticket.TrialId, assignment.Epoch, Output, time, log);
-        var (step, stopped) = Train(communicator, reports, stopRequested, halt.Abort);
+        var outcome = Train(communicator, reports, stopRequested, halt.Abort);
         reports.Flush(abort);
-        return stopped
+        var step = outcome.Step;
+        var end = outcome.EarlyEnd ?? $"finished {CountText.Format(step, "step")}";
+        return outcome.Stopped
             ? new DeviceExit(QuorumExit.Stopped, GetLastCommit(), $"stopped as requested, after step {step}")
-            : new DeviceExit(QuorumExit.Completed, GetLastCommit(), $"finished {CountText.Format(step, "step")}");
+            : new DeviceExit(QuorumExit.Completed, GetLastCommit(), end);
     }
 }
 

@@ -20,6 +20,9 @@ internal sealed record TrainingHistory
     /// <summary>Null for a built-in task, and until a Python step has its first loss.</summary>
     public RecentLoss? RecentLoss { get; init; }
 
+    /// <summary>Null unless the trial has a <see cref="Patience"/>, and has reached a checkpoint.</summary>
+    public Plateau? Plateau { get; init; }
+
     public SkipHistory Skips { get; init; } = SkipHistory.None;
 
     public Timeline Timeline { get; init; } = Timeline.Empty;

@@ -32,6 +32,9 @@ public static class CheckpointSteps
     /// <summary>With <c>early_terminate</c>, the first comparison is at a multiple of this step.</summary>
     private const int RungRounding = 200;
 
+    /// <summary>With <c>early_terminate.patience</c>, a trial has at least so many checkpoints.</summary>
+    private const int CheckpointsForPatience = 20;
+
     /// <summary>Returns true if a complete trial saves and measures a checkpoint after this step.</summary>
     public static bool Contain(TrialSpec trial, int step) => step == trial.Steps || step % trial.Checkpoint.Every == 0;
 
@@ -65,10 +68,15 @@ public static class CheckpointSteps
         var every = (int)Math.Clamp(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding, Most);
 
         // Stopping bad trials saves more time than their samples take.
-        if (given.EarlyTerminate is { } rule)
+        if (StoppingRules.ComparesTrials(given))
         {
-            var rung = Curves.GetMinSteps(rule, space.Corners.Min(trial => trial.Steps));
+            var rung = Curves.GetMinSteps(given.EarlyTerminate, space.Corners.Min(trial => trial.Steps));
             every = Math.Clamp(rung / RungRounding * RungRounding, RungRounding, every);
+        }
+
+        if (given.EarlyTerminate is { HasPatience: true })
+        {
+            every = Math.Clamp(space.Corners.Min(trial => trial.Steps) / CheckpointsForPatience, 1, every);
         }
 
         // Only checkpoints are evaluated.

@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Training.Settings;
@@ -30,6 +31,7 @@ public static class GoalRules
         CheckMetrics(spec)
             .Concat(CheckSearchedWeights(spec))
             .Concat(CheckRungs(spec, space))
+            .Concat(CheckPatience(spec, space))
             .Concat(CheckRepeats(spec));
 
     /// <summary>Refuses a search over a term's weight whose only goal is the weighted loss.</summary>
@@ -120,7 +122,7 @@ public static class GoalRules
     /// <summary>Checks that trials reach a rung, which is a checkpoint with the metric, before they end.</summary>
     private static IEnumerable<Violation> CheckRungs(SweepSpec spec, FieldValues space)
     {
-        if (spec.EarlyTerminate is not { } rule)
+        if (spec.EarlyTerminate is not { } rule || !StoppingRules.ComparesTrials(spec))
         {
             yield break;
         }
@@ -146,6 +148,37 @@ public static class GoalRules
                     + $"lower {(Evaluated(spec) ? "evaluation.every" : "checkpoint.every")}{(rule.HasMinSteps ? " or min_steps" : "")}, or remove early_terminate"
             );
         }
+    }
+
+    /// <summary>Checks that the patience can run out before the longest trial ends.</summary>
+    private static IEnumerable<Violation> CheckPatience(SweepSpec spec, FieldValues space)
+    {
+        if (spec.EarlyTerminate is { HasMinDelta: true, HasPatience: false })
+        {
+            yield return new(
+                "early_terminate.min_delta",
+                "only counts with early_terminate.patience; add that, or remove it"
+            );
+        }
+
+        if (spec.EarlyTerminate is not { Patience: > 0 } rule)
+        {
+            yield break;
+        }
+
+        var isEvaluated = MetricNames.IsEvaluated(spec.Metric.Name);
+        var most = space.Corners.Max(CountCheckpoints);
+        if (most <= rule.Patience)
+        {
+            yield return new(
+                "early_terminate.patience",
+                $"{rule.Patience} can't end a trial early, because that takes {rule.Patience + 1L} values of {spec.Metric.Name} before the last step, and a trial gets {most}; "
+                    + $"lower it or {(isEvaluated ? "evaluation.every" : CheckpointSteps.Path)}, or train longer"
+            );
+        }
+
+        int CountCheckpoints(TrialSpec trial) =>
+            (trial.Steps - 1) / Math.Max(1, isEvaluated ? trial.Evaluation?.Every ?? 1 : trial.Checkpoint.Every);
     }
 
     private static IEnumerable<Violation> CheckRepeats(SweepSpec spec)

@@ -1,5 +1,6 @@
 using System.Globalization;
 using DivCo.Protocol;
+using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Training.Settings;
@@ -71,7 +72,7 @@ public static class StartFields
             );
         }
 
-        if (spec.EarlyTerminate?.MinSteps <= first)
+        if (StoppingRules.ComparesTrials(spec) && spec.EarlyTerminate.MinSteps <= first)
         {
             yield return new(
                 "early_terminate.min_steps",

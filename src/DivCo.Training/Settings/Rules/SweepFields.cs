@@ -215,18 +215,34 @@ public static class SweepFields
             "Rule that ends trials early: asha pauses all but the best share at certain steps, median stops trials that are worse than half of the others."
         )
         {
-            Default = new("asha with early_terminate: {...}, else none: every trial makes all its steps")
+            Default = new("asha with early_terminate: {...}, unless that has patience; else none")
             {
-                OfSweep = spec => spec.EarlyTerminate is null ? null : "asha",
+                OfSweep = spec => StoppingRules.ComparesTrials(spec) ? "asha" : null,
             },
         },
         new("early_terminate.min_steps", new FieldRule.Range(1, 10_000_000), "Steps before a trial is first judged.")
         {
-            Default = new("a ninth of the steps"),
+            Default = new("a ninth of the steps; none for patience"),
         },
         new("early_terminate.eta", new FieldRule.Range(2, 10), "One in this many trials continues at a rung of asha.")
         {
-            Default = new("3 with early_terminate: {...}") { OfSweep = spec => spec.EarlyTerminate is null ? null : 3 },
+            Default = new("3 with a type") { OfSweep = spec => StoppingRules.ComparesTrials(spec) ? 3 : null },
+        },
+        new(
+            "early_terminate.patience",
+            new FieldRule.Range(1, 1_000_000),
+            "A trial ends once this many of its checkpoints in a row have no better value of the goal's first metric."
+        )
+        {
+            Default = new("none"),
+        },
+        new(
+            "early_terminate.min_delta",
+            new FieldRule.Range(0, 1e7),
+            "With patience, a value only counts as better if it beats the best one by more than this."
+        )
+        {
+            Default = new("0"),
         },
         new(
             "confirm.top",

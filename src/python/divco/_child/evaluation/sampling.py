@@ -239,7 +239,9 @@ class Session(messages.SamplingRole):
                 rows += [dataclasses.replace(sample, prompts=own) for sample, own in zip(samples, prompts)]
             return write_rows(results_file, rows[:count], names)
 
-    def measure_batch(self, *, rows_file: int, batch: messages.SampledRows, seed: int, number: int) -> messages.Measures:
+    def measure_batch(
+        self, *, rows_file: int, batch: messages.SampledRows, seed: int, number: int
+    ) -> messages.Measures:
         with self._device.checking():
             parts = []
             for place, (part, size) in enumerate(self._read_measured(rows_file, batch)):
@@ -409,7 +411,9 @@ class Session(messages.SamplingRole):
         try:
             with contextlib.redirect_stdout(io.StringIO()):
                 sample = self._split_samples(self._call_sample(_copy_batch(row, self._number)), 1)[0]
-                metrics = self._measurer.try_out(self._prepare_arguments(read_measured(), PROBE)) if read_measured else {}
+                metrics = (
+                    self._measurer.try_out(self._prepare_arguments(read_measured(), PROBE)) if read_measured else {}
+                )
         except Exception as error:
             if self._device.explain(error):
                 raise

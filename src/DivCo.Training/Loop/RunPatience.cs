@@ -1,0 +1,63 @@
+using System.Runtime.InteropServices;
+using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Diagnosis;
+
+namespace DivCo.Training.Loop;
+
+/// <summary>The part of a run that ends a trial whose metric no longer improves. All ranks must make the same calls.</summary>
+/// <remarks>The training waits for the metrics of each checkpoint. Otherwise, the step at which it ends would depend on their speed.</remarks>
+internal sealed class RunPatience(TrainingRun run, PauseExchange exchange, CancellationToken abort)
+{
+    /// <summary>Why the trial ends before its last step. Null while it goes on.</summary>
+    public string? End { get; private set; }
+
+    private Replica Replica => run.Replica;
+
+    /// <summary>Counts the checkpoint of the present state, if its step has one on every run. A new run must call it before its first step.</summary>
+    public void Check()
+    {
+        var step = Replica.Step;
+        var isDue = step % Replica.Config.CheckpointEvery == 0 && step < Replica.Config.Steps && Replica.IsBetweenSteps;
+        if (run.Patience is not { } patience || !isDue || !Replica.ReadHistory().HasUpdates)
+        {
+            return;
+        }
+
+        exchange.WaitForResults(unfinished: 0, abort);
+        var plateau = Replica.ReadHistory().Plateau ?? Plateau.None;
+
+        // A lost worker may have interrupted this exchange in an earlier run, so all ranks take the whole plateau of rank 0.
+        plateau = Share(run.IsFirstRank ? patience.Count(plateau, step, ReadMetrics(step)) : plateau);
+        Replica.SetPlateau(plateau);
+        End = patience.FindEnd(plateau);
+    }
+
+    /// <summary>Returns the metrics of the newest readable checkpoint of a step. Empty if there is none.</summary>
+    private IReadOnlyDictionary<string, double> ReadMetrics(int step)
+    {
+        foreach (var name in run.Checkpoints.ListNames().Reverse().Where(IsOfStep))
+        {
+            try
+            {
+                return run.Checkpoints.Find(name, run.TrialHash).Metrics;
+            }
+            catch (CheckpointException e) when (e.Fault != CheckpointFault.Storage)
+            {
+                run.CheckpointUnreadable(e);
+            }
+        }
+
+        return new Dictionary<string, double>();
+
+        bool IsOfStep(string name) => CheckpointName.TryParse(name, out var own, out _) && own == step;
+    }
+
+    private Plateau Share(Plateau own)
+    {
+        double[] numbers = [own.Step, own.BestStep, own.Best, own.Length];
+        var record = exchange.Gather(MemoryMarshal.AsBytes(numbers.AsSpan()).ToArray())[0];
+        var first = MemoryMarshal.Cast<byte, double>(record.AsSpan());
+        return new((int)first[0], (int)first[1], first[2], (int)first[3]);
+    }
+}
