@@ -60,6 +60,17 @@ public sealed class FieldLimitTests
         ["workspace"] = ("trial.cudnn_workspace_mib", $"step=train.py:Step@sha256:{new string('a', 64)}", spec =>
             Assert.Equal(1_000_000, TrainingConfig.Parse(spec.Trial, step => step).CudnnWorkspaceMib)
         ),
+        ["epochs"] = ("trial.epochs", "loader.rows=3", spec =>
+            Assert.Equal(Largest("trial.steps"), SweepDefaults.Apply(spec).Trial.Steps)
+        ),
+        ["rows of an epoch"] = (
+            "trial.loader.rows trial.batch_size",
+            $"step=train.py:Step@sha256:{new string('a', 64)} epochs=2",
+            spec => Assert.Equal(2 * (int.MaxValue / 8192), SweepDefaults.Apply(spec).Trial.Steps)
+        ),
+        ["loader"] = ("trial.loader.batch_size", $"step=train.py:Step@sha256:{new string('a', 64)}", spec =>
+            Assert.Equal(8192, SweepDefaults.Apply(spec).Trial.BatchSize)
+        ),
         ["negatives"] = ("trial.negatives trial.shards.negatives", "model.norm=instance", Train),
         ["width"] = (
             "trial.model.width trial.model.image_size trial.model.latent_dim",
@@ -107,7 +118,7 @@ public sealed class FieldLimitTests
             .Append(Accumulation)
             .Distinct();
         Assert.Equal(numeric.Order(StringComparer.Ordinal), tried.Order(StringComparer.Ordinal));
-        Assert.All(numeric.Where(path => !path.EndsWith("seed", StringComparison.Ordinal)), path =>
+        Assert.All(numeric.Except(["seed", "trial.seed", "trial.loader.rows"]), path =>
             Assert.InRange(Largest(path), 0, Largest("trial.steps"))
         );
     }

@@ -62,10 +62,13 @@ internal static class ExtendCommand
         }
 
         using var connection = NearestServer.Connect(arguments, cancel);
-        if (request.Spec is not null && CheckpointSteps.DependOnStep(request.Spec))
+        if (request.Spec is { } asked && (TrainingWay.Of(asked) == TrainingWay.Python || EpochFields.AreSet(asked)))
         {
+            // Keep what the check of the sweep's start has found.
             var stored = (await connection.GetSweep(request.Id!)).Spec;
             request.Spec = CheckpointSteps.Fill(request.Spec, stored.Trial.Checkpoint?.Every);
+            request.Spec.Trial ??= new();
+            request.Spec.Trial.Loader ??= stored.Trial.Loader;
         }
 
         if (connection.Folder is not null)
@@ -131,7 +134,7 @@ internal static class ExtendCommand
             {
                 errors.Add(
                     $"{start}: extend only sets the fields of limits, and {PriorityField}; for another search, give a changed sweep file; "
-                        + "for more steps, run the sweep again with --resume"
+                        + "for more steps or epochs, run the sweep again with --resume"
                 );
                 continue;
             }

@@ -20,7 +20,13 @@ internal static class VerifyCommand
     {
         // 1. Check the sweep and the options before starting a process.
         var file = await CodePacker.ReadAsync(arguments.GetValue(Arguments.File)!, arguments, terminal, cancel);
-        var spec = SpecInput.Read(file.RequireFolders(), terminal);
+        file = file.RequireFolders();
+        if (file.Errors.Count == 0 && EpochFields.LackRows(file.Spec))
+        {
+            file = await PythonStepCheck.CheckDatasetAsync(file, cancel);
+        }
+
+        var spec = SpecInput.Read(file, terminal);
         if (spec.Trial is { HasStartFrom: true } trial)
         {
             terminal.WriteRemark($"the runs start at step 0, not from {trial.StartFrom}");

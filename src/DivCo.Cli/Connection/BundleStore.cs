@@ -19,6 +19,20 @@ internal static class BundleStore
     public static string? Find(string step) =>
         UploadFields.IsUpload(step) && File.Exists(GetPath(step)) ? GetPath(step) : null;
 
+    /// <summary>Returns the description in a trusted bundle. Null if the store doesn't have it, or if it's damaged.</summary>
+    /// <inheritdoc cref="Find" path="/param"/>
+    public static CodeBundle? FindDescription(string step)
+    {
+        try
+        {
+            return Find(step) is { } path ? CodeBundle.Read(path) : null;
+        }
+        catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
+        {
+            return null; // the command reports this when it opens or sends the bundle
+        }
+    }
+
     /// <summary>Copies a bundle from some results, unless the store has it. The caller must have checked the <see cref="Trust"/>.</summary>
     /// <param name="step">A value of <c>trial.step</c> that has a hash.</param>
     /// <param name="folder">A folder of results, or one in it, such as a sweep's or a checkpoint's. A download counts as results.</param>

@@ -82,7 +82,7 @@ internal sealed record SweepCost(
     private static double Steps(SweepSpec spec) =>
         spec.Parameters.GetValueOrDefault("steps") switch
         {
-            null => spec.Trial.Steps,
+            null => spec.Trial.HasSteps ? spec.Trial.Steps : EpochFields.AverageSteps(spec),
             { Values.Count: > 0 } list => list.Values.Average(value => value.NumberValue),
             var range => (range.Min + range.Max) / 2,
         };

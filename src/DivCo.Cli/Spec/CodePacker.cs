@@ -39,8 +39,10 @@ internal static class CodePacker
         CancellationToken cancel
     )
     {
-        // The step may still provide a metric's goal, and its path may have parts that a server would refuse.
-        if (!file.Errors.All(error => IsAboutGoal(error.Field) || UploadFields.Contains(error.Field)))
+        // The step may still provide a metric's goal or an argument, and its path may have parts that a server would refuse.
+        var hasStep = draft.IsGiven(PythonStepFields.Path);
+        var lasting = file.Errors.Where(error => !IsAboutGoal(error.Field) && !UploadFields.Contains(error.Field));
+        if (lasting.Any(error => !hasStep || !BareNames.MayExplain(error)))
         {
             return draft;
         }
@@ -63,6 +65,11 @@ internal static class CodePacker
                 {
                     Errors = [.. draft.Errors, file.Locate(SplitField(answer.Error!, field))],
                 };
+        }
+
+        if (hasStep)
+        {
+            SweepTrust.AcceptArguments(draft.Resolve().Spec); // bare names have become arguments
         }
 
         return draft;

@@ -71,16 +71,6 @@ internal static class PythonStepGoals
         }
     }
 
-    private static CodeBundle? FindBundle(SweepSpec spec)
-    {
-        var path = PythonStepFields.ListSteps(spec).Select(step => BundleStore.Find(step.Value)).FirstOrDefault();
-        try
-        {
-            return path is null ? null : CodeBundle.Read(path);
-        }
-        catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
-        {
-            return null; // the command reports this when it opens or sends the bundle
-        }
-    }
+    private static CodeBundle? FindBundle(SweepSpec spec) =>
+        PythonStepFields.ListSteps(spec).Select(step => BundleStore.FindDescription(step.Value)).FirstOrDefault();
 }

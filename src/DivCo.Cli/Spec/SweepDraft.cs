@@ -80,6 +80,13 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             given = given.Without(Spec, Parameters, path);
         }
 
+        // Both set the length of the training.
+        string[] lengths = [EpochFields.Path, "steps"];
+        if (lengths.Any(path => changes.At(TrialKeys(path))?.IsNull() == false))
+        {
+            given = Remove(given, lengths);
+        }
+
         // A new dictionary also replaces the fixed values for single keys of the old one.
         var replaced =
             from changed in changes.At(TrialKeys("")).ListValues()
@@ -118,7 +125,8 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
     private SweepFile Combine(YamlTree? suggested)
     {
         // A null removes a field. But in a file, a key without a value is a mistake.
-        var merged = suggested.Merge(Given!);
+        var bare = BareNames.Qualify(Given!, BareNames.ListArguments(Given!, PackedSteps));
+        var merged = suggested.Merge(bare.Settings);
         var settings = merged.WithoutAll(value => value.IsNull() && value.Place.Kind != PlaceKind.File);
         var misspelledRemovals = SweepFile.FindUnknownKeys(merged).Except(SweepFile.FindUnknownKeys(settings));
         List<Finding> errors = [.. Errors, .. misspelledRemovals];
@@ -131,7 +139,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
                 .ToList();
             if (unfit.Count == 0)
             {
-                return file with { Suggestions = suggestions };
+                return file.With(bare.Errors, bare.Warnings) with { Suggestions = suggestions, BareNames = bare.Searched };
             }
 
             settings = Remove(settings, unfit);
@@ -163,6 +171,11 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         if (IsGiven(PythonStepFields.Path))
         {
             suggested = Remove(suggested, ["optimizer", "evaluation", "checkpoint"]);
+        }
+
+        if (IsGiven(EpochFields.Path))
+        {
+            suggested = suggested.Without(TrialKeys("steps"));
         }
 
         // The suggested rates of single networks would come before the user's rate for all of them.

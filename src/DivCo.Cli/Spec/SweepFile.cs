@@ -38,6 +38,9 @@ internal sealed record SweepFile(
     /// <summary>The facts by which the sweep's steps are compared with those of an earlier call. Null for a built-in task, and before the check.</summary>
     public StepObservations? Observations { get; init; }
 
+    /// <summary>The searched arguments of the step that the user has named without <c>arguments</c>.</summary>
+    public IReadOnlyList<string> BareNames { get; init; } = [];
+
     internal const string ApiVersion = "divco/v1";
     internal const string Kind = "Sweep";
 

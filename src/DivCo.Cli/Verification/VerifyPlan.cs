@@ -53,8 +53,11 @@ internal static class VerifyPlan
     }
 
     /// <summary>Returns the number of steps of each run: as many as the user asked for, but not more than the trial has.</summary>
-    public static int Steps(SweepSpec spec, int asked) =>
-        spec.Trial is { HasSteps: true } trial ? Math.Min(asked, trial.Steps) : asked;
+    public static int Steps(SweepSpec spec, int asked)
+    {
+        var given = EpochFields.AreSet(spec) ? CheckedTrials.Select(SweepDefaults.Apply(spec)).First() : spec.Trial;
+        return given is { HasSteps: true } trial ? Math.Min(asked, trial.Steps) : asked;
+    }
 
     /// <summary>
     /// Plans a run for each worker count, and a run that stops halfway and resumes with another worker count. If <paramref name="kill"/> is true,

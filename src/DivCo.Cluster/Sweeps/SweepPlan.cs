@@ -285,8 +285,16 @@ internal static class SweepPlan
         trial.Resolved ?? SweepDefaults.Resolve(spec, trial.Parameters.Fields);
 
     /// <summary>Returns the step at which the trial ends.</summary>
-    public static int GetLastStep(SweepSpec spec, TrialRecord trial) =>
-        trial.Parameters.Fields.TryGetValue("steps", out var drawn) ? (int)drawn.NumberValue : spec.Trial.Steps;
+    public static int GetLastStep(SweepSpec spec, TrialRecord trial)
+    {
+        if (trial.Parameters.Fields.TryGetValue("steps", out var drawn))
+        {
+            return (int)drawn.NumberValue;
+        }
+
+        // With epochs, the steps may depend on searched fields.
+        return spec.Trial.HasSteps || !EpochFields.AreSet(spec) ? spec.Trial.Steps : Resolve(spec, trial).Steps;
+    }
 
     private static bool IsDecision(TrialRecord before, TrialRecord after) =>
         before.Run != after.Run

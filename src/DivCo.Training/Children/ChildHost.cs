@@ -8,6 +8,9 @@ namespace DivCo.Training.Children;
 /// <param name="HardwareClass">The device's class for steps in Python.</param>
 public sealed record ChildHost(string HardwareClass)
 {
+    /// <summary>The limit of <c>resources.dataloader_workers</c>.</summary>
+    internal const int MostDataloaderWorkers = 64;
+
     /// <summary>UUID of the GPU. Null for a CPU thread.</summary>
     public Guid? Gpu { get; init; }
 
@@ -21,6 +24,9 @@ public sealed record ChildHost(string HardwareClass)
 
     /// <summary>Number of processes that read the step's own Dataset.</summary>
     public int DataloaderWorkers { get; init; } = 1;
+
+    /// <summary>True if that number is only a default, so that the <c>num_workers</c> of a DataLoader comes first.</summary>
+    public bool PrefersNumWorkers { get; init; }
 
     /// <summary>The results folder, near which a step without a sweep finds its moved project. Null if there is none.</summary>
     public string? Results { get; init; }

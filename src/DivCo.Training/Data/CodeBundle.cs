@@ -40,6 +40,9 @@ public sealed record CodeBundle(
     /// <summary>False for a class or a function, whose call may still set other goals.</summary>
     public bool IsConstructed { get; init; } = true;
 
+    /// <summary>The names of the arguments that a step's class or function declares.</summary>
+    public IReadOnlyList<string> Arguments { get; init; } = [];
+
     [JsonIgnore]
     public StepGoals Goals => new(Directions, Metric);
 

@@ -24,7 +24,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     private CheckpointResults? _results;
     private long _loadedUpdates = -1;
 
-    public TrainingConfig Config => config;
+    /// <remarks>In a check, the step's own data may still change its steps and its batch size.</remarks>
+    public TrainingConfig Config { get; private protected set; } = config;
 
     /// <summary>The training data. Null if a user's step reads its own Dataset.</summary>
     public abstract Dataset? Dataset { get; }
@@ -61,12 +62,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     }
 
     /// <summary>False if the user has given up the promise, so that even the workers' states may differ.</summary>
-    internal bool PromisesEqualBits => config.Step?.IsExact != false;
+    internal bool PromisesEqualBits => Config.Step?.IsExact != false;
 
     public bool IsBetweenSteps => Updates % UpdatesPerStep == 0;
 
     /// <summary>The step after which a kept start is measured at the latest. It's the first one after which the training reads its losses.</summary>
-    public int StartKeptUntil => Math.Min(SkipLimit.CheckEvery, Math.Min(config.ReportEvery, config.CheckpointEvery));
+    public int StartKeptUntil => Math.Min(SkipLimit.CheckEvery, Math.Min(Config.ReportEvery, Config.CheckpointEvery));
 
     /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
     internal bool IsLoaded => _loadedUpdates == Updates;
@@ -159,7 +160,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
         _loadedUpdates = Updates;
         Loaded = new(path, acceptsInexact);
-        var hasLostState = HasUnsavedState && Step < config.Steps;
+        var hasLostState = HasUnsavedState && Step < Config.Steps;
         IsInexact = manifest.Inexact == true || !ComputesAlike(manifest) || change is not null || hasLostState;
         RecentReports = [];
         UnsavedTime = TimeSpan.Zero;
@@ -276,7 +277,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Returns the name of each row in the whole batch of a step, such as its file.</summary>
     /// <param name="step">Counted from 1.</param>
     internal virtual IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
-        BatchSource.NameRows(Dataset!, config, step - 1);
+        BatchSource.NameRows(Dataset!, Config, step - 1);
 
     /// <summary>Finds out why an update was skipped, with <see cref="SkipExperiments"/>. Call it between two steps. The state stays the same.</summary>
     internal abstract Finding Examine(SkippedUpdate skip, Deadline deadline);
@@ -292,10 +293,10 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Returns the learning rates, by the places where the user sets them. Doesn't wait for the device.</summary>
     internal virtual IReadOnlyDictionary<string, double> ListRates() =>
-        config
-            .Optimizers.Where(network => network.Value.LearningRate != config.Optimizer.LearningRate)
+        Config
+            .Optimizers.Where(network => network.Value.LearningRate != Config.Optimizer.LearningRate)
             .Select(network => KeyValuePair.Create($"optimizers.{network.Key}.lr", network.Value.LearningRate))
-            .Prepend(KeyValuePair.Create("optimizer.lr", config.Optimizer.LearningRate))
+            .Prepend(KeyValuePair.Create("optimizer.lr", Config.Optimizer.LearningRate))
             .ToDictionary();
 
     /// <summary>Copies the state for a checkpoint. Call it between two steps.</summary>

@@ -63,7 +63,7 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
             differs("its Dataset has other rows than in the training");
         }
 
-        using var batches = PythonStepBatches.Create(config, dataset: null, python, host.DataloaderWorkers);
+        using var batches = PythonStepBatches.Create(config, dataset: null, python);
         var shards = Enumerable.Range(0, config.DataShards).SelectMany(shard => batches.Get(step - 1, shard));
         var names = python.Child.Call(
             new DatasetRole.WriteBatches(file.SafeFileHandle, [.. shards.Cast<DatasetBatch>()])

@@ -121,6 +121,7 @@ internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> 
             var trial = config.Spec.Clone();
             trial.Checkpoint = null;
             trial.Evaluation = null;
+            trial.Loader = null;
             var rehearsal = Format(trial);
 
             trial.ClearOrigin();
@@ -130,7 +131,8 @@ internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> 
                 optimizer.ClearLr();
             }
 
-            return new($"{host.HardwareClass} {host.DataloaderWorkers} {dataset?.Sha256} {Format(trial)}", rehearsal);
+            var loaders = $"{host.DataloaderWorkers} {host.PrefersNumWorkers}";
+            return new($"{host.HardwareClass} {loaders} {dataset?.Sha256} {Format(trial)}", rehearsal);
         }
 
         private static string Format(TrialSpec trial) => SweepDocument.Write(new SweepSpec { Trial = trial });

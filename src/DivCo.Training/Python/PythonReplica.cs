@@ -1,5 +1,6 @@
 using System.Text.Json;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
@@ -40,6 +41,7 @@ public sealed class PythonReplica : Replica
         _host = host;
         _state = Start(cancel);
         _fingerprint = _state.Fingerprint;
+        Config = _state.Config;
     }
 
     public override Dataset? Dataset { get; }
@@ -62,6 +64,9 @@ public sealed class PythonReplica : Replica
 
     /// <summary>True if a <c>batch_sampler</c> chooses the rows, whatever <c>batch_size</c> says.</summary>
     public bool HasSampler => _state.Definition.Rows is { HasSampler: true };
+
+    /// <inheritdoc cref="PythonStepData.Loader"/>
+    public LoaderSpec? Loader => PythonStepLoader.Describe(Config.Spec, _state.Definition.Rows);
 
     public override long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
 
@@ -511,6 +516,14 @@ public sealed class PythonReplica : Replica
     {
         var rows = CountText.Format(Config.MicroBatchRows, "row");
         var call = IsIteration ? "iteration" : "update";
+        if (_state.Definition.Rows?.Loader is { } loader)
+        {
+            var size = CountText.Format(loader.BatchSize, "row");
+            var source = loader.IsDistributed ? "its rank's batches, as under torchrun" : "the next batch";
+            var shared = Config.MicroBatches > 1 ? $"; a step takes {Config.MicroBatches}, and each shard gets {source}" : "";
+            return $"each {call} sees one batch of the DataLoader, with {size}{shared}";
+        }
+
         if (HasSampler)
         {
             var fields = Config.Accumulation > 1 ? "shards.data x gradient_accumulation" : "shards.data";

@@ -55,7 +55,6 @@ internal sealed class PythonState : IDisposable
         CancellationToken cancel
     )
     {
-        Config = config;
         _isAudited = config.Step!.IsExact && host.Recording is null;
         _sharesCopies = host.Gpu is not null;
         Copies = host.Copies ?? new();
@@ -65,10 +64,12 @@ internal sealed class PythonState : IDisposable
             using var ready = seat is null ? CheckedStep.Take(config, dataset, host) : null;
             Python = Own(ready?.Python ?? PythonStep.Open(config, host, seat, loadsData: true, cancel));
             using var onCancel = cancel.Register(Group.Kill);
+            config = PythonStepLoader.Complete(config, Definition.Rows);
+            Config = config;
             host.Opened(Definition.IsIteration ? StepForm.Iteration : StepForm.Updates);
             DataWarnings = PythonStepData.CheckRanges(Python, dataset);
             Schedule = new PythonStepSchedule(Definition, Python.Settings, Timeline.Empty);
-            Batches = Own(PythonStepBatches.Create(config, dataset, Python, host.DataloaderWorkers));
+            Batches = Own(PythonStepBatches.Create(config, dataset, Python));
             Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
             Changes = Own(new SharedFile());
             if (ready is null)
@@ -362,6 +363,7 @@ internal sealed class PythonState : IDisposable
             FirstProof = proof is null && Config.Step!.IsExact ? PythonStepOutline.ListParts(Probe.Proof) : null,
             Carried = Python.Carried,
             Row = Probe.Row,
+            Form = Probe.Form,
             Inputs = Inputs,
             Attributes = listed.Attributes,
             Numbers = Definition.ListNumbers(),

@@ -39,6 +39,9 @@ internal sealed class PythonStep : IDisposable
     /// <summary>Null unless the step is known to carry unsaved state.</summary>
     public CarriedState? Carried { get; private set; }
 
+    /// <summary>The form of the training's batches, for a step whose own Dataset may be unopened. Null for dictionaries.</summary>
+    public BatchForm? Form { get; set; }
+
     /// <summary>Starts a child, and runs the user's code there until the step exists.</summary>
     /// <param name="loadsData">False to leave the step's own Dataset unopened.</param>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
@@ -94,7 +97,11 @@ internal sealed class PythonStep : IDisposable
             group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
             group.Join();
             int? loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.DataloaderWorkers : null;
-            var definitions = group.CallAll(_ => CreateRequest(config, bundle.Handle, host.Device, loaders));
+            var request = CreateRequest(config, bundle.Handle, host.Device, loaders) with
+            {
+                PrefersNumWorkers = host.PrefersNumWorkers,
+            };
+            var definitions = group.CallAll(_ => request);
             var definition = definitions[0];
             new PythonStepFit(definition).CheckShards(definitions, config.Step.IsExact);
             if (known.FindRefusal([.. group.Children.SelectMany(ListReads)]) is { } refusal)
@@ -102,7 +109,8 @@ internal sealed class PythonStep : IDisposable
                 throw ChildException.Missing(refusal);
             }
 
-            return new(group, host, definition, new PythonStepFit(definition).ReadSettings(config))
+            var complete = PythonStepLoader.Complete(config, definition.Rows);
+            return new(group, host, definition, new PythonStepFit(definition).ReadSettings(complete))
             {
                 _bundle = bundle,
             };
@@ -134,7 +142,7 @@ internal sealed class PythonStep : IDisposable
         return new(
             bundle,
             arguments,
-            PythonStepSettings.ListNumbers(config.Spec),
+            PythonStepSettings.ListNumbers(PythonStepFields.MoveWeightToNumber(config.Spec)), // a step ignores those that it lacks
             config.Seed,
             config.DataShards,
             config.Accumulation,

@@ -25,7 +25,7 @@ internal abstract class PythonStepBatches : IDisposable
 
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <exception cref="TrainingConfigException">The data have fewer rows than one batch.</exception>
-    public static PythonStepBatches Create(TrainingConfig config, Dataset? dataset, PythonStep step, int loaders)
+    public static PythonStepBatches Create(TrainingConfig config, Dataset? dataset, PythonStep step)
     {
         if (dataset is not null)
         {
@@ -33,6 +33,7 @@ internal abstract class PythonStepBatches : IDisposable
         }
 
         var rows = step.Definition.Rows ?? throw step.Child.Reject("it describes no Dataset");
+        var loaders = step.Definition.DataloaderWorkers;
         return rows.HasSampler ? new Sampled(config, step, loaders) : new Shuffled(config, rows.Count, loaders);
     }
 

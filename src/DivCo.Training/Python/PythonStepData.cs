@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Settings;
@@ -8,7 +9,8 @@ namespace DivCo.Training.Python;
 /// <summary>The check of a step's data.</summary>
 /// <param name="Survey">A sample of the step's own Dataset.</param>
 /// <param name="Warnings">Lines about values that don't quite fit the step's attribute <c>ranges</c>.</param>
-public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> Warnings)
+/// <param name="Loader">The trial's fields below <c>loader</c>. Null if it needs none.</param>
+public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> Warnings, LoaderSpec? Loader)
 {
     private const string BadRowAdvice = "; fix the data, and the trial can go on from its last checkpoint";
 

@@ -17,9 +17,10 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
     /// <exception cref="TrainingConfigException">Something doesn't fit. The message has a line for each error.</exception>
     public PythonStepSettings ReadSettings(TrainingConfig config)
     {
+        var trial = PreferNumber(config.Spec);
         if (step.IsIteration)
         {
-            ThrowIfAny(FindUnusedByIteration(config.Spec));
+            ThrowIfAny(FindUnusedByIteration(trial));
         }
 
         var values = step.Defaults.ToDictionary(setting => setting.Key, setting => ToValue(setting.Value));
@@ -33,13 +34,13 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
 
         networks = networks with { Defaults = ParameterPath.With(new TrialSpec(), values) };
         var numberErrors =
-            from given in ListGiven(config.Spec)
+            from given in ListGiven(trial)
             let error = FindUnknownNumber(given.Path)
             where error is not null
             select $"trial.{given.Field}: {error}.";
-        var optimizerErrors = networks.Check(config.Spec).Select(found => $"trial.{found.Path}: {found.Error}.");
+        var optimizerErrors = networks.Check(trial).Select(found => $"trial.{found.Path}: {found.Error}.");
         ThrowIfAny(numberErrors.Concat(optimizerErrors));
-        return new PythonStepSettings(config.Spec, networks);
+        return new PythonStepSettings(trial, networks);
     }
 
     /// <summary>Checks that each weight that the trial sets belongs to a term.</summary>
@@ -52,7 +53,7 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
         var full = terms.SelectMany(update => update.Value.Select(term => $"{update.Key}_{term}"));
         var advice = plain.Count > 0 ? $"use one of {string.Join(", ", plain)}" : "remove it";
         ThrowIfAny(
-            from given in ListGiven(trial)
+            from given in ListGiven(PreferNumber(trial))
             where given.Path.StartsWith(Group, StringComparison.Ordinal)
             let term = given.Path[Group.Length..]
             where !plain.Contains(term) && !full.Contains(term)
@@ -71,7 +72,7 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
             if (isExact ? other.Rows != step.Rows : other.Rows?.Count != step.Rows?.Count)
             {
                 throw new TrainingConfigException(
-                    $"trial.step: shard {shard} has other rows than shard 0. divco deals out the batches, so give all shards the whole Dataset, without a DistributedSampler."
+                    $"trial.step: shard {shard} has other rows than shard 0. Give all shards the whole Dataset, and a sampler that is the same apart from its attribute rank, such as DistributedSampler."
                 );
             }
 
@@ -103,7 +104,7 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
         foreach (var field in ParameterPath.In(trial))
         {
             var path = PythonStepFields.Shorthands.GetValueOrDefault(field, field);
-            var name = path.Split('.')[^1];
+            var name = field.Split('.')[^1];
             var argument = $"give the step's __init__ an argument, and set arguments.{name}";
             var fix = ParameterPath.Get(trial, field) switch
             {
@@ -133,6 +134,9 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
             throw new TrainingConfigException(string.Join('\n', lines));
         }
     }
+
+    private TrialSpec PreferNumber(TrialSpec trial) =>
+        step.ListNumbers().ContainsKey(PythonStepFields.ContrastWeight) ? PythonStepFields.MoveWeightToNumber(trial) : trial;
 
     private IEnumerable<string> ListDefaults(string group) =>
         step
@@ -164,7 +168,9 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
         var isPossible = step.Updates.All(update =>
             update is { Every: > 0, Start: >= 0, Weights: > 0, Length: > 0 and <= MaxLength }
         );
-        if (!isPossible || step.Rows is { Count: <= 0 } or { HeldOut: < 0 })
+        var hasLoader = step.Rows?.Loader is null or { BatchSize: > 0, EpochRows: null or > 0 };
+        var hasLoaders = step.DataloaderWorkers is >= 0 and <= ChildHost.MostDataloaderWorkers;
+        if (!isPossible || !hasLoader || !hasLoaders || step.Rows is { Count: <= 0 } or { HeldOut: < 0 })
         {
             yield return "its description has impossible numbers";
         }

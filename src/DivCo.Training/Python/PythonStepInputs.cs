@@ -38,7 +38,8 @@ public static class PythonStepInputs
         if (step.Definition.Rows is not null)
         {
             var survey = PythonStepData.CheckRows(step, config, limit);
-            checkedData(new(survey, PythonStepData.CheckRanges(step, dataset: null)));
+            var loader = PythonStepLoader.Describe(config.Spec, step.Definition.Rows);
+            checkedData(new(survey, PythonStepData.CheckRanges(step, dataset: null), loader));
         }
 
         return Observe(step, config, ListOfTrial(step, withWeights: false));
@@ -170,7 +171,7 @@ public static class PythonStepInputs
         [
             config.Spec.Step,
             config.Step!.Arguments.Select(argument => $"{argument}").Order(StringComparer.Ordinal),
-            PythonStepSettings.ListNumbers(config.Spec),
+            PythonStepSettings.ListNumbers(PythonStepFields.MoveWeightToNumber(config.Spec)),
             config.Seed,
             config.Precision,
             config.BatchSize,

@@ -49,6 +49,9 @@ internal sealed record PythonStepOutline(
     /// <summary>The tensors of a row of the first batch. With them, tiles and ONNX files need no data.</summary>
     public IReadOnlyList<TensorForm> Row { get; init; } = [];
 
+    /// <summary>The form in which the step has got that batch. Null for a dictionary.</summary>
+    public BatchForm? Form { get; init; }
+
     /// <summary>Describes the attributes that the step was built with, so that loading can compare another module's. Only Python reads the values.</summary>
     public IReadOnlyDictionary<string, JsonElement> Attributes { get; init; } = new Dictionary<string, JsonElement>();
 

@@ -11,6 +11,8 @@ public static class SettingChanges
     private static readonly string[] _besideTraining =
     [
         "steps",
+        EpochFields.Path,
+        EpochFields.LoaderGroup,
         "checkpoint",
         "evaluation",
         "metrics",

@@ -38,7 +38,7 @@ from torch.utils._pytree import tree_leaves
 from divco._client.restoring_modules import borrow
 from divco._client.weights import FACTS, Export, read_facts
 from divco._core import switches
-from divco._core.batch import create_batch
+from divco._core.batch import create_batch, read_form
 from divco._core.tensors import TYPES
 from divco._program import Json
 from divco._state import descriptions
@@ -143,7 +143,7 @@ def _export_step(folder: pathlib.Path, step: nn.Module, trust_code: bool) -> lis
     export = Export(folder, str(folder), trust_code)
     with borrow(step), export.load([step], networks={}, searched={}):
         with borrow(step):
-            uses = _watch_sample(step.eval(), export.facts["row"])
+            uses = _watch_sample(step.eval(), export.facts["row"], export.facts.get("form"))
         for name, use in uses.items():
             with borrow(use.network):
                 use.network.eval().load_state_dict(use.weights)
@@ -151,7 +151,7 @@ def _export_step(folder: pathlib.Path, step: nn.Module, trust_code: bool) -> lis
     return [folder / f"{name}.onnx" for name in uses]
 
 
-def _watch_sample(step: nn.Module, row: list[Json]) -> dict[str, _Use]:
+def _watch_sample(step: nn.Module, row: list[Json], form: Any) -> dict[str, _Use]:
     """Returns the first call from `sample` of each outermost module with weights, by the module's path."""
     advice = "call divco.onnx.export_network(network, inputs, file) after load_into"
     calls = {}
@@ -174,7 +174,8 @@ def _watch_sample(step: nn.Module, row: list[Json]) -> dict[str, _Use]:
                 hooks.enter_context(module.register_forward_pre_hook(functools.partial(enter, name), with_kwargs=True))
                 hooks.enter_context(module.register_forward_hook(leave))
         if (sample := getattr(step, "sample", None)) is not None:
-            sample(create_batch({entry["name"]: _create_example(entry) for entry in row}, 0))
+            examples = {entry["name"]: _create_example(entry) for entry in row}
+            sample(create_batch({**examples, **read_form(form)}, 0))
     if not calls:
         raise ValueError(f"{type(step).__name__} has no method sample that calls a network; {advice}")
     return calls

@@ -267,7 +267,7 @@ public sealed class SweepFileTests
     /// <summary>Field names that users know from other tools, and fields in the wrong group.</summary>
     [Theory]
     [InlineData("    batch_size: 64", "    learning_rate: 1e-3", "trial.learning_rate:", "trial.optimizer.lr", "Adam")]
-    [InlineData("    batch_size: 64", "    epochs: 3", "trial.epochs:", "trial.steps", "epoch")]
+    [InlineData("    batch_size: 64", "    max_epochs: 3", "trial.max_epochs:", "epochs")]
     [InlineData("  seed: 42", "  gpus: 2", "gpus:", "resources.workers", "Devices")]
     [InlineData("  seed: 42", "  batch_size: 32", "batch_size:", "trial.batch_size")]
     [InlineData("    batch_size: 64", "    dropout: 0.5", "trial.dropout:", "'divco explain trial'")]

@@ -65,6 +65,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <returns>The sweep file, with the errors, the warnings and the summary of its steps.</returns>
     public async Task<SweepFile> RunAsync(SweepFile file)
     {
+        file = await CountImagesAsync(file, cancel);
         if (file.Errors.Count > 0)
         {
             return file;
@@ -80,7 +81,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <param name="file">A sweep without errors.</param>
     public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, CancellationToken cancel)
     {
-        if (TrainingWay.Of(file.Spec) != TrainingWay.Python)
+        file = await CountImagesAsync(file, cancel);
+        if (file.Errors.Count > 0 || TrainingWay.Of(file.Spec) != TrainingWay.Python)
         {
             return file;
         }
@@ -112,6 +114,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             return [$"its {Path.GetFileName(earlier.Reads)}, which can't be compared"];
         }
     }
+
+    private static async Task<SweepFile> CountImagesAsync(SweepFile file, CancellationToken cancel) =>
+        file.Errors.Count == 0 && EpochFields.LackRows(file.Spec)
+            ? await Computation.RunAsync(() => LoaderCheck.CountImages(file), cancel)
+            : file;
 
     private static List<TrialSpec> SelectTrials(SweepFile file) =>
         [.. CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step)];
@@ -153,6 +160,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
         void AddData(PythonStepData data)
         {
+            file = LoaderCheck.Apply(file, trial, data.Loader);
             file = file with { DatasetSurvey = file.DatasetSurvey ?? data.Survey };
             file = file.With([], data.Warnings.Select(warning => new Violation(field, warning)));
         }
@@ -216,7 +224,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
     private static IEnumerable<Violation> CheckSampler(SweepSpec spec, Rehearsal rehearsal)
     {
-        if (rehearsal.HasSampler && spec.Parameters.ContainsKey("batch_size"))
+        if (rehearsal is { HasSampler: true, Loader: null } && spec.Parameters.ContainsKey("batch_size"))
         {
             yield return new(
                 "parameters.batch_size",
@@ -260,6 +268,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 Printed = IsThorough ? terminal.WriteRemark : Keep,
                 Remarked = remark => file = file.With([], [new(field, remark)]),
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, deviceCount),
+                PrefersNumWorkers = !resources.HasDataloaderWorkers,
                 Results = Results is null ? null : Path.GetFullPath(Results),
                 Kill = deadline.Kill,
                 Monitor = deadline.Monitor,
@@ -271,6 +280,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 rehearsal.Memory.ThrowIfAbove(HostMemory.JobBytes, workers, StepMemory.UsesGrpc(resources));
             }
 
+            file = LoaderCheck.Apply(file, trial, rehearsal.Loader);
             file = AddObservations(file, rehearsal.Observations, rehearsal.Goals);
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
@@ -359,6 +369,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             survey,
             samples.Passes ?? CheckpointSteps.AssumedPasses,
             replica.HasSampler,
+            replica.Loader,
             observations,
             goals,
             replica.Memory
@@ -391,6 +402,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         DataSurvey? Survey,
         int Passes,
         bool HasSampler,
+        LoaderSpec? Loader,
         StepObservations Observations,
         StepGoals Goals,
         StepMemory Memory

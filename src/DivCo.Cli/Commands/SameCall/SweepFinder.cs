@@ -141,7 +141,13 @@ internal sealed class SweepFinder(
     /// <summary>Returns true if a sweep has trained more steps than a call asks for.</summary>
     private static bool IsBeyond(RecordedSweep old, SweepSpec given)
     {
-        var steps = SweepDefaults.Apply(given).Trial.Steps;
+        var spec = SweepDefaults.Apply(given);
+        if (EpochFields.AreSet(spec))
+        {
+            return old.Sweep.Status.Trials.Any(trial => trial.Step > SweepDefaults.Resolve(spec, trial.Parameters).Steps);
+        }
+
+        var steps = spec.Trial.Steps;
         return steps < old.Sweep.Spec.Trial.Steps && old.Sweep.Status.Trials.Any(trial => trial.Step > steps);
     }
 
@@ -150,7 +156,7 @@ internal sealed class SweepFinder(
         var status = old.Sweep.Status;
         var spec = source.Continue(file, old);
         var changes = ListChanges(old.Sweep.Spec, spec, origin);
-        var conflicts = changes.FindAll(one => !one.KeepsTrials || (one.Field == "trial.steps" && IsBeyond(old, spec)));
+        var conflicts = changes.FindAll(one => !one.KeepsTrials || (one.Field is "trial.steps" or "trial.epochs" && IsBeyond(old, spec)));
 
         // After a kill, the summary may lack trials that have a checkpoint.
         var hasCheckpoint =

@@ -48,6 +48,7 @@ internal sealed class LocalPython : LocalRuntime
             {
                 Gpu = gpu?.Id,
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, devices: 1),
+                PrefersNumWorkers = !resources.HasDataloaderWorkers,
                 Recording = recording,
                 Shards = shards,
                 Kill = cancel,

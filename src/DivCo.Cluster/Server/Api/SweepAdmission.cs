@@ -34,7 +34,7 @@ internal sealed class SweepAdmission(
     /// <exception cref="RpcException">A check failed.</exception>
     public async Task<SweepSpec> Check(string id, SweepSpec spec, Sweep? existing, ServerCallContext context)
     {
-        Refuse(SweepSpecRules.Check(spec));
+        Refuse([.. SweepSpecRules.Check(spec), .. EpochFields.CheckCounted(spec)]);
         var call = existing is null ? null : SweepCall.Read(options.GetSweepFolder(id));
         Refuse(options.CheckCode(call?.Locate(spec) ?? spec));
         await CheckDevices(spec);

@@ -125,6 +125,7 @@ internal sealed class PythonTrial(
                 isGpu: Owner.Gpu is not null,
                 Options.Devices.Count
             ),
+            PrefersNumWorkers = !Resources.HasDataloaderWorkers,
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
             FoundCarriedState = remark => Deliver(Grain.ReportCarriedState(remark)),
             Remarked = remark => Deliver(Grain.ReportRemark(remark)),

@@ -30,6 +30,9 @@ internal sealed record PythonStepDefinition(
     /// <summary>The lowest and the highest value that the step expects in tensors of its data, by their names.</summary>
     public IReadOnlyDictionary<string, double[]> Ranges { get; init; } = new Dictionary<string, double[]>();
 
+    /// <summary>Number of processes that read the step's own Dataset.</summary>
+    public int DataloaderWorkers { get; init; }
+
     /// <summary>Returns the versions as one line, which is short enough for a trial's record.</summary>
     public string DescribeVersions()
     {
@@ -82,4 +85,11 @@ internal sealed record UpdateDefinition(
 /// <param name="HeldOut">Number of held-out rows.</param>
 /// <param name="HasSampler">True if a <c>batch_sampler</c> chooses the rows of each shard.</param>
 /// <param name="Fingerprint">A checksum of these numbers, the sampler's first batches and a few fixed rows.</param>
-internal sealed record RowsDefinition(int Count, int HeldOut, bool HasSampler, string Fingerprint);
+/// <param name="Loader">Null unless the training rows come in a DataLoader.</param>
+internal sealed record RowsDefinition(int Count, int HeldOut, bool HasSampler, string Fingerprint, LoaderDefinition? Loader);
+
+/// <summary>The user's DataLoader for the training.</summary>
+/// <param name="BatchSize">Number of rows in a shard's batch. For the user's own <c>batch_sampler</c>, that of its first one.</param>
+/// <param name="EpochRows">Number of rows that all shards together draw in an epoch. Null if the sampler has no length.</param>
+/// <param name="IsDistributed">True if the sampler splits the rows among the shards.</param>
+internal sealed record LoaderDefinition(int BatchSize, int? EpochRows, bool DropsLast, bool IsDistributed);

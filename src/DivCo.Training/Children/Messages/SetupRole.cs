@@ -31,6 +31,7 @@ internal static class SetupRole
     /// <param name="Accumulation">Number of micro-batches in each shard.</param>
     /// <param name="BatchRows">Number of rows in a micro-batch.</param>
     /// <param name="DataloaderWorkers">Number of processes that read the step's own Dataset. Null to leave it unopened.</param>
+    /// <param name="PrefersNumWorkers">True if a DataLoader's <c>num_workers</c> takes the place of that number.</param>
     public sealed record Open(
         SafeFileHandle BundleFile,
         IReadOnlyDictionary<string, JsonElement> Arguments,
@@ -44,7 +45,8 @@ internal static class SetupRole
         bool IsExact,
         ChildDevice Device,
         int? DataloaderWorkers,
-        int? CudnnWorkspaceMib
+        int? CudnnWorkspaceMib,
+        bool PrefersNumWorkers = false
     ) : ChildRequest<PythonStepDefinition>, IReplayed;
 
     /// <summary>Returns the files and environment variables that the step has read so far.</summary>
@@ -79,13 +81,15 @@ internal static class SetupRole
     /// <param name="OptimizerFile">Its other file. Null if that has no state of the model.</param>
     /// <param name="Frozen">The checksums of the tensors that the training hasn't changed. The file may lack them.</param>
     /// <param name="Lost">The <see cref="CarriedState.Names"/> of the trial. The child refuses samples and metrics that read such state.</param>
+    /// <param name="Form">The form in which the step gets rows that the server sends. Null for dictionaries.</param>
     public sealed record BeginSampling(
         SafeFileHandle? WeightsFile,
         SafeFileHandle? OptimizerFile,
         StateEntries Entries,
         IReadOnlyDictionary<string, string> Frozen,
         IReadOnlyList<string> Lost,
-        int Step
+        int Step,
+        BatchForm? Form
     ) : ChildRequest;
 
     /// <summary>Gives the step its own state back. Fails if its checksum has changed.</summary>

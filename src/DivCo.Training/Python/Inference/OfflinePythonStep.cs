@@ -45,6 +45,7 @@ public sealed class OfflinePythonStep : IDisposable
         try
         {
             _step = PythonStep.Open(config, host, loadsData, host.Kill);
+            _step.Form = outline.Form;
         }
         catch
         {

@@ -69,10 +69,12 @@ public sealed partial record PythonStepExport(
             Trust.TryAddForUser(new(StateFile, $"exported {Convert.ToHexStringLower(SHA256.HashData(state))}"));
         }
 
+        var hasWeight = outline.Numbers.ContainsKey(PythonStepFields.ContrastWeight);
         var facts = new Facts(
-            PythonStepSettings.ListNumbers(config.Spec),
+            PythonStepSettings.ListNumbers(hasWeight ? PythonStepFields.MoveWeightToNumber(config.Spec) : config.Spec),
             outline.Numbers,
             outline.Row,
+            outline.Form,
             Changed: names.FindAll(name => parts[name].Any(part => !outline.Frozen.ContainsKey(part.Tensor.Name))),
             Frozen: ListLeftOut(outline, weights),
             outline.Carried?.Clean(),
@@ -213,6 +215,7 @@ public sealed partial record PythonStepExport(
         IReadOnlyDictionary<string, double> Numbers,
         IReadOnlyDictionary<string, JsonElement> DefaultNumbers,
         IReadOnlyList<TensorForm> Row,
+        BatchForm? Form,
         IReadOnlyList<string> Changed,
         IReadOnlyDictionary<string, string> Frozen,
         CarriedState? Carried,

@@ -54,7 +54,7 @@ public sealed class PythonStepSampler : Sampler
     {
         using var loan = step.Borrow(options.Abort);
         using var messages = new SamplingMessages(step.Child);
-        messages.Begin(checkpoint, step.Carried);
+        messages.Begin(checkpoint, step.Carried, step.Form);
         try
         {
             var result = use(new PythonStepSampler(messages, options));

@@ -24,8 +24,9 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
     /// <summary>Pauses the step's training until <see cref="End"/>.</summary>
     /// <param name="checkpoint">Null for a check before the training.</param>
     /// <param name="carried">Null unless the trial is known to carry state that its checkpoints lack.</param>
+    /// <param name="form">The form for rows that the server sends. Null for dictionaries.</param>
     /// <exception cref="CheckpointException">The optimizer's file has state of the model, but is missing or damaged.</exception>
-    public void Begin(PythonStepCheckpoint? checkpoint, CarriedState? carried)
+    public void Begin(PythonStepCheckpoint? checkpoint, CarriedState? carried, BatchForm? form)
     {
         using var optimizer = checkpoint?.OpenOptimizer();
         child.Call(
@@ -35,7 +36,8 @@ internal sealed class SamplingMessages(PythonChild child) : IDisposable
                 new(checkpoint?.Weights.Entries ?? [], optimizer?.Entries ?? []),
                 checkpoint?.Frozen ?? new Dictionary<string, string>(),
                 carried?.Names ?? [],
-                checkpoint?.Step ?? 0
+                checkpoint?.Step ?? 0,
+                form
             )
         );
     }

@@ -47,10 +47,8 @@ public sealed record TrainingConfig
         "batch_size",
         "Conditions per step, over all shards and workers.",
         Min = 1,
-        Max = 8192,
-        Default = 32,
-        Paired = 1,
-        Unpaired = 1,
+        Max = EpochFields.LargestBatch,
+        DefaultFrom = nameof(BatchSizeDefault),
         OtherNames = [
             "batch",
             "batchsize",
@@ -85,22 +83,11 @@ public sealed record TrainingConfig
 
     [Setting(
         "steps",
-        "Training steps of batch_size conditions each; an epoch is the number of images divided by batch_size.",
+        "Training steps of batch_size conditions each. For passes over the data, set epochs instead.",
         Min = 1,
-        Max = 10_000_000,
-        Default = 2000,
-        OtherNames = [
-            "epochs",
-            "num_epochs",
-            "n_epochs",
-            "max_epochs",
-            "epoch",
-            "num_steps",
-            "max_steps",
-            "total_steps",
-            "iterations",
-            "niter",
-        ]
+        Max = EpochFields.MostSteps,
+        DefaultFrom = nameof(StepsDefault),
+        OtherNames = ["num_steps", "max_steps", "total_steps", "iterations", "niter"]
     )]
     public required int Steps { get; init; }
 
@@ -348,6 +335,10 @@ public sealed record TrainingConfig
                     _ => Tasks.ClassConditional,
                 },
         };
+
+    internal static FieldDefault BatchSizeDefault => EpochFields.BatchSizeDefault;
+
+    internal static FieldDefault StepsDefault => EpochFields.StepsDefault;
 
     internal static FieldDefault ContrastEveryDefault =>
         new("8; with shards.negatives above 1: 1") { OfTrial = trial => trial.Shards?.Negatives > 1 ? 1 : 8 };

@@ -15,7 +15,7 @@ internal static class CombinationRules
     public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         new[]
         {
-            CheckDivisor(space, "shards.data", "batch_size") ?? CheckAccumulation(space),
+            CheckBatchParts(spec, space),
             CheckDivisor(space, "shards.negatives", "negatives"),
             CheckContrastEvery(space),
             CheckShardSize(space),
@@ -106,6 +106,13 @@ internal static class CombinationRules
                 $"only the first {spec.Limits.MaxTrials} of {GridSize.Compute(spec)} combinations will be trained"
             );
         }
+    }
+
+    private static Violation? CheckBatchParts(SweepSpec spec, FieldValues space)
+    {
+        // Each such trial gets a default that fits its own shards.
+        var hasOwnDefaults = spec.Trial.Task == Tasks.Tensors && !space.IsSet("batch_size");
+        return hasOwnDefaults ? null : CheckDivisor(space, "shards.data", "batch_size") ?? CheckAccumulation(space);
     }
 
     private static Violation? CheckDivisor(FieldValues space, string divisorPath, string dividendPath) =>

@@ -28,7 +28,7 @@ internal static class ParameterRules
         return spec
             .Parameters.OrderBy(parameter => parameter.Key, StringComparer.Ordinal)
             .SelectMany(parameter =>
-                Check(parameter.Key, parameter.Value, spec.Method).ToList() is [_, ..] violations
+                Check(parameter.Key, parameter.Value, spec).ToList() is [_, ..] violations
                     ? violations
                     : CheckFirst(parameter.Key, parameter.Value)
             );
@@ -56,13 +56,16 @@ internal static class ParameterRules
             );
     }
 
-    private static IEnumerable<Violation> Check(string path, ParameterSpec parameter, string method)
+    private static IEnumerable<Violation> Check(string path, ParameterSpec parameter, SweepSpec spec)
     {
         var key = $"parameters.{Violation.Shorten(path)}";
         var isRange = parameter.HasDistribution || parameter.HasMin || parameter.HasMax;
         if (ParameterPath.Find(path) is not { } field)
         {
-            return [new(key, UnknownPath(path))];
+            const string ForStep = " To search an argument of your step, give its class or function, whose signature has that name";
+            var advice = UnknownPath(path);
+            var isOfStep = TrainingWay.Of(spec) == TrainingWay.Python && !path.Contains('.');
+            return [new(key, isOfStep ? $"{advice}{(advice.EndsWith('?') ? "" : ".")}{ForStep}" : advice)];
         }
 
         if (parameter.Values.Count > 0)
@@ -83,7 +86,7 @@ internal static class ParameterRules
             ];
         }
 
-        return method == SweepSpecRules.GridMethod
+        return spec.Method == SweepSpecRules.GridMethod
             ? [new(key, $"a grid needs values: [...]; add them, or use method: {SweepSpecRules.RandomMethod}")]
             : CheckRange(key, path, field, parameter);
     }

@@ -10,6 +10,8 @@ public static class PythonStepFields
 
     public const string Accumulation = "gradient_accumulation";
 
+    public const string ContrastWeight = "lambda_contra";
+
     public const int MaxAccumulation = 1024;
 
     /// <summary>The most updates in a step.</summary>
@@ -24,12 +26,12 @@ public static class PythonStepFields
     /// <summary>Fields of DivCo's step that set something in an own step too, each with the field that it stands for.</summary>
     internal static readonly IReadOnlyDictionary<string, string> Shorthands = new Dictionary<string, string>
     {
-        ["lambda_contra"] = "loss_weights.contra",
+        [ContrastWeight] = "loss_weights.contra",
         ["tau"] = "numbers.tau",
         ["radius"] = "numbers.radius",
     };
 
-    private static readonly string[] _groups = ["dataset", "checkpoint", "evaluation", "metrics", .. NamedGroups];
+    private static readonly string[] _groups = ["dataset", "checkpoint", "evaluation", "metrics", EpochFields.LoaderGroup, .. NamedGroups];
 
     private static readonly string[] _fields =
     [
@@ -37,6 +39,7 @@ public static class PythonStepFields
         Accumulation,
         "batch_size",
         "cudnn_workspace_mib",
+        EpochFields.Path,
         "exact",
         "validation_megapixels",
         "validation_rows",
@@ -67,6 +70,28 @@ public static class PythonStepFields
 
     /// <summary>Returns true for a name of an update, a term, a number or a metric.</summary>
     public static bool IsName(string name) => name.Length <= MaxNameLength && IsMetric(name);
+
+    /// <summary>Returns true if a path, or its start, is a field that a trial with its own step can have. DivCo's three don't count.</summary>
+    public static bool HasMeaning(string path) =>
+        _fields.Contains(path.Split('.')[0])
+        || (ParameterPath.Find(path) is not null && (IsShared(path) || OptimizerFields.Contains(path)));
+
+    /// <summary>Returns true for <c>lambda_contra</c>, <c>tau</c> and <c>radius</c>.</summary>
+    public static bool IsShorthand(string path) => Shorthands.ContainsKey(path);
+
+    /// <summary>Returns a trial in which <c>lambda_contra</c> sets the <c>divco.number</c> of that name, instead of the weight of a term.</summary>
+    internal static TrialSpec MoveWeightToNumber(TrialSpec trial)
+    {
+        if (!trial.HasLambdaContra)
+        {
+            return trial;
+        }
+
+        var moved = trial.Clone();
+        moved.ClearLambdaContra();
+        moved.Numbers.TryAdd(ContrastWeight, trial.LambdaContra);
+        return moved;
+    }
 
     /// <summary>Returns true if a step could report a metric of this name. That of a term can include its update's.</summary>
     internal static bool IsMetric(string name) =>

@@ -164,7 +164,7 @@ public static class SweepFields
             "Processes of each worker that read your step's Dataset; 0: the step's own process reads it. The weights don't depend on the number."
         )
         {
-            Default = new("chosen by the number of free processors"),
+            Default = new("num_workers of your DataLoader; else chosen by the number of free processors"),
             OtherNames = ["num_workers", "dataloader_num_workers", "loader_workers", "loaders"],
         },
         new(

@@ -59,6 +59,7 @@ public static class SweepSpecRules
             .. TrialDefaults.FindUnused(complete, space),
             .. PythonStepFields.CheckNames(complete),
             .. CombinationRules.Check(complete, space),
+            .. EpochFields.Check(complete, space),
             .. TrainingWay.Of(complete).Check(complete, space),
             .. OwnMetricRules.Check(complete),
             .. StartFields.Check(complete, space),

@@ -329,6 +329,17 @@ def construct(target: Any, arguments: Mapping[str, Any], name: str) -> nn.Module
     return step
 
 
+def list_arguments(target: Any) -> list[str]:
+    """Returns the names of the keywords that a step's class or function declares. An instance has none."""
+    if isinstance(target, nn.Module):
+        return []
+    try:
+        parameters = inspect.signature(target).parameters.values()
+    except (TypeError, ValueError):  # `construct` explains that
+        return []
+    return [one.name for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
+
+
 def _check_arguments(target: Any, arguments: Mapping[str, Any], name: str) -> None:
     parameters = inspect.signature(target).parameters.values()
     named = {one.name: one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)}

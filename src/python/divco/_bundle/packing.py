@@ -124,6 +124,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "observations": observations,
         **(bundle.describe_goals(target, name) if request.is_step else {"directions": {}, "metric": None}),
         "is_constructed": isinstance(target, nn.Module),
+        "arguments": bundle.list_arguments(target),
     }
     contents: Json = {
         "python": bundle.PYTHON,

@@ -14,7 +14,7 @@ from torch import Tensor
 from divco._bundle import bundle
 from divco._child.checks import group_users
 from divco._child.checks.rehearsals import Rehearsals
-from divco._child.data import rank_samplers
+from divco._child.data import data_loader, rank_samplers
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.observing import describe_rows
 from divco._child.data.rows import Rows
@@ -47,6 +47,7 @@ from divco._child.training.updates.buffers import BufferChanges
 from divco._child.training.updates.losses import Losses
 from divco._child.training.updates.updates import Places, Updates
 from divco._core import messages, tensors
+from divco._core.batch import read_form
 from divco._core.errors import (
     AloneError,
     HangError,
@@ -183,6 +184,7 @@ class Worker(messages.Child):
         device: messages.ChildDevice,
         dataloader_workers: int | None,
         cudnn_workspace_mib: int | None,
+        prefers_num_workers: bool = False,
     ) -> messages.PythonStepDefinition:
         self.device = self._create_device(device)
         limit_workspace(cudnn_workspace_mib)
@@ -208,6 +210,8 @@ class Worker(messages.Child):
         # Fork the loaders before CUDA starts.
         described_rows = None
         if dataloader_workers is not None:
+            if prefers_num_workers:
+                dataloader_workers = data_loader.choose_workers(data, dataloader_workers)
             copies = HostCopies(data) if self.device.is_gpu or redirection.is_needed else None
             with forks.leaving_out(construction.list_unused_weights(module, data) if self.device.is_gpu else []):
                 keeps_form = not getattr(module, "named_batches", False)
@@ -260,6 +264,7 @@ class Worker(messages.Child):
             "defaults": defaults,
             "rows": described_rows,
             "ranges": construction.read_ranges(module),
+            "dataloader_workers": dataloader_workers or 0,
             "versions": versions,
             "libraries": construction.list_libraries(versions, source.list_libraries()),
         }
@@ -323,6 +328,7 @@ class Worker(messages.Child):
         frozen: dict[str, str],
         lost: list[str],
         step: int,
+        form: messages.BatchForm | None = None,
     ) -> None:
         self._refuse_while_sampling()
         opened = require(self._opened, after="open")
@@ -334,6 +340,7 @@ class Worker(messages.Child):
             checkpoint = Checkpoint(weights, frozen, opened.first_buffers, live, optimizer, lost)
         rows = self._dataset.rows if self._dataset else None
         self._sampling = Session(opened.step, rows, self.device, opened.switches, checkpoint, step, self._carried)
+        self._sampling.served_form = read_form(form)
 
     def end_sampling(self) -> messages.EndedSampling:
         session = self.sampling
@@ -475,6 +482,7 @@ def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
         "held_out": rows.held_out_count,
         "has_sampler": rows.has_sampler,
         "fingerprint": fingerprint,
+        "loader": data_loader.describe(rows.data.batch_sampler, rows.batch_size) if rows.loader else None,
     }
 
 

@@ -144,7 +144,16 @@ def read_index(trial: Json) -> int:
 
 def read_parameters(trial: Json) -> Json:
     """Returns the searched values of a trial. Uploaded files have their names, without their hashes."""
-    return {path: _read_parameter(path, value) for path, value in sorted(trial["parameters"].items())}
+    return _Parameters({path: _read_parameter(path, value) for path, value in sorted(trial["parameters"].items())})
+
+
+class _Parameters(dict[str, Any]):
+    """As in `divco.run`, the bare name of an argument means that argument."""
+
+    def __missing__(self, name: str) -> Any:
+        if f"{arguments.PREFIX}{name}" not in self:
+            raise KeyError(name)
+        return self[f"{arguments.PREFIX}{name}"]
 
 
 def _read_parameter(path: str, value: object) -> object:

@@ -11,6 +11,8 @@ from divco._program import InputError, Message, to_options
 
 _FIXED_ARGUMENT = re.compile(r"(?:spec\.)?(?:trial\.)?(arguments\..*)", re.DOTALL)
 _SEARCHED_ARGUMENT = re.compile(r"(?:spec\.)?(parameters\.arguments\..*\[\d+\])", re.DOTALL)
+_MAYBE_ARGUMENT = re.compile(r"(?:spec\.)?parameters\..*\[\d+\]|(?:spec\.)?(?:trial\.)?\w+")
+"""The places where the program may take a bare name for an argument. Only it knows the step's signature."""
 
 
 def to_changes(fields: Iterable[tuple[str, object]]) -> list[str]:
@@ -37,6 +39,11 @@ def _format(value: Any, path: str, errors: list[tuple[str, str]]) -> str:
         return arguments.to_yaml(value, f"trial.{fixed[1]}", errors)
     if searched := _SEARCHED_ARGUMENT.fullmatch(path):
         return arguments.to_yaml(value, searched[1], errors)
+    if _MAYBE_ARGUMENT.fullmatch(path) and isinstance(value, (tuple, float)):
+        unfit: list[tuple[str, str]] = []
+        text = arguments.to_yaml(value, path, unfit)  # other fields read it as a list or a number
+        if not unfit:
+            return text
 
     if isinstance(value, os.PathLike):
         value = os.fspath(value)

@@ -21,10 +21,13 @@ from torch.utils.data._utils import worker
 
 from divco._child.data.rank_samplers import count_ranks
 from divco._child.process import remarks
+from divco._core import messages
 from divco._core.errors import RowError, StepError, format_traceback, summarize
 from divco.data import Data
 
 _PREPARED = "accelerate.data_loader.DataLoaderShard"
+_MOST_WORKERS = 64  # ChildHost.MostDataloaderWorkers
+_MOST_EPOCH_ROWS = 2**31 - 1
 
 
 @dataclasses.dataclass(frozen=True)
@@ -40,7 +43,6 @@ class LoaderOptions:
     dataset: Any
     collate_fn: Callable[[list[Any]], Any] | None
     batch_size: int | None
-    num_workers: int
     worker_init_fn: Callable[[int], object] | None
 
     def prepare_process(self) -> None:
@@ -80,11 +82,25 @@ def take_apart(source: Any) -> tuple[Data, LoaderOptions | None, LoaderOptions |
     return data, training, validation
 
 
-def count_epoch_rows(batch_sampler: Any, batch_size: int) -> int | None:
-    """Returns the rows of all ranks in an epoch, from which the server computes `len(loader)`. None without a length.
+def choose_workers(source: Any, default: int) -> int:
+    """Returns the `num_workers` of the DataLoader for the training, or `default` if there is none."""
+    train = source.train if isinstance(source, Data) else source
+    return min(train.num_workers, _MOST_WORKERS) if isinstance(train, DataLoader) else default
 
-    Each batch of the user's own `batch_sampler` counts as a full one.
-    """
+
+def describe(batch_sampler: Any, batch_size: int) -> messages.LoaderDefinition:
+    """Returns the facts from which the server computes `len(loader)`, also for other batch sizes."""
+    rows = _count_epoch_rows(batch_sampler, batch_size)
+    return {
+        "batch_size": batch_size,
+        "epoch_rows": rows if rows and rows <= _MOST_EPOCH_ROWS else None,
+        "drops_last": type(batch_sampler) is BatchSampler and batch_sampler.drop_last,
+        "is_distributed": count_ranks(batch_sampler) > 1,
+    }
+
+
+def _count_epoch_rows(batch_sampler: Any, batch_size: int) -> int | None:
+    """Returns the rows of all ranks, or None without a length. The user's own batches all count as full ones."""
     ranks = count_ranks(batch_sampler)
     try:
         if type(batch_sampler) is not BatchSampler:
@@ -93,12 +109,8 @@ def count_epoch_rows(batch_sampler: Any, batch_size: int) -> int | None:
         if type(sampler) is DistributedSampler and not sampler.drop_last and isinstance(sampler.dataset, Sized):
             return len(sampler.dataset)  # the same for any number of ranks
         return len(sampler) * ranks
-    except (TypeError, NotImplementedError):
+    except (TypeError, NotImplementedError, OverflowError):
         return None
-
-
-def drops_last(batch_sampler: Any) -> bool:
-    return type(batch_sampler) is BatchSampler and batch_sampler.drop_last
 
 
 def _read_options(loader: DataLoader[Any], field: str) -> LoaderOptions:
@@ -123,7 +135,6 @@ def _read_options(loader: DataLoader[Any], field: str) -> LoaderOptions:
         loader.dataset,
         None if loader.collate_fn is default_collate else loader.collate_fn,
         loader.batch_sampler.batch_size if type(loader.batch_sampler) is BatchSampler else None,
-        loader.num_workers,
         loader.worker_init_fn if loader.num_workers else None,
     )
 

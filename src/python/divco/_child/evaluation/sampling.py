@@ -33,7 +33,7 @@ from divco._child.training.state.carried import Carried
 from divco._child.training.state.state import StoredFile, read_found, read_tree
 from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, switches, tensors
-from divco._core.batch import FORM, Batch, create_batch, create_number
+from divco._core.batch import FORM, Batch, Form, create_batch, create_number
 from divco._core.errors import ChangedError, CollateError, StepError, format_names, require
 
 _PROBED_ROWS = 2
@@ -140,6 +140,8 @@ class Session(messages.SamplingRole):
         self._number = number
         self._last_cut: tuple[Request, dict[str, Any]] | None = None
         self._takes_single_rows = False
+        self.served_form: dict[str, Form] = {}
+        """The result of `read_form`, for rows that the server sends in place of the Dataset's."""
         self._call = functools.partial(_call_method, step, switches)
         with contextlib.ExitStack() as undo:
             if checkpoint:
@@ -282,7 +284,8 @@ class Session(messages.SamplingRole):
     def _read(self, file: int, batch: messages.SampledRows, copies: int = 1) -> dict[str, Any]:
         if "tensors" in batch:
             host = {entry["name"]: tensors.read(file, entry) for entry in batch["tensors"]}
-            return {name: torch.cat([tensor] * copies).to(self._device.name) for name, tensor in host.items()}
+            served = {name: torch.cat([tensor] * copies).to(self._device.name) for name, tensor in host.items()}
+            return {**served, **self.served_form}
 
         request = _to_request(batch["indexes"] * copies, batch["is_held_out"])
         return self._read_cut(file, request, batch["parts"]) if batch["parts"] else self._load(request)

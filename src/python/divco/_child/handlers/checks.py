@@ -27,6 +27,7 @@ from divco._child.training.state.object_graph import find_view
 from divco._child.training.state.state import State, StoredFile
 from divco._child.training.updates.updates import Updates
 from divco._core import messages, tensors
+from divco._core.batch import describe_form
 from divco._core.errors import LostStateError, StepError, require, summarize
 
 
@@ -84,6 +85,7 @@ class Checks(messages.ChecksRole):
         summary = Summary()
         training = self.trainer.training
         row: list[messages.TensorForm] = []
+        forms: list[messages.BatchForm | None] = [None]
         files: list[list[messages.TensorForm]] = []
         absent: list[str] = []
         idle: list[Entry] = []
@@ -94,6 +96,7 @@ class Checks(messages.ChecksRole):
         def read() -> Iterator[dict[str, Any]]:
             for rows in self.trainer.batches.read(batch):
                 row[:] = row or _describe_row(rows)
+                forms[0] = describe_form(rows)
                 yield rows
 
         @contextlib.contextmanager
@@ -130,6 +133,7 @@ class Checks(messages.ChecksRole):
             "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *warnings],
             "proof": proof,
             "row": row,
+            "form": forms[0],
             "weights": files[0],
             "optimizer": files[1],
         }

@@ -1,0 +1,111 @@
+using DivCo.Cli.Spec;
+using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Data;
+using DivCo.Training.Settings;
+
+namespace DivCo.Cli.Commands;
+
+/// <summary>Writes the facts about a sweep's data below <c>trial.loader</c>. <see cref="EpochFields"/> makes steps and batch sizes of them.</summary>
+internal static class LoaderCheck
+{
+    private const string BatchSize = "batch_size";
+
+    /// <summary>Counts the images of a sweep with epochs, and checks it with the steps that follow. A step's own data are left to <see cref="Apply"/>.</summary>
+    /// <param name="file">A sweep without errors.</param>
+    public static SweepFile CountImages(SweepFile file)
+    {
+        if (!EpochFields.LackRows(file.Spec))
+        {
+            return file;
+        }
+
+        var trial = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First();
+        try
+        {
+            if (PythonStepCheck.OpenRows(PythonStepCheck.Parse(trial), trial) is not { } images)
+            {
+                return file;
+            }
+
+            file = SetLoader(file, new() { Rows = BatchSource.For(images).Count });
+            return file.With(SweepSpecRules.Check(file.Spec), []);
+        }
+        catch (DatasetException e)
+        {
+            var errors =
+                from error in EpochFields.CheckCounted(file.Spec)
+                select new Violation(error.Field, $"{error.Description}. Here: {e.Message.Split('\n')[0]}");
+            return file.With(errors, []);
+        }
+    }
+
+    /// <summary>Adds what a child has found out about a step's own data, and refuses a batch size that nothing would use.</summary>
+    /// <param name="trial">The trial that the child has constructed.</param>
+    /// <param name="found">Null if there is nothing to add.</param>
+    public static SweepFile Apply(SweepFile file, TrialSpec trial, LoaderSpec? found)
+    {
+        var given = file.Spec.Trial?.Loader;
+        if (found is not { HasBatchSize: true } && file.BareNames.Contains(BatchSize))
+        {
+            file = file.With([BareNames.DescribeAmbiguity(BatchSize)], []);
+        }
+
+        // A stored sweep has these fields already.
+        if (found is null || (given is not null && (given.HasRows || !found.HasRows)))
+        {
+            return file;
+        }
+
+        if (found.HasBatchSize && !(given?.HasBatchSize ?? false) && FindBatchSizeError(file.Spec, found) is { } error)
+        {
+            return file.With([error], []);
+        }
+
+        var loader = found.Clone();
+        if (found.HasBatchSize && FindArgument(file.Spec, trial, found.BatchSize) is { } argument)
+        {
+            loader.Argument = argument;
+        }
+
+        return SetLoader(file, loader);
+    }
+
+    private static Violation? FindBatchSizeError(SweepSpec spec, LoaderSpec loader)
+    {
+        if (spec.Parameters.ContainsKey(BatchSize))
+        {
+            return new(
+                $"parameters.{BatchSize}",
+                $"the DataLoader decides the batch size; to search it, give the step an argument {BatchSize}, and create the DataLoader with it"
+            );
+        }
+
+        return spec.Trial is { HasBatchSize: true } trial
+            ? new(
+                $"trial.{BatchSize}",
+                $"is {trial.BatchSize}, but the DataLoader decides the batch size: {loader.BatchSize} for each shard. "
+                    + $"Remove it, and change the DataLoader, or set arguments.{BatchSize} if the step has that argument"
+            )
+            : null;
+    }
+
+    /// <summary>Returns the name of the searched argument that a DataLoader has got as its batch size. Each trial with epochs verifies that.</summary>
+    private static string? FindArgument(SweepSpec spec, TrialSpec trial, int batchSize) =>
+        (
+            from argument in trial.Arguments
+            where spec.Parameters.ContainsKey($"{ArgumentValue.Group}.{argument.Key}")
+            where argument.Key.Contains("batch", StringComparison.OrdinalIgnoreCase) || argument.Key == "bs"
+            where ArgumentValue.ToNumber(argument.Value) == batchSize
+            orderby argument.Key != BatchSize, argument.Key.Length
+            select argument.Key
+        ).FirstOrDefault();
+
+    private static SweepFile SetLoader(SweepFile file, LoaderSpec loader)
+    {
+        var spec = file.Spec.Clone();
+        spec.Trial ??= new();
+        spec.Trial.Loader = loader;
+        return file with { Spec = spec };
+    }
+}

@@ -1,0 +1,91 @@
+using DivCo.Cli.Commands;
+using DivCo.Cli.Spec;
+using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
+using Google.Protobuf.WellKnownTypes;
+
+namespace DivCo.Cli.Tests.Spec;
+
+public sealed class EpochTests
+{
+    private static readonly string _step = $"step: 'a.py:A@sha256:{new string('a', 64)}'";
+
+    /// <remarks>The steps are those of a loop over <c>len(loader)</c> batches in each rank.</remarks>
+    [Theory]
+    [InlineData("batch_size: 8, loader: {rows: 100}", 36, 8)]
+    [InlineData("loader: {rows: 100, batch_size: 8}", 39, 8)]
+    [InlineData("loader: {rows: 100, batch_size: 8, drop_last: true}", 36, 8)]
+    [InlineData("shards.data: 3, loader: {rows: 100, batch_size: 8, distributed: true}", 15, 24)]
+    [InlineData("shards.data: 3, loader: {rows: 94, batch_size: 8, distributed: true, drop_last: true}", 12, 24)]
+    [InlineData("shards.data: 2, loader: {rows: 100, batch_size: 8}", 20, 16)]
+    [InlineData("gradient_accumulation: 4, loader: {rows: 100, batch_size: 8}", 10, 32)]
+    public void Three_epochs_have_the_steps_of_the_data(string fields, int steps, int batchSize)
+    {
+        var file = Resolve($"epochs: 3, {fields}");
+        Assert.Empty(file.Errors);
+        var complete = SweepDefaults.Apply(file.Spec);
+        Assert.Equal((steps, batchSize), (complete.Trial.Steps, complete.Trial.BatchSize));
+        Assert.Empty(SweepSpecRules.Check(complete));
+    }
+
+    [Fact]
+    public void Each_searched_batch_size_has_its_own_steps()
+    {
+        var file = Resolve("epochs: 2, loader: {rows: 100}, parameters: {batch_size: [10, 25]}");
+        Assert.Equal([20, 8], ListSteps(file, "batch_size", 10, 25));
+    }
+
+    [Fact]
+    public void A_searched_argument_can_be_the_batch_size_of_a_loader()
+    {
+        var file = Resolve("epochs: 2, parameters: {arguments.width: [10, 20], arguments.batch_size: [10, 30]}");
+        var first = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First();
+        file = LoaderCheck.Apply(file, first, new() { Rows = 100, BatchSize = 10 });
+        Assert.Empty(SweepSpecRules.Check(file.Spec));
+        Assert.Equal([20, 8], ListSteps(file, "arguments.batch_size", 10, 30));
+    }
+
+    [Theory]
+    [InlineData("batch_size: 8", "trial.batch_size")]
+    [InlineData("parameters: {batch_size: [8, 16]}", "parameters.batch_size")]
+    public void A_batch_size_beside_a_loader_is_refused(string fields, string refused)
+    {
+        var file = LoaderCheck.Apply(Resolve(fields), new TrialSpec(), new() { BatchSize = 8 });
+        Assert.Equal(refused, Assert.Single(file.Errors).Field);
+    }
+
+    [Theory]
+    [InlineData("epochs: 2, steps: 10", "trial.steps")]
+    [InlineData("epochs: 2, parameters: {steps: [10, 20]}", "parameters.steps")]
+    [InlineData("epochs: 100000, batch_size: 1, loader: {rows: 101}", "10100000")]
+    public void Epochs_that_cannot_be_followed_are_refused(string fields, string mentioned)
+    {
+        var error = Assert.Single(Resolve(fields).Errors);
+        Assert.Mentions($"{error.Field} {error.Description}", "trial.epochs", mentioned);
+    }
+
+    [Fact]
+    public void A_server_refuses_epochs_whose_rows_were_not_counted()
+    {
+        var file = Resolve("epochs: 2");
+        Assert.Empty(file.Errors);
+        Assert.Equal("trial.epochs", Assert.Single(EpochFields.CheckCounted(file.Spec)).Field);
+    }
+
+    [Fact]
+    public void More_epochs_keep_the_trials()
+    {
+        var before = SweepDefaults.Apply(Resolve("steps: 3").Spec);
+        var now = SweepDefaults.Apply(Resolve("epochs: 2, loader: {rows: 100}").Spec);
+        var changes = SettingChanges.List(before, now, _ => false);
+        Assert.NotEmpty(changes);
+        Assert.All(changes, change => Assert.True(change.KeepsTrials));
+    }
+
+    private static SweepFile Resolve(string fields) =>
+        SweepDraft.Empty.Change(FieldChanges.ParseMapping($"{{{_step}, limits.max_trials: 2, {fields}}}")).Resolve();
+
+    private static IEnumerable<int> ListSteps(SweepFile file, string path, params int[] values) =>
+        from value in values
+        select SweepDefaults.Resolve(SweepDefaults.Apply(file.Spec), [new(path, Value.ForNumber(value))]).Steps;
+}
