@@ -50,7 +50,7 @@ class RandomImages(torch.utils.data.Dataset):
             kill_once("killed-loader", os.getpid())
         image = torch.sin(torch.arange(SIDE * SIDE) * (row + 1) / 100).view(1, SIDE, SIDE)
         image[0, 0, 0] = torch.nan if row == 13 else 0
-        return image.roll(random.randrange(4), 1) + 0.1 * torch.randn_like(image), row % 4
+        return {"image": image.roll(random.randrange(4), 1) + 0.1 * torch.randn_like(image), "label": row % 4}
 
 
 class Killed(FourUpdates):

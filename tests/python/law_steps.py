@@ -264,6 +264,12 @@ def create_lightning():
     return lightning_gan.Step(), {"point": torch.randn(ROWS, 2)}
 
 
+def create_pairs():
+    import pairs
+
+    return pairs.Pairs(width=2), draw_images("input", "target", side=32)
+
+
 def create_plane():
     import plane
 
@@ -294,7 +300,8 @@ def create_volumes():
 def create_classifier():
     import with_divco
 
-    return with_divco.Classifier(with_divco.create_model(), steps=10), draw_labelled(side=8)
+    rows = draw_labelled(side=8)
+    return with_divco.Classifier(with_divco.create_model(), steps=10), (rows["image"], rows["label"])
 
 
 def with_points(kind):
@@ -322,6 +329,7 @@ EXAMPLES = {
     "flow_matching:create_step": create_flow,
     "lightning_gan:Step": create_lightning,
     "own-gan:step": create_notebook,
+    "pairs:Pairs": create_pairs,
     "plane:Plane": create_plane,
     "two_stages:first_stage": lambda: create_stage("first_stage"),
     "two_stages:second_stage": lambda: create_stage("second_stage"),
@@ -344,7 +352,7 @@ class Measured:
 
     def measure(self, batch):
         torch.manual_seed(0)
-        sample = self.sample(batch) if hasattr(self, "sample") else {"logits": self.model(batch["image"])}
+        sample = self.sample(batch) if hasattr(self, "sample") else {"logits": self.model(batch[0])}
         values = torch.cat([tensor.flatten() for tensor in sample.values()]).double()
         method = getattr(super(), "measure", lambda _: {})
         own = method(batch, sample) if "sample" in inspect.signature(method).parameters else method(batch)
@@ -352,14 +360,14 @@ class Measured:
 
 
 def is_iteration(case):
-    return case in [*ITERATIONS, "lightning_gan:Step", "readme"]
+    return case in [*ITERATIONS, "lightning_gan:Step", "pairs:Pairs", "readme"]
 
 
 def create(case):
     step, rows = CASES[case]()
     step.__class__ = type(type(step).__name__, (Measured, type(step)), {})
     step.case = case
-    step.rows = StackDataset(**rows)
+    step.rows = StackDataset(**rows) if isinstance(rows, dict) else StackDataset(*rows)
     return step
 
 

@@ -28,7 +28,7 @@ class Plain(nn.Module):
 
     @divco.update("G")
     def g(self, batch):
-        return self.G(batch["image"]).square()
+        return self.G(batch).square()
 
     def load_data(self):
         return torch.ones(8, 2)

@@ -264,8 +264,8 @@ class Sequences(nn.Module):
 
     @divco.update("net")
     def fit(self, batch):
-        assert len(batch["image"]) <= 2
-        return F.softplus(self.net(batch["image"]))
+        assert len(batch) <= 2
+        return F.softplus(self.net(batch))
 
 
 @pytest.mark.long

@@ -15,7 +15,7 @@ from PIL import Image
 from safetensors.torch import load_file
 from torch import nn
 from torch.nn import functional as F
-from torch.utils.data import TensorDataset
+from torch.utils.data import StackDataset
 
 pytestmark = pytest.mark.long
 
@@ -175,7 +175,9 @@ class TestStepWithFolder(Features):
 
 
 class TestStepWithDataset(Training):
-    source = divco.Data(*(TensorDataset(images[:, None] / 127.5 - 1, labels) for images, labels in SPLITS.values()))
+    source = divco.Data(
+        *(StackDataset(image=images[:, None] / 127.5 - 1, label=labels) for images, labels in SPLITS.values())
+    )
     own_settings = {"step": Gan}
 
     @pytest.fixture

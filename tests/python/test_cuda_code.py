@@ -61,7 +61,7 @@ class Step(nn.Module):
         torch.cuda.max_memory_allocated("cuda:5")
         return self.sample(batch)["image"].square()
     def sample(self, batch):
-        return {"image": self.net(batch["image"] * self.alphas + torch.randn(8)).tanh()}
+        return {"image": self.net(batch * self.alphas + torch.randn(8)).tanh()}
     def measure(self, batch, sample):
         return {"tf32": torch.get_float32_matmul_precision() == "high"}
 

@@ -59,7 +59,9 @@ class TestData:
 
     def test_dataset(self, remote_server):
         small = torch.randn(20, 1, 8)
-        self.check(remote_server, torch.utils.data.TensorDataset(small, enlarge(small, 1)), nn.ConvTranspose1d)
+        self.check(
+            remote_server, torch.utils.data.StackDataset(input=small, target=enlarge(small, 1)), nn.ConvTranspose1d
+        )
 
     def test_pairs_of_two_sizes(self, remote_server):
         for number, split in enumerate(["train"] * 5 + ["test"]):

@@ -10,6 +10,8 @@ import pytest
 import stand_in
 import torch
 from assertions import assert_mentions
+from divco import models, recipes
+from divco._child.data import data_loader
 from divco._child.data.rows import Request, Rows
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.process.device import Device
@@ -82,6 +84,21 @@ class Step(nn.Module):
         return loss
 
 
+class Unpacking(Step):
+    @divco.iteration
+    def run(self, batch):
+        x, _ = batch
+        return self.fit(x)
+
+    def sample(self, batch):
+        x, _ = batch
+        return {"target": self.model(x)}
+
+    def measure(self, batch, sample):
+        _, y = batch
+        return {"error": (sample["target"] - y).abs().mean()}
+
+
 @contextlib.contextmanager
 def open_data(source, accumulation=1, loaders=0):
     dataset = OwnDataset(Rows(source, loaders), 0, HOST, accumulation)
@@ -121,23 +138,27 @@ class TestForms:
         batch = create_batch({"x": X}, 7)
         assert batch["step"] == 7
         assert list(dict(**batch)) == ["x"]
+        assert (batch | {"y": X})["step"] == 7
         assert create_batch({"step": X}, 7)["step"] is X
 
+    def test_without_its_data_a_checkpoint_still_gives_sample_a_pair(self):
+        trial = stand_in.Trial(lambda: Unpacking(TensorDataset(X, -X)), shards=1)
+        worker = trial.worker
+        with stand_in.create_files(1) as [file]:
+            rows = {"tensors": stand_in.write_file(file, {"input": X[:1]}), "count": 1}
+            empty = {"weights_file": None, "optimizer_file": None, "entries": {}, "frozen": {}, "lost": [], "step": 0}
+            stand_in.send(worker.begin_sampling, **empty, form=trial.probed["form"])
+            probed = stand_in.send(worker.sampling.probe_sample, rows_file=file, batch=rows, count=1, measures=False)
+        worker.end_sampling()
+        assert probed["inputs"] == ["input"]
+
+    def test_a_recipe_gets_names_for_a_pair(self):
+        step = recipes.SuperResolution(models.Upscaler(2, channels=1, width=2, blocks=1))
+        step.load_data = lambda: TensorDataset(torch.zeros(4, 1, 4, 4), torch.zeros(4, 1, 8, 8))
+        trial = stand_in.Trial(lambda: step, shards=1)
+        assert [tensor["name"] for tensor in trial.probed["row"]] == ["input", "target"]
+
     def test_all_methods_can_unpack_a_pair(self):
-        class Unpacking(Step):
-            @divco.iteration
-            def run(self, batch):
-                x, _ = batch
-                return self.fit(x)
-
-            def sample(self, batch):
-                x, _ = batch
-                return {"target": self.model(x)}
-
-            def measure(self, batch, sample):
-                _, y = batch
-                return {"error": (sample["target"] - y).abs().mean()}
-
         trial = stand_in.Trial(lambda: Unpacking(TensorDataset(X, -X)), shards=1).train(2, audits=[1])
         with torch.no_grad():
             expected = (trial.worker.step.module.model(X[0]) + X[0]).abs().mean()
@@ -227,6 +248,17 @@ class Doubling(DataLoader):
 
 
 class TestOptions:
+    def test_the_server_learns_the_length_of_an_epoch(self):
+        loader = DataLoader(NUMBERS, 2, sampler=DistributedSampler(NUMBERS, 2, 0, drop_last=True), drop_last=True)
+        expected = {"batch_size": 2, "epoch_rows": 10, "drops_last": True, "is_distributed": True}
+        assert data_loader.describe(loader.batch_sampler, 2) == expected
+        assert data_loader.describe([[0, 1, 2], [3]], 3)["epoch_rows"] == 6
+        assert data_loader.describe(iter([[0]]), 1)["epoch_rows"] is None
+
+    def test_checks_cover_all_rows_of_a_plain_loader(self):
+        rows = Rows(DataLoader(range(1000)), loaders=0)
+        assert (rows.first_drawn, rows.stacks_any_rows) == ([], True)
+
     def test_worker_init_fn_runs_in_each_process_and_its_generators_get_seeds(self):
         loader = DataLoader(Opened(), 2, num_workers=1, worker_init_fn=open_values)
         with open_data(loader) as alone, open_data(loader, loaders=2) as forked:
@@ -256,3 +288,74 @@ class TestOptions:
         with pytest.raises(StepError) as refusal:
             Rows(source, loaders=0)
         assert_mentions(str(refusal.value), *words)
+
+
+class Ranked(nn.Module):
+    """Code for torchrun, whose scheduler counts epochs."""
+
+    goal = {"error": "minimize"}
+
+    def __init__(self, lr=0.1, batch_size=2):
+        super().__init__()
+        self.model = nn.Linear(4, 4)
+        self.optimizer = torch.optim.SGD(self.model.parameters(), lr)
+        self.scheduler = torch.optim.lr_scheduler.ExponentialLR(self.optimizer, 0.5)
+        self.batch_size = batch_size
+
+    def load_data(self, **rank):
+        rows = TensorDataset(X, X.sin())
+        loader = DataLoader(rows, self.batch_size, sampler=DistributedSampler(rows, **rank))
+        return divco.Data(loader, validation=DataLoader(rows, 5))
+
+    @divco.iteration
+    def run(self, batch, is_last_batch):
+        loss = self.measure(batch)["error"]
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        if is_last_batch:
+            self.scheduler.step()
+        return loss
+
+    def measure(self, batch):
+        x, y = batch
+        return {"error": (self.model(x) - y).square().mean()}
+
+
+def train_ranks(epochs, **arguments):
+    """Returns the step after a loop with the mean gradient of two ranks, and the batches of each of its steps."""
+    divco.manual_seed(0)
+    step = Ranked(**arguments)
+    loaders = [step.load_data(num_replicas=2, rank=rank).train for rank in range(2)]
+    seen = []
+    for epoch in range(epochs):
+        for loader in loaders:
+            loader.sampler.set_epoch(epoch)
+        for batches in zip(*loaders):
+            seen.append(list(batches))
+            torch.stack([step.measure(batch)["error"] for batch in batches]).mean().backward()
+            step.optimizer.step()
+            step.optimizer.zero_grad()
+        step.scheduler.step()
+    return step, seen
+
+
+@pytest.mark.long
+class TestRuns:
+    def test_searched_batch_sizes_train_their_epochs_as_under_torchrun_and_more_epochs_continue_them(self):
+        search = {"parameters": {"batch_size": [2, 4]}, "method": "grid", "lr": 0.2, "seed": 0}
+        settings = {"step": Ranked, "shards": {"data": 2}, "devices": "cpu:1", "progress": False, **search}
+        first = divco.run(epochs=1, **settings)
+        sweep = divco.run(epochs=2, resume=True, **settings)
+        assert sweep.id == first.id
+        for trial in (sweep[0], sweep[1]):
+            step, seen = train_ranks(2, lr=0.2, batch_size=trial.parameters["batch_size"])
+            assert trial.step == len(seen)
+            assert trial.metrics["error"] == pytest.approx(step.measure((X, X.sin()))["error"].item(), rel=1e-5)
+        torch.testing.assert_close(trial.batch(len(seen)).shards, seen[-1], rtol=0, atol=0)
+        torch.testing.assert_close(trial.replay(len(seen), shard=1).module.state_dict(), step.state_dict())
+
+    def test_a_batch_size_beside_a_loader_is_refused(self):
+        with pytest.raises(divco.InputError) as refusal:
+            divco.run(DataLoader(X, 4), step=Counting, arguments={"data": None}, batch_size=8, devices="cpu:1")
+        assert_mentions(str(refusal.value), "trial.batch_size", "8", "DataLoader", "4")

@@ -147,7 +147,7 @@ class TestFirstHour(Guide):
             PIL.Image.fromarray(scan).save(self.folder / "scans" / f"{number}.png")
             lines.append(f"{number}.png,{'sick' if number % 2 else 'healthy'},{20 + number}")
         (self.folder / "scans" / "labels.csv").write_text("\n".join(lines))
-        self.follow("docs/datasets.md", until="Instead of num_workers")
+        self.follow("docs/datasets.md", until="Your DataLoader")
         self.assert_written("results/*/trials/0/samples/*.png")
 
     def test_iteration(self):

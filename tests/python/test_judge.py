@@ -62,6 +62,11 @@ def evaluate(trial, *options):
     return _program.call("evaluate", trial.id, "--samples=100", "--devices=cpu:1", *options)["figures"]
 
 
+def create_dataset(count):
+    images, labels = draw_classes(count)
+    return torch.utils.data.StackDataset(image=images, label=labels)
+
+
 class Still(nn.Module):
     """A step that learns nothing that its samples depend on."""
 
@@ -161,7 +166,7 @@ class TestScores:
         return best
 
     def test_the_wrong_class_of_a_dataset_gets_a_bad_fit(self):
-        training, test = (torch.utils.data.TensorDataset(*draw_classes(count)) for count in (120, 40))
+        training, test = (create_dataset(count) for count in (120, 40))
         self.search_the_shift(divco.Data(training, validation=test))
 
     def test_so_does_that_of_a_folder_whose_real_images_get_the_same_scores(self):
@@ -178,7 +183,7 @@ class TestScores:
 class TestEvaluations:
     @pytest.fixture(autouse=True)
     def datasets(self):
-        self.training, self.test = (torch.utils.data.TensorDataset(*draw_classes(count)) for count in (120, 40))
+        self.training, self.test = (create_dataset(count) for count in (120, 40))
 
     def test_fid_ranks_steps_with_a_dataset_on_any_workers_and_leaves_no_trace(self):
         data = divco.Data(self.training, validation=self.test)

@@ -279,7 +279,9 @@ def measuring(**attributes):
 
 def measure_rows(measure, reduce=None):
     """Measures twelve batches of one row, as a checkpoint does. `measure` gets the step and the row's number."""
-    with measuring(measure=lambda step, batch: measure(step, int(batch["label"][0])), reduce_measures=reduce) as messages:
+    with measuring(
+        measure=lambda step, batch: measure(step, int(batch["label"][0])), reduce_measures=reduce
+    ) as messages:
         messages.probe()
         for row in range(12):
             messages.measure([row], number=row)

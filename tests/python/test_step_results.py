@@ -171,14 +171,16 @@ class Adapting(nn.Module):
 
     @divco.update("G")
     def g(self, batch):
-        return (self.G(batch["label"]) - batch["image"]).square()
+        images, labels = batch
+        return (self.G(labels) - images).square()
 
     @divco.after("g")
     def count(self, step):
         self.G.level += 1
 
     def sample(self, batch):
-        return {"image": self.G(batch["label"])}
+        _, labels = batch
+        return {"image": self.G(labels)}
 
     def measure(self, batch, sample):
         return {"level": self.G.level}

@@ -21,10 +21,12 @@ class Classifier(nn.Module):
 
     @divco.update("model", max_grad_norm=0.3)
     def classify(self, batch):
-        return F.cross_entropy(self.model(batch["image"]), batch["label"])
+        images, labels = batch
+        return F.cross_entropy(self.model(images), labels)
 
     def measure(self, batch):
-        return {"accuracy": (self.model(batch["image"]).argmax(1) == batch["label"]).float().mean()}
+        images, labels = batch
+        return {"accuracy": (self.model(images).argmax(1) == labels).float().mean()}
 
     def create_optimizers(self):
         optimizer = torch.optim.AdamW(self.model.parameters(), lr=0.02)

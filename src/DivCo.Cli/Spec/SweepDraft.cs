@@ -139,7 +139,11 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
                 .ToList();
             if (unfit.Count == 0)
             {
-                return file.With(bare.Errors, bare.Warnings) with { Suggestions = suggestions, BareNames = bare.Searched };
+                return file.With(bare.Errors, bare.Warnings) with
+                {
+                    Suggestions = suggestions,
+                    BareNames = bare.Searched,
+                };
             }
 
             settings = Remove(settings, unfit);

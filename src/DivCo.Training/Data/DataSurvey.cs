@@ -85,7 +85,7 @@ public sealed record DataSurvey(
         {
             lines.Add(
                 $"{CountText.Format(Unstackable.Count, "row")} of the Dataset can't be stacked with the others; "
-                    + "pad, crop or remove them, or give divco.Data a collate_fn, or a batch_sampler that keeps them apart:"
+                    + "pad, crop or remove them, or give a DataLoader with a collate_fn, or a batch_sampler that keeps them apart:"
             );
             lines.AddRange(Unstackable.List().Select(line => $"  {line}"));
         }

@@ -520,7 +520,8 @@ public sealed class PythonReplica : Replica
         {
             var size = CountText.Format(loader.BatchSize, "row");
             var source = loader.IsDistributed ? "its rank's batches, as under torchrun" : "the next batch";
-            var shared = Config.MicroBatches > 1 ? $"; a step takes {Config.MicroBatches}, and each shard gets {source}" : "";
+            var shared =
+                Config.MicroBatches > 1 ? $"; a step takes {Config.MicroBatches}, and each shard gets {source}" : "";
             return $"each {call} sees one batch of the DataLoader, with {size}{shared}";
         }
 

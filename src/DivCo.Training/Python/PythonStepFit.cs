@@ -136,7 +136,9 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
     }
 
     private TrialSpec PreferNumber(TrialSpec trial) =>
-        step.ListNumbers().ContainsKey(PythonStepFields.ContrastWeight) ? PythonStepFields.MoveWeightToNumber(trial) : trial;
+        step.ListNumbers().ContainsKey(PythonStepFields.ContrastWeight)
+            ? PythonStepFields.MoveWeightToNumber(trial)
+            : trial;
 
     private IEnumerable<string> ListDefaults(string group) =>
         step

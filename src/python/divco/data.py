@@ -15,19 +15,18 @@ _WORKERS = 'divco.run(resources={"dataloader_workers": N})'
 @suggest(held_out="validation", loaders=_WORKERS, num_workers=_WORKERS, dataloader_workers=_WORKERS)
 @dataclasses.dataclass(frozen=True)
 class Data:
-    """A Dataset with its options. Give it to `divco.run`, or return it from the step's method `load_data`.
+    """Training and validation data. Give it to `divco.run`, or return it from the step's method `load_data`.
 
     Loader processes read the rows during the training. Random transforms get new numbers in each epoch.
+    docs/datasets.md is the guide.
 
     Attributes:
-        train: Anything with `__len__` and `__getitem__`. A row is a dictionary. Or it's a tensor, which is named image,
-            or a pair, which is named image and label, or input and target. divco also calls `__getitems__` and
-            `set_epoch`, if it has them.
-        validation: The rows for pictures and metrics. By default, training rows.
-        collate_fn: Turns the list of a shard's rows into a batch. By default, the Dataset's attribute of this name,
-            or else PyTorch's `default_collate`. It only gets whole batches: for fewer rows, divco adds copies of one.
-        batch_sampler: Yields the indexes of each batch, as for a DataLoader in a single process. Each of its batches
-            is one shard, whatever `batch_size` says. By default, divco shuffles the rows in each epoch.
+        train: A DataLoader, whose batch size counts for each shard. Or a Dataset: anything with `__len__` and
+            `__getitem__`, which divco shuffles, and splits into steps of `batch_size` rows.
+        validation: A DataLoader or a Dataset, for pictures and metrics. By default, training rows.
+        collate_fn: Only for Datasets; as in a DataLoader. By default, the Dataset's attribute of this name, or else
+            PyTorch's `default_collate`. For checks and pictures of fewer rows than a batch, divco adds copies of one.
+        batch_sampler: Only for a Dataset; as in a DataLoader.
         files: The files and folders from which the rows come. divco compares all their bytes with those of an earlier
             call. Without them, it only compares a sample of the rows.
         version: A string or number that you change whenever the data change. Unlike `files`, it costs no reading.

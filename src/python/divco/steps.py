@@ -54,8 +54,8 @@ def iteration(method: _Function, /) -> _Function:
     """Marks a method `(self, batch)` as the body of a training loop. docs/iterations.md is the guide.
 
     The method calls `zero_grad()`, `backward()` and `step()` itself. Checkpoints hold the optimizers, schedulers and
-    scalers that the step has after its construction. `batch` is that of `update`. The method returns the values for
-    its curves: a tensor or a number, a dictionary of those, or None.
+    scalers that the step has after its construction. `batch` and the further parameters are those of `update`. The
+    method returns the values for its curves: a tensor or a number, a dictionary of those, or None.
 
     Each shard runs it in a process of its own, as under torchrun on one machine. Unless the step has a wrapper of DDP,
     divco does what that would do: it averages the gradients of each backward pass, and broadcasts the buffers.
@@ -90,9 +90,11 @@ def update(
 ) -> Callable[[_Function], _Function]:
     """Marks a method `(self, batch)` as an update. Updates run in the order of their definitions.
 
-    `batch` has the named values of one shard or micro-batch, with tensors [rows, ...] on the step's device. It also has
-    the number of completed steps as "step", a float32 scalar on the host. The method returns its loss, or a dictionary
-    of terms of any shape. The loss is then the weighted sum of their means. It may also call `backward()` itself.
+    `batch` has the rows of one shard or micro-batch on the step's device, in the form that a DataLoader would give.
+    Further parameters get their values by name: `step` (completed steps), `epoch`, `batch_idx` (steps within the epoch)
+    and `is_last_batch`. A dictionary also answers `batch["step"]`, with a float32 scalar on the host.
+    The method returns its loss, or a dictionary of terms of any shape. The loss is then the weighted sum of their
+    means. It may also call `backward()` itself.
 
     Args:
         networks: The attributes of the step that the update trains. All other weights are constants in it.

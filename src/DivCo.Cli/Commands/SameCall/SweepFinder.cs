@@ -144,7 +144,9 @@ internal sealed class SweepFinder(
         var spec = SweepDefaults.Apply(given);
         if (EpochFields.AreSet(spec))
         {
-            return old.Sweep.Status.Trials.Any(trial => trial.Step > SweepDefaults.Resolve(spec, trial.Parameters).Steps);
+            return old.Sweep.Status.Trials.Any(trial =>
+                trial.Step > SweepDefaults.Resolve(spec, trial.Parameters).Steps
+            );
         }
 
         var steps = spec.Trial.Steps;
@@ -156,7 +158,9 @@ internal sealed class SweepFinder(
         var status = old.Sweep.Status;
         var spec = source.Continue(file, old);
         var changes = ListChanges(old.Sweep.Spec, spec, origin);
-        var conflicts = changes.FindAll(one => !one.KeepsTrials || (one.Field is "trial.steps" or "trial.epochs" && IsBeyond(old, spec)));
+        var conflicts = changes.FindAll(one =>
+            !one.KeepsTrials || (one.Field is "trial.steps" or "trial.epochs" && IsBeyond(old, spec))
+        );
 
         // After a kill, the summary may lack trials that have a checkpoint.
         var hasCheckpoint =

@@ -86,7 +86,13 @@ internal sealed record UpdateDefinition(
 /// <param name="HasSampler">True if a <c>batch_sampler</c> chooses the rows of each shard.</param>
 /// <param name="Fingerprint">A checksum of these numbers, the sampler's first batches and a few fixed rows.</param>
 /// <param name="Loader">Null unless the training rows come in a DataLoader.</param>
-internal sealed record RowsDefinition(int Count, int HeldOut, bool HasSampler, string Fingerprint, LoaderDefinition? Loader);
+internal sealed record RowsDefinition(
+    int Count,
+    int HeldOut,
+    bool HasSampler,
+    string Fingerprint,
+    LoaderDefinition? Loader
+);
 
 /// <summary>The user's DataLoader for the training.</summary>
 /// <param name="BatchSize">Number of rows in a shard's batch. For the user's own <c>batch_sampler</c>, that of its first one.</param>

@@ -155,7 +155,10 @@ public static class EpochFields
         var field = space.FieldOf(Path);
         if (space.Corners.Any(trial => !Equals(trial.Steps, StepsDefault.OfTrial!(trial))))
         {
-            yield return new(field, $"{space.FieldOf("steps")} sets the length of the training too; remove one of them");
+            yield return new(
+                field,
+                $"{space.FieldOf("steps")} sets the length of the training too; remove one of them"
+            );
         }
 
         if (space.Corners.Max(CountSteps) is > MostSteps and var steps)

@@ -31,7 +31,15 @@ public static class PythonStepFields
         ["radius"] = "numbers.radius",
     };
 
-    private static readonly string[] _groups = ["dataset", "checkpoint", "evaluation", "metrics", EpochFields.LoaderGroup, .. NamedGroups];
+    private static readonly string[] _groups =
+    [
+        "dataset",
+        "checkpoint",
+        "evaluation",
+        "metrics",
+        EpochFields.LoaderGroup,
+        .. NamedGroups,
+    ];
 
     private static readonly string[] _fields =
     [

@@ -21,7 +21,7 @@ from divco._program import AnyPath, Json, call, to_options
 
 if TYPE_CHECKING:
     from torch.nn import Module
-    from torch.utils.data import Dataset
+    from torch.utils.data import DataLoader, Dataset
 
     from divco.data import Data
 
@@ -51,7 +51,7 @@ def int_log_uniform(min: int, max: int) -> Json:
 
 
 def run(
-    source: AnyPath | Mapping[str, Any] | Dataset[Any] | Data | None = None,
+    source: AnyPath | Mapping[str, Any] | DataLoader[Any] | Dataset[Any] | Data | None = None,
     /,
     *,
     step: Module | Callable[..., Module] | str | None = None,
@@ -80,15 +80,15 @@ def run(
     Args:
         source: A folder of images, which gets the task and the settings of `divco init`.
             Or a sweep file, or a dictionary with its content.
-            With `step`, also a Dataset or a `divco.Data`, or nothing if the step has the method `load_data`.
+            With `step`, also a DataLoader, a Dataset or a `divco.Data`, or nothing if the step has `load_data`.
         step: Your own step: a module with your networks, and with methods that `update` marks. See docs/steps.md.
             Give an instance, or its class or a function that returns it, or name one of these as "train.py:Step".
             The workers get an instance with its weights, and construct the others with the trial's seed.
             For your own generator and discriminator, give one of `divco.recipes`. See docs/networks.md.
         arguments: For the step's class or function: None, booleans, numbers and strings, also in lists, tuples and
-            dictionaries. Search them in `parameters`, as "arguments.NAME" or "arguments.NAME.KEY".
+            dictionaries. Search them in `parameters`, as "NAME" or "NAME.KEY".
         metrics: Your own metrics by name.
-        parameters: The fields of the trial to search, by path, such as "optimizer.lr".
+        parameters: The step's arguments to search, such as "lr", and fields of the trial, such as "optimizer.lr".
             Each has a list of values or a range, such as `log_uniform`. To start with a known good value, write
             `log_uniform(1e-5, 1e-2) | {"first": [3e-4]}`.
         trials: The most trials to train.
@@ -111,8 +111,8 @@ def run(
         wait: False to return as soon as the cluster has the sweep.
         progress: False to show only warnings and remarks.
         trust_code: True to run a stored sweep whose code, arguments, files or state aren't yours, such as a download.
-        settings: Any other fields of the sweep or its trial (docs/fields.md), such as `steps=2000` or `optimizer={"lr":
-            1e-4}`. None removes a field.
+        settings: Any other fields of the sweep or its trial (docs/fields.md), such as `epochs=2`, `steps=2000` or
+            `optimizer={"lr": 1e-4}`. None removes a field.
 
     Raises:
         InputError: The settings, the data or the step can't be trained, or a difference needs `resume`.

@@ -63,6 +63,16 @@ class Batch(dict[str, Any]):
 
     number: Tensor | None = None
 
+    def __or__(self, other: Any) -> Any:
+        result = self.copy()
+        result.update(other)
+        return result
+
+    def copy(self) -> "Batch":
+        result = Batch(self)
+        result.number = self.number
+        return result
+
     def __missing__(self, name: str) -> Any:
         if name == "step" and self.number is not None:
             return self.number

@@ -88,6 +88,14 @@ def choose_workers(source: Any, default: int) -> int:
     return min(train.num_workers, _MOST_WORKERS) if isinstance(train, DataLoader) else default
 
 
+def draws_all_rows(batch_sampler: Any, count: int) -> bool:
+    """Returns True for the samplers of PyTorch in whose batches any of the `count` rows may meet."""
+    sampler = batch_sampler.sampler if type(batch_sampler) is BatchSampler else None
+    if type(sampler) is DistributedSampler:
+        return isinstance(sampler.dataset, Sized) and len(sampler.dataset) == count
+    return isinstance(sampler, (RandomSampler, SequentialSampler)) and len(sampler.data_source) == count
+
+
 def describe(batch_sampler: Any, batch_size: int) -> messages.LoaderDefinition:
     """Returns the facts from which the server computes `len(loader)`, also for other batch sizes."""
     rows = _count_epoch_rows(batch_sampler, batch_size)

@@ -93,7 +93,7 @@ class Rows:
         loader, validation_loader: The options of the user's DataLoaders. None where the user gives a Dataset.
         count, held_out_count: The numbers of rows.
         first_drawn: The rows in the first batches of the `batch_sampler`, which may never draw the others. Empty if
-            there is none.
+            the training draws all rows.
     """
 
     def __init__(
@@ -130,7 +130,8 @@ class Rows:
         rank_samplers.refuse_equal_ranks(data.batch_sampler, self.first_batches)
         first_rows = len(self.first_batches[0]) if self.first_batches else batch_rows
         self._batch_rows = (self.loader and self.loader.batch_size) or first_rows
-        drawn = list(dict.fromkeys(itertools.chain(*self.first_batches)))
+        self._draws_all = not self.has_sampler or data_loader.draws_all_rows(data.batch_sampler, self.count)
+        drawn = [] if self._draws_all else list(dict.fromkeys(itertools.chain(*self.first_batches)))
         numbers = [index for index in drawn if isinstance(index, int)]
         self._keys = [] if numbers else drawn
         self.first_drawn = numbers or list(range(min(len(drawn), self.count)))
@@ -151,7 +152,7 @@ class Rows:
     @property
     def stacks_any_rows(self) -> bool:
         """True if any two training rows may meet in a batch, and no code of the user can make them fit."""
-        is_own = self.has_sampler or _reads_batches(self._data.train)
+        is_own = not self._draws_all or _reads_batches(self._data.train)
         return not is_own and self.get_collate_fn(is_held_out=False) is None
 
     @property
@@ -262,7 +263,7 @@ class Rows:
 
     def create_requests(self, indexes: Sequence[int], is_held_out: bool = False, draw: int = 0) -> list[Request]:
         """Returns requests for a check. Rows that could meet in the training share one, which saves copies."""
-        size = 1 if is_held_out or self.has_sampler else self.count_collated(is_held_out)
+        size = 1 if is_held_out or not self._draws_all else self.count_collated(is_held_out)
         return Request(tuple((index, draw) for index in indexes), is_held_out=is_held_out).split(size)
 
     def list_indexes(self, request: Request) -> list[Any]:

@@ -241,7 +241,9 @@ class Session(messages.SamplingRole):
                 rows += [dataclasses.replace(sample, prompts=own) for sample, own in zip(samples, prompts)]
             return write_rows(results_file, rows[:count], names)
 
-    def measure_batch(self, *, rows_file: int, batch: messages.SampledRows, seed: int, number: int) -> messages.Measures:
+    def measure_batch(
+        self, *, rows_file: int, batch: messages.SampledRows, seed: int, number: int
+    ) -> messages.Measures:
         with self._device.checking():
             parts = []
             for place, (part, size) in enumerate(self._read_measured(rows_file, batch)):
@@ -412,7 +414,9 @@ class Session(messages.SamplingRole):
         try:
             with contextlib.redirect_stdout(io.StringIO()):
                 sample = self._split_samples(self._call_sample(_copy_batch(row, self._number)), 1)[0]
-                metrics = self._measurer.try_out(self._prepare_arguments(read_measured(), PROBE)) if read_measured else {}
+                metrics = (
+                    self._measurer.try_out(self._prepare_arguments(read_measured(), PROBE)) if read_measured else {}
+                )
         except Exception as error:
             if self._device.explain(error):
                 raise
@@ -455,7 +459,7 @@ class Session(messages.SamplingRole):
                 raise StepError(
                     f"{self._step.name}.sample gets {count} rows, but returns {name} with the shape "
                     f"{_find_shape(value)}; return one sample for each row, [{count}, ...]. If a row of your "
-                    "Dataset is a whole batch, return single rows there, and give divco.Data a batch_sampler. "
+                    "Dataset is a whole batch, return single rows there, and give a DataLoader a batch_sampler. "
                     "A collate_fn must keep the number of rows"
                 )
         parts = zip(split_rows(results, count), _split_strings(results, count))
