@@ -37,7 +37,7 @@ from torch.utils._pytree import tree_leaves
 
 from divco._client.restoring_modules import borrow
 from divco._client.weights import FACTS, Export, read_facts
-from divco._core import switches
+from divco._core import messages, switches
 from divco._core.batch import create_batch, read_form
 from divco._core.tensors import TYPES
 from divco._program import Json
@@ -151,7 +151,7 @@ def _export_step(folder: pathlib.Path, step: nn.Module, trust_code: bool) -> lis
     return [folder / f"{name}.onnx" for name in uses]
 
 
-def _watch_sample(step: nn.Module, row: list[Json], form: Any) -> dict[str, _Use]:
+def _watch_sample(step: nn.Module, row: list[Json], form: messages.BatchForm | None) -> dict[str, _Use]:
     """Returns the first call from `sample` of each outermost module with weights, by the module's path."""
     advice = "call divco.onnx.export_network(network, inputs, file) after load_into"
     calls = {}

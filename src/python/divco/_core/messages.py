@@ -222,6 +222,11 @@ class ChildMemory(TypedDict):
     inherited: int
 
 
+class BatchForm(TypedDict):
+    kind: str
+    names: list[str]
+
+
 class ProbeResult(TypedDict):
     terms: dict[str, list[str]]
     curves: list[str]
@@ -229,6 +234,7 @@ class ProbeResult(TypedDict):
     warnings: list[str]
     proof: StateProof
     row: list[TensorForm]
+    form: BatchForm | None
     weights: list[TensorForm]
     optimizer: list[TensorForm]
 
@@ -549,11 +555,19 @@ class UpdateDefinition(TypedDict):
     has_after: bool
 
 
+class LoaderDefinition(TypedDict):
+    batch_size: int
+    epoch_rows: int | None
+    drops_last: bool
+    is_distributed: bool
+
+
 class RowsDefinition(TypedDict):
     count: int
     held_out: int
     has_sampler: bool
     fingerprint: str
+    loader: LoaderDefinition | None
 
 
 class PythonStepDefinition(TypedDict):
@@ -566,6 +580,7 @@ class PythonStepDefinition(TypedDict):
     is_iteration: bool
     libraries: dict[str, str]
     ranges: dict[str, list[float]]
+    dataloader_workers: int
 
 
 class SetupRole(Protocol):
@@ -578,6 +593,7 @@ class SetupRole(Protocol):
         frozen: dict[str, str],
         lost: list[str],
         step: int,
+        form: BatchForm | None,
     ) -> None: ...
 
     def checksum_tensors(self) -> str: ...
@@ -622,6 +638,7 @@ class SetupRole(Protocol):
         device: ChildDevice,
         dataloader_workers: int | None,
         cudnn_workspace_mib: int | None,
+        prefers_num_workers: bool,
     ) -> PythonStepDefinition: ...
 
     def open_features(
