@@ -187,8 +187,8 @@ class TestRows:
 class TestPatience:
     def run(self, **settings):
         rows = TensorDataset(torch.zeros(11, 2), torch.arange(11.0))
-        data = divco.Data(DataLoader(rows, batch_size=2), validation=DataLoader(rows, batch_size=4))
-        return divco.run(data, step=Overshooting, steps=40, early_terminate={"patience": 2}, **settings).best
+        data = divco.Data(DataLoader(rows, batch_size=3), validation=DataLoader(rows, batch_size=4))
+        return divco.run(data, step=Overshooting, epochs=20, early_terminate={"patience": 2}, **settings).best
 
     def test_a_trial_ends_at_the_same_step_on_two_workers_and_after_a_kill(self, capsys):
         trial = self.run(
@@ -200,7 +200,8 @@ class TestPatience:
         )
         assert os.path.exists("killed")
 
-        # The batches have 4, 4 and 3 rows, and the targets have the variance 10. The value of step 6 is only a tie.
+        # An epoch has two steps. The validation's batches have 4, 4 and 3 rows,
+        # and the targets have the variance 10. The value of step 6 is only a tie.
         history = trial.history()
         assert history["val_loss"].dropna().to_dict() == pytest.approx({2: 19, 4: 11, 6: 11, 8: 19})
         assert (trial.metrics["rows"], trial.metrics["batch_idx"]) == pytest.approx((41 / 11, 10 / 11))

@@ -36,6 +36,33 @@ public sealed class CheckpointStepsTests
         Assert.Equal(trial.Checkpoint.Every, trial.Evaluation.Every);
     }
 
+    [Fact]
+    public void A_patience_counts_epochs_or_twentieths_of_a_short_training()
+    {
+        Assert.Equal(
+            2500,
+            Choose(
+                new()
+                {
+                    Epochs = 8,
+                    BatchSize = 4,
+                    Loader = new() { Rows = 10_000 },
+                }
+            )
+        );
+        Assert.Equal(5, Choose(new() { Steps = 100 }));
+        Assert.Equal(1000, Choose(new() { Steps = 100_000 }));
+
+        static int Choose(TrialSpec trial) =>
+            CheckpointSteps.Choose(
+                new SweepSpec
+                {
+                    EarlyTerminate = new() { Patience = 3 },
+                    Trial = trial,
+                }
+            );
+    }
+
     [Theory]
     [InlineData(2000, 200)]
     [InlineData(100_000, 1000)]

@@ -45,6 +45,7 @@ public sealed class PatienceTests
 
     /// <summary>No later value beats the first one by the margin, so the third checkpoint is the last.</summary>
     [Fact]
+    [Trait("speed", "slow")]
     public void A_trial_ends_at_the_same_step_on_other_workers_and_from_any_checkpoint()
     {
         var config = TestTrials.Config(2) with { Steps = 20, CheckpointEvery = 2 };

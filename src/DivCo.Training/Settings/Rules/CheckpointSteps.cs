@@ -32,7 +32,7 @@ public static class CheckpointSteps
     /// <summary>With <c>early_terminate</c>, the first comparison is at a multiple of this step.</summary>
     private const int RungRounding = 200;
 
-    /// <summary>With <c>early_terminate.patience</c>, a trial has at least so many checkpoints.</summary>
+    /// <summary>With <c>early_terminate.patience</c>, a trial without <c>epochs</c> has at least so many checkpoints.</summary>
     private const int CheckpointsForPatience = 20;
 
     /// <summary>Returns true if a complete trial saves and measures a checkpoint after this step.</summary>
@@ -76,7 +76,8 @@ public static class CheckpointSteps
 
         if (given.EarlyTerminate is { HasPatience: true })
         {
-            every = Math.Clamp(space.Corners.Min(trial => trial.Steps) / CheckpointsForPatience, 1, every);
+            var usual = every;
+            every = Math.Clamp(space.Corners.Min(trial => ChooseForPatience(trial, usual)), 1, Most);
         }
 
         // Only checkpoints are evaluated.
@@ -84,6 +85,10 @@ public static class CheckpointSteps
         var common = evaluated.Aggregate(0, (divisor, steps) => (int)BigInteger.GreatestCommonDivisor(divisor, steps));
         return common == 0 ? every : FindDivisor(common, least: every);
     }
+
+    /// <summary>A patience counts checkpoints. Whoever sets <c>epochs</c> expects it to count those, as in Lightning.</summary>
+    private static int ChooseForPatience(TrialSpec trial, int usual) =>
+        trial.Epochs > 0 ? trial.Steps / trial.Epochs : Math.Min(usual, trial.Steps / CheckpointsForPatience);
 
     /// <summary>Returns the time of a checkpoint, in steps.</summary>
     private static double EstimateCost(TrialSpec trial, int passes)
