@@ -78,7 +78,7 @@ internal sealed class MeasureJudge(DataRows rows, bool isHeldOut)
     }
 
     /// <summary>Returns the mean of each metric over the batches that have it, weighted by their rows.</summary>
-    /// <inheritdoc cref="Measure(Sampler, List{int[]}, string, Func{int, Measures})" path="/param"/>
+    /// <param name="against">Describes the rows.</param>
     public MetricSet Average(List<int[]> batches, List<Measures> results, string against)
     {
         var values =
