@@ -4,6 +4,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
@@ -60,6 +61,17 @@ public sealed class FieldLimitTests
         ["workspace"] = ("trial.cudnn_workspace_mib", $"step=train.py:Step@sha256:{new string('a', 64)}", spec =>
             Assert.Equal(1_000_000, TrainingConfig.Parse(spec.Trial, step => step).CudnnWorkspaceMib)
         ),
+        ["epochs"] = ("trial.epochs", "loader.rows=3", spec =>
+            Assert.Equal(Largest("trial.steps"), SweepDefaults.Apply(spec).Trial.Steps)
+        ),
+        ["rows of an epoch"] = (
+            "trial.loader.rows trial.batch_size",
+            $"step=train.py:Step@sha256:{new string('a', 64)} epochs=2",
+            spec => Assert.Equal(2 * (int.MaxValue / 8192), SweepDefaults.Apply(spec).Trial.Steps)
+        ),
+        ["loader"] = ("trial.loader.batch_size", $"step=train.py:Step@sha256:{new string('a', 64)}", spec =>
+            Assert.Equal(8192, SweepDefaults.Apply(spec).Trial.BatchSize)
+        ),
         ["negatives"] = ("trial.negatives trial.shards.negatives", "model.norm=instance", Train),
         ["width"] = (
             "trial.model.width trial.model.image_size trial.model.latent_dim",
@@ -83,6 +95,9 @@ public sealed class FieldLimitTests
         ),
         ["repeats"] = ("confirm.top confirm.seeds", "", spec => TrialCount.Maximum(SweepDefaults.Apply(spec))),
         ["early stopping"] = ("trial.steps early_terminate.eta", "", EstimateStopping),
+        ["patience"] = ("trial.steps early_terminate.patience early_terminate.min_delta", "checkpoint.every=1", spec =>
+            Assert.Null(new Patience(spec.EarlyTerminate, spec.Metric).FindEnd(Plateau.None))
+        ),
     };
 
     /// <summary>Fields that must stay below <c>steps</c>, and have the same limit.</summary>
@@ -107,7 +122,7 @@ public sealed class FieldLimitTests
             .Append(Accumulation)
             .Distinct();
         Assert.Equal(numeric.Order(StringComparer.Ordinal), tried.Order(StringComparer.Ordinal));
-        Assert.All(numeric.Where(path => !path.EndsWith("seed", StringComparison.Ordinal)), path =>
+        Assert.All(numeric.Except(["seed", "trial.seed", "trial.loader.rows"]), path =>
             Assert.InRange(Largest(path), 0, Largest("trial.steps"))
         );
     }

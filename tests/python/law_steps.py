@@ -2,6 +2,7 @@
 
 import ast
 import copy
+import inspect
 import json
 import os
 import pathlib
@@ -263,6 +264,12 @@ def create_lightning():
     return lightning_gan.Step(), {"point": torch.randn(ROWS, 2)}
 
 
+def create_pairs():
+    import pairs
+
+    return pairs.Pairs(width=2), draw_images("input", "target", side=32)
+
+
 def create_plane():
     import plane
 
@@ -293,7 +300,8 @@ def create_volumes():
 def create_classifier():
     import with_divco
 
-    return with_divco.Classifier(with_divco.create_model(), steps=10), draw_labelled(side=8)
+    rows = draw_labelled(side=8)
+    return with_divco.Classifier(with_divco.create_model(), steps=10), (rows["image"], rows["label"])
 
 
 def with_points(kind):
@@ -321,6 +329,7 @@ EXAMPLES = {
     "flow_matching:create_step": create_flow,
     "lightning_gan:Step": create_lightning,
     "own-gan:step": create_notebook,
+    "pairs:Pairs": create_pairs,
     "plane:Plane": create_plane,
     "two_stages:first_stage": lambda: create_stage("first_stage"),
     "two_stages:second_stage": lambda: create_stage("second_stage"),
@@ -341,29 +350,29 @@ class Measured:
     def load_data(self):
         return divco.Data(self.rows, validation=Subset(self.rows, range(HELD_OUT)))
 
-    def measure(self, batch, sample):
+    def measure(self, batch):
         torch.manual_seed(0)
-        sample = self.sample(batch) if hasattr(self, "sample") else {"logits": self.model(batch["image"])}
+        sample = self.sample(batch) if hasattr(self, "sample") else {"logits": self.model(batch[0])}
         values = torch.cat([tensor.flatten() for tensor in sample.values()]).double()
-        own = super().measure(batch, sample) if hasattr(super(), "measure") else {}
+        method = getattr(super(), "measure", lambda _: {})
+        own = method(batch, sample) if "sample" in inspect.signature(method).parameters else method(batch)
         return own | {"trace": values @ torch.arange(len(values)).double().cos()}
 
 
 def is_iteration(case):
-    return case in [*ITERATIONS, "lightning_gan:Step", "readme"]
+    return case in [*ITERATIONS, "lightning_gan:Step", "pairs:Pairs", "readme"]
 
 
 def create(case):
     step, rows = CASES[case]()
     step.__class__ = type(type(step).__name__, (Measured, type(step)), {})
     step.case = case
-    step.rows = StackDataset(**rows)
+    step.rows = StackDataset(**rows) if isinstance(rows, dict) else StackDataset(*rows)
     return step
 
 
 @torch.no_grad()
 def measure(step, rows):
-    """Returns the metrics of the held-out rows in plain PyTorch."""
-    results = [step.measure(default_collate([rows[row]]), {}) for row in range(HELD_OUT)]
-    means = [{name: torch.as_tensor(value).double().mean().item() for name, value in one.items()} for one in results]
-    return {name: sum(one[name] for one in means) / HELD_OUT for name in means[0]}
+    """Returns the metrics of the held-out rows in plain PyTorch. They fit into one batch."""
+    results = step.measure(default_collate([rows[row] for row in range(HELD_OUT)]))
+    return {name: torch.as_tensor(value).double().mean().item() for name, value in results.items()}

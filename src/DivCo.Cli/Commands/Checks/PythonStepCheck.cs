@@ -65,6 +65,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <returns>The sweep file, with the errors, the warnings and the summary of its steps.</returns>
     public async Task<SweepFile> RunAsync(SweepFile file)
     {
+        file = await CountImagesAsync(file, cancel);
         if (file.Errors.Count > 0)
         {
             return file;
@@ -80,7 +81,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <param name="file">A sweep without errors.</param>
     public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, CancellationToken cancel)
     {
-        if (TrainingWay.Of(file.Spec) != TrainingWay.Python)
+        file = await CountImagesAsync(file, cancel);
+        if (file.Errors.Count > 0 || TrainingWay.Of(file.Spec) != TrainingWay.Python)
         {
             return file;
         }
@@ -112,6 +114,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             return [$"its {Path.GetFileName(earlier.Reads)}, which can't be compared"];
         }
     }
+
+    private static async Task<SweepFile> CountImagesAsync(SweepFile file, CancellationToken cancel) =>
+        file.Errors.Count == 0 && EpochFields.LackRows(file.Spec)
+            ? await Computation.RunAsync(() => LoaderCheck.CountImages(file), cancel)
+            : file;
 
     private static List<TrialSpec> SelectTrials(SweepFile file) =>
         [.. CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Step)];
@@ -153,6 +160,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
         void AddData(PythonStepData data)
         {
+            file = LoaderCheck.Apply(file, trial, data.Loader);
             file = file with { DatasetSurvey = file.DatasetSurvey ?? data.Survey };
             file = file.With([], data.Warnings.Select(warning => new Violation(field, warning)));
         }
@@ -216,7 +224,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
     private static IEnumerable<Violation> CheckSampler(SweepSpec spec, Rehearsal rehearsal)
     {
-        if (rehearsal.HasSampler && spec.Parameters.ContainsKey("batch_size"))
+        if (rehearsal is { HasSampler: true, Loader: null } && spec.Parameters.ContainsKey("batch_size"))
         {
             yield return new(
                 "parameters.batch_size",
@@ -227,7 +235,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     }
 
     /// <summary>Gives a sweep without a metric the recent loss, if only a call of <c>sample</c> has shown that it returns no image.</summary>
-    private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal)
+    /// <param name="isUnnamed">True if neither the sweep nor its step names a goal.</param>
+    private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal, bool isUnnamed)
     {
         var hasMetric = file.Spec is { Metric: not null } or { Metrics.Count: > 0 };
         if (!hasMetric && !rehearsal.Metrics.Contains(MetricNames.ImageDistance))
@@ -236,15 +245,26 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             file = file.With(GoalRules.CheckSearchedWeights(SweepDefaults.Apply(file.Spec)), []);
         }
 
+        if (file.Spec.Metric?.Name != MetricNames.RecentLoss)
+        {
+            return file;
+        }
+
+        var measured = rehearsal.Metrics.Where(name => !MetricNames.IsLoss(name)).ToList();
+        var advice = measured is [var first, ..]
+            ? $"name one of its metrics ({string.Join(", ", measured)}) with its direction, minimize or maximize, as in goal={{\"{first}\": \"minimize\"}}"
+            : "give the step a method measure, and name one of its results as goal";
+        if (isUnnamed && measured.Count > 0 && file.Spec.EarlyTerminate is { HasPatience: true })
+        {
+            var error =
+                $"would watch the training's loss, because the sweep has no goal; for the step's validation, {advice}";
+            return file.With([new("early_terminate.patience", error)], []);
+        }
+
         var remark =
             $"trials are ranked by {MetricNames.RecentLoss}, {KnownMetrics.Describe(MetricNames.RecentLoss)}; "
-            + "to rank by validation rows, name a result of the step's method measure as goal";
-        return file.Spec.Metric?.Name == MetricNames.RecentLoss
-            ? file with
-            {
-                StepSummary = [.. file.StepSummary, remark],
-            }
-            : file;
+            + $"to rank by the step's validation, {advice}";
+        return file with { StepSummary = [.. file.StepSummary, remark] };
     }
 
     private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu, int deviceCount, CancellationToken kill)
@@ -260,6 +280,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 Printed = IsThorough ? terminal.WriteRemark : Keep,
                 Remarked = remark => file = file.With([], [new(field, remark)]),
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, deviceCount),
+                PrefersNumWorkers = !resources.HasDataloaderWorkers,
                 Results = Results is null ? null : Path.GetFullPath(Results),
                 Kill = deadline.Kill,
                 Monitor = deadline.Monitor,
@@ -271,12 +292,15 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 rehearsal.Memory.ThrowIfAbove(HostMemory.JobBytes, workers, StepMemory.UsesGrpc(resources));
             }
 
+            var isUnnamed =
+                file.WithoutStepGoals is { Metric: null, Metrics.Count: 0 } && rehearsal.Goals.Directions.Count == 0;
+            file = LoaderCheck.Apply(file, trial, rehearsal.Loader);
             file = AddObservations(file, rehearsal.Observations, rehearsal.Goals);
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
             file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
             file = file with { SamplePasses = Math.Max(file.SamplePasses ?? 0, rehearsal.Passes) };
-            file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
+            file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal, isUnnamed);
             return file.With(
                 CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics)
                     .Concat(CheckSampler(file.Spec, rehearsal)),
@@ -359,6 +383,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             survey,
             samples.Passes ?? CheckpointSteps.AssumedPasses,
             replica.HasSampler,
+            replica.Loader,
             observations,
             goals,
             replica.Memory
@@ -391,6 +416,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         DataSurvey? Survey,
         int Passes,
         bool HasSampler,
+        LoaderSpec? Loader,
         StepObservations Observations,
         StepGoals Goals,
         StepMemory Memory

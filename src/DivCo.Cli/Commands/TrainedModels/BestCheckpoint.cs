@@ -75,7 +75,7 @@ internal static class BestCheckpoint
             && !AreTied(best, kept[^1], metric)
         )
         {
-            var last = Estimate.ReadComparable(kept[^1].Metrics, metric.Name).Value;
+            var last = Estimate.Read(kept[^1].Metrics, metric.Name).Value;
             write(
                 $"{trial} was better at step {best.Step} ({metric.Name} {Terminal.FormatNumber(best.Metrics[metric.Name])}) than at its last "
                     + $"checkpoint ({Terminal.FormatNumber(last)}); to use that step, name {trial}@best (in Python: at_step=\"best\")"
@@ -92,7 +92,5 @@ internal static class BestCheckpoint
             ?.Id;
 
     private static bool AreTied(Checkpoint one, Checkpoint other, Metric metric) =>
-        Estimate
-            .ReadComparable(one.Metrics, metric.Name)
-            .IsTiedWith(Estimate.ReadComparable(other.Metrics, metric.Name));
+        Estimate.Read(one.Metrics, metric.Name).IsTiedWith(Estimate.Read(other.Metrics, metric.Name));
 }

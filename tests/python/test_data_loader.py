@@ -1,0 +1,361 @@
+"""A step gets the batches of the user's DataLoader, in their own form. PyTorch's loader is the reference."""
+
+import collections
+import contextlib
+import dataclasses
+import gc
+
+import divco
+import pytest
+import stand_in
+import torch
+from assertions import assert_mentions
+from divco import models, recipes
+from divco._child.data import data_loader
+from divco._child.data.rows import Request, Rows
+from divco._child.handlers.dataset import OwnDataset
+from divco._child.process.device import Device
+from divco._core.batch import create_batch
+from divco._core.errors import StepError
+from torch import nn
+from torch.utils.data import (
+    DataLoader,
+    Dataset,
+    DistributedSampler,
+    Sampler,
+    SubsetRandomSampler,
+    TensorDataset,
+    default_collate,
+    get_worker_info,
+)
+
+HOST = Device("cpu")
+NUMBERS = list(range(11))
+X = torch.linspace(-1, 1, 44).view(11, 4)
+Pair = collections.namedtuple("Pair", "x y")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def frozen_imports():
+    """As in a child. Otherwise, each loader would search all of PyTorch's objects for pools."""
+    gc.freeze()
+    yield
+    gc.unfreeze()
+
+
+class Encoding(collections.UserDict):
+    """Like BatchEncoding of transformers."""
+
+    def __init__(self, data, language=None):
+        super().__init__(data)
+        self.language = language
+
+
+@dataclasses.dataclass(frozen=True)
+class Clips:
+    x: torch.Tensor
+    rate: int
+
+
+class Strided(Sampler):
+    """Shuffles with the global generator, which all ranks have seeded alike."""
+
+    def __init__(self, count, rank, world_size):
+        self.count = count
+        self.rank = rank
+        self.world_size = world_size
+
+    def __iter__(self):
+        return iter(torch.randperm(self.count)[self.rank :: self.world_size].tolist())
+
+
+class Step(nn.Module):
+    def __init__(self, data):
+        super().__init__()
+        self.model = nn.Linear(4, 4)
+        self.optimizer = torch.optim.SGD(self.model.parameters(), 0.1)
+        self.load_data = lambda: data
+
+    def fit(self, x):
+        loss = self.model(x).square().mean()
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        return loss
+
+
+class Unpacking(Step):
+    @divco.iteration
+    def run(self, batch):
+        x, _ = batch
+        return self.fit(x)
+
+    def sample(self, batch):
+        x, _ = batch
+        return {"target": self.model(x)}
+
+    def measure(self, batch, sample):
+        _, y = batch
+        return {"error": (sample["target"] - y).abs().mean()}
+
+
+@contextlib.contextmanager
+def open_data(source, accumulation=1, loaders=0):
+    dataset = OwnDataset(Rows(source, loaders), 0, HOST, accumulation)
+    try:
+        yield dataset
+    finally:
+        dataset.rows.loaders.close()
+        if dataset.sampler:
+            dataset.sampler.close()
+
+
+def read(dataset, count):
+    return [create_batch(dataset.read(batch), 0) for batch in dataset.list_batches(first=0, count=count)]
+
+
+class TestForms:
+    @pytest.mark.parametrize(
+        "collate",
+        [
+            default_collate,
+            lambda rows: default_collate(rows)[0],
+            lambda rows: (*default_collate(rows), "three"),
+            lambda rows: Pair(*default_collate(rows)),
+            lambda rows: Encoding({"x": default_collate(rows)[0]}, language="en"),
+            lambda rows: Clips(default_collate(rows)[0], rate=8000),
+        ],
+    )
+    def test_a_batch_is_what_the_loader_gives(self, collate):
+        loader = DataLoader(TensorDataset(X, torch.arange(11)), 4, collate_fn=collate)
+        with open_data(loader) as dataset:
+            for found, expected in zip(read(dataset, 3), loader, strict=True):
+                assert type(found) is type(expected)
+                assert repr(found) == repr(expected)
+                assert getattr(found, "language", None) == getattr(expected, "language", None)
+
+    def test_a_dictionary_answers_the_step_without_having_that_key(self):
+        batch = create_batch({"x": X}, 7)
+        assert batch["step"] == 7
+        assert list(dict(**batch)) == ["x"]
+        assert (batch | {"y": X})["step"] == 7
+        assert create_batch({"step": X}, 7)["step"] is X
+
+    def test_without_its_data_a_checkpoint_still_gives_sample_a_pair(self):
+        trial = stand_in.Trial(lambda: Unpacking(TensorDataset(X, -X)), shards=1)
+        worker = trial.worker
+        with stand_in.create_files(1) as [file]:
+            rows = {"tensors": stand_in.write_file(file, {"input": X[:1]}), "count": 1}
+            empty = {"weights_file": None, "optimizer_file": None, "entries": {}, "frozen": {}, "lost": [], "step": 0}
+            stand_in.send(worker.begin_sampling, **empty, form=trial.probed["form"])
+            probed = stand_in.send(worker.sampling.probe_sample, rows_file=file, batch=rows, count=1, measures=False)
+        worker.end_sampling()
+        assert probed["inputs"] == ["input"]
+
+    def test_a_recipe_gets_names_for_a_pair(self):
+        step = recipes.SuperResolution(models.Upscaler(2, channels=1, width=2, blocks=1))
+        step.load_data = lambda: TensorDataset(torch.zeros(4, 1, 4, 4), torch.zeros(4, 1, 8, 8))
+        trial = stand_in.Trial(lambda: step, shards=1)
+        assert [tensor["name"] for tensor in trial.probed["row"]] == ["input", "target"]
+
+    def test_all_methods_can_unpack_a_pair(self):
+        trial = stand_in.Trial(lambda: Unpacking(TensorDataset(X, -X)), shards=1).train(2, audits=[1])
+        with torch.no_grad():
+            expected = (trial.worker.step.module.model(X[0]) + X[0]).abs().mean()
+        assert trial.measure()["error"] == pytest.approx(expected.item())
+
+
+class TestRanks:
+    @pytest.mark.parametrize(("accumulation", "drop_last"), [(1, False), (2, True)])
+    def test_each_shard_gets_the_batches_of_its_rank(self, accumulation, drop_last):
+        def create(rank):
+            return DataLoader(NUMBERS, 2, sampler=DistributedSampler(NUMBERS, 2, rank, seed=5), drop_last=drop_last)
+
+        expected = [[], []]
+        for rank, batches in enumerate(expected):
+            loader = create(rank)
+            for epoch in range(4):
+                loader.sampler.set_epoch(epoch)
+                batches += [batch.tolist() for batch in loader]
+
+        with open_data(create(rank=1), accumulation) as dataset:
+            found = [[], []]
+            for number, batch in enumerate(read(dataset, 2 * len(expected[0]))):
+                found[number // accumulation % 2].append(batch.tolist())
+        assert found == expected
+
+    def test_ranks_that_shuffle_with_a_global_generator_share_no_row(self):
+        with open_data(DataLoader(range(12), 3, sampler=Strided(12, rank=0, world_size=2))) as dataset:
+            assert sorted(torch.cat(read(dataset, 4)).tolist()) == list(range(12))
+
+    def test_ranks_with_unequal_numbers_of_batches_are_refused(self):
+        with pytest.raises(StepError) as refusal:
+            Rows(DataLoader(range(7), 3, sampler=Strided(7, rank=0, world_size=2)), loaders=0)
+        assert_mentions(str(refusal.value), "Strided", "rank 1", "1 batches")
+
+    def test_a_sampler_for_another_number_of_ranks_is_refused(self):
+        loader = DataLoader(X, 2, sampler=DistributedSampler(X, 4, 0))
+        with pytest.raises(StepError) as refusal:
+            stand_in.Trial(lambda: Counting(loader), shards=1)
+        assert_mentions(str(refusal.value), "DistributedSampler", "4", "shards.data", "1")
+
+
+class Counting(Step):
+    @divco.iteration
+    def run(self, batch, is_last_batch, epoch, step, batch_idx, unknown=3):
+        return {"run": self.fit(batch), "at": 1000 * step + 100 * epoch + 10 * batch_idx + is_last_batch}
+
+
+class TestPositions:
+    @pytest.mark.parametrize(
+        ("data", "expected"),
+        [(DataLoader(X, 4), [0, 1010, 2021, 3100, 4110]), (X, [0, 1011, 2100, 3111, 4200])],
+        ids=["loader", "dataset"],
+    )
+    def test_parameters_after_the_batch_say_where_the_training_is(self, data, expected):
+        trial = stand_in.Trial(lambda: Counting(data), shards=1).train(5, audits=[2])
+        assert [record["losses"][0]["curves"]["at"] for record in trial.records] == expected
+
+    def test_another_parameter_is_refused(self):
+        class Asking(Step):
+            @divco.iteration
+            def run(self, batch, global_step):
+                return self.fit(batch)
+
+        with pytest.raises(StepError) as refusal:
+            stand_in.Trial(lambda: Asking(X), shards=1)
+        assert_mentions(str(refusal.value), "global_step", "step", "epoch")
+
+
+class Opened(Dataset):
+    """Has its values only once `open_values` has run."""
+
+    def __len__(self):
+        return 4
+
+    def __getitem__(self, index):
+        return self.values[index] + self.noise.initial_seed() % 2**20
+
+
+def open_values(_):
+    get_worker_info().dataset.values = torch.arange(4)
+    get_worker_info().dataset.noise = torch.Generator()
+
+
+class Doubling(DataLoader):
+    def __iter__(self):
+        return (2 * batch for batch in super().__iter__())
+
+
+class TestOptions:
+    def test_the_server_learns_the_length_of_an_epoch(self):
+        loader = DataLoader(NUMBERS, 2, sampler=DistributedSampler(NUMBERS, 2, 0, drop_last=True), drop_last=True)
+        expected = {"batch_size": 2, "epoch_rows": 10, "drops_last": True, "is_distributed": True}
+        assert data_loader.describe(loader.batch_sampler, 2) == expected
+        assert data_loader.describe([[0, 1, 2], [3]], 3)["epoch_rows"] == 6
+        assert data_loader.describe(iter([[0]]), 1)["epoch_rows"] is None
+
+    def test_checks_cover_all_rows_of_a_plain_loader(self):
+        rows = Rows(DataLoader(range(1000)), loaders=0)
+        assert (rows.first_drawn, rows.stacks_any_rows) == ([], True)
+
+    def test_worker_init_fn_runs_in_each_process_and_its_generators_get_seeds(self):
+        loader = DataLoader(Opened(), 2, num_workers=1, worker_init_fn=open_values)
+        with open_data(loader) as alone, open_data(loader, loaders=2) as forked:
+            values = torch.cat(read(alone, 2))
+            assert values.tolist() == torch.cat(read(forked, 2)).tolist()
+            assert len(set((values - torch.arange(4)).tolist())) == 4
+
+    def test_a_validation_loader_has_its_own_rows_batch_size_and_collate_fn(self):
+        validation = DataLoader(NUMBERS, 2, sampler=SubsetRandomSampler([9, 3, 7]), drop_last=True)
+        with open_data(divco.Data(DataLoader(NUMBERS, 4, collate_fn=str), validation)) as dataset:
+            rows = dataset.rows
+            assert (rows.held_out_count, rows.validation_batch_size) == (2, 2)
+            named = rows.loaders.get(Request(((0, 0), (1, 0)), is_held_out=True), HOST)
+            assert create_batch(named, 0).tolist() == [3, 7]
+
+    @pytest.mark.parametrize(
+        ("source", "words"),
+        [
+            (divco.Data(DataLoader(X), collate_fn=list), ["DataLoader", "collate_fn"]),
+            (divco.Data(DataLoader(X), batch_sampler=[[0]]), ["DataLoader", "batch_sampler"]),
+            (DataLoader(X, batch_size=None), ["batch_size=None"]),
+            (Doubling(X), ["Doubling", "__iter__"]),
+            (divco.Data(X, DataLoader(X, batch_sampler=[[0]])), ["validation", "batch_size"]),
+        ],
+    )
+    def test_what_divco_would_ignore_is_refused(self, source, words):
+        with pytest.raises(StepError) as refusal:
+            Rows(source, loaders=0)
+        assert_mentions(str(refusal.value), *words)
+
+
+class Ranked(nn.Module):
+    """Code for torchrun, whose scheduler counts epochs."""
+
+    goal = {"error": "minimize"}
+
+    def __init__(self, lr=0.1, batch_size=2):
+        super().__init__()
+        self.model = nn.Linear(4, 4)
+        self.optimizer = torch.optim.SGD(self.model.parameters(), lr)
+        self.scheduler = torch.optim.lr_scheduler.ExponentialLR(self.optimizer, 0.5)
+        self.batch_size = batch_size
+
+    def load_data(self, **rank):
+        rows = TensorDataset(X, X.sin())
+        loader = DataLoader(rows, self.batch_size, sampler=DistributedSampler(rows, **rank))
+        return divco.Data(loader, validation=DataLoader(rows, 5))
+
+    @divco.iteration
+    def run(self, batch, is_last_batch):
+        loss = self.measure(batch)["error"]
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        if is_last_batch:
+            self.scheduler.step()
+        return loss
+
+    def measure(self, batch):
+        x, y = batch
+        return {"error": (self.model(x) - y).square().mean()}
+
+
+def train_ranks(epochs, **arguments):
+    """Returns the step after a loop with the mean gradient of two ranks, and the batches of each of its steps."""
+    divco.manual_seed(0)
+    step = Ranked(**arguments)
+    loaders = [step.load_data(num_replicas=2, rank=rank).train for rank in range(2)]
+    seen = []
+    for epoch in range(epochs):
+        for loader in loaders:
+            loader.sampler.set_epoch(epoch)
+        for batches in zip(*loaders):
+            seen.append(list(batches))
+            torch.stack([step.measure(batch)["error"] for batch in batches]).mean().backward()
+            step.optimizer.step()
+            step.optimizer.zero_grad()
+        step.scheduler.step()
+    return step, seen
+
+
+@pytest.mark.long
+class TestRuns:
+    def test_searched_batch_sizes_train_their_epochs_as_under_torchrun_and_more_epochs_continue_them(self):
+        search = {"parameters": {"batch_size": [2, 4]}, "method": "grid", "lr": 0.2, "seed": 0}
+        settings = {"step": Ranked, "shards": {"data": 2}, "devices": "cpu:1", "progress": False, **search}
+        first = divco.run(epochs=1, **settings)
+        sweep = divco.run(epochs=2, resume=True, **settings)
+        assert sweep.id == first.id
+        for trial in (sweep[0], sweep[1]):
+            step, seen = train_ranks(2, lr=0.2, batch_size=trial.parameters["batch_size"])
+            assert trial.step == len(seen)
+            assert trial.metrics["error"] == pytest.approx(step.measure((X, X.sin()))["error"].item(), rel=1e-5)
+        torch.testing.assert_close(trial.batch(len(seen)).shards, seen[-1], rtol=0, atol=0)
+        torch.testing.assert_close(trial.replay(len(seen), shard=1).module.state_dict(), step.state_dict())
+
+    def test_a_batch_size_beside_a_loader_is_refused(self):
+        with pytest.raises(divco.InputError) as refusal:
+            divco.run(DataLoader(X, 4), step=Counting, arguments={"data": None}, batch_size=8, devices="cpu:1")
+        assert_mentions(str(refusal.value), "trial.batch_size", "8", "DataLoader", "4")
