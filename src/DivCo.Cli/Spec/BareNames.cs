@@ -66,7 +66,8 @@ internal sealed record BareNames(YamlTree Settings)
     private BareNames QualifySearched(string name, YamlTree search)
     {
         var isField = PythonStepFields.HasMeaning(name);
-        if (search.IsNull() || (IsExplicit(name) && (isField || PythonStepFields.IsShorthand(name))))
+        var isPath = isField && name.Contains('.');
+        if (search.IsNull() || isPath || (IsExplicit(name) && (isField || PythonStepFields.IsShorthand(name))))
         {
             return this;
         }

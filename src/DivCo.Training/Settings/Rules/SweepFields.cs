@@ -307,8 +307,8 @@ public static class SweepFields
     {
         var plain = name.Trim('-').Replace('-', '_').ToLowerInvariant();
 
-        // The optimizers of single networks repeat names such as lr.
-        var candidates = All.Where(field => !field.Path.StartsWith("trial.optimizers.", StringComparison.Ordinal));
+        // The optimizers of single networks repeat names such as lr, and users don't set the facts below loader.
+        var candidates = All.Where(field => field.Path.Split('.') is not ["trial", "optimizers" or "loader", _, ..]);
         return All.FirstOrDefault(field => field.OtherNames.Contains(plain))
             ?? (
                 candidates.Where(field => field.Path.EndsWith($".{plain}", StringComparison.Ordinal)).ToList()
