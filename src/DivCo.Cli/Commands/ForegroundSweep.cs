@@ -54,9 +54,16 @@ internal sealed class ForegroundSweep(
     public async Task<ExitCode> ShowFinishedAsync(Sweep finished)
     {
         await terminal.ShowAsync(new[] { finished }.ToAsyncEnumerable());
+        await new CallbackFeed(OpenResults, terminal).FinishAsync(finished, cancel);
         WriteResults(finished);
         terminal.WriteInfo(AdviseNext(finished.Status));
         return SweepCommands.GetExitCode(finished);
+
+        ClusterConnection OpenResults()
+        {
+            var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
+            return ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
+        }
     }
 
     private async Task StartAsync(ServerGroup servers)
@@ -102,8 +109,11 @@ internal sealed class ForegroundSweep(
         {
             var revisions = servers.FollowAsync(chosen.Id, giveUp.Token);
             revisions = output?.WatchAsync(revisions, giveUp.Token) ?? revisions;
-            var sweep = await terminal.ShowAsync(decisions.WatchAsync(revisions, giveUp.Token));
+            var feed = new CallbackFeed(() => servers.Connect(giveUp.Token), terminal);
+            revisions = feed.WatchAsync(decisions.WatchAsync(revisions, giveUp.Token), giveUp.Token);
+            var sweep = await terminal.ShowAsync(revisions);
             await stopping;
+            await feed.FinishAsync(sweep!, giveUp.Token);
             return sweep!;
         }
         catch (Exception end) when (giveUp.IsCancellationRequested && end is OperationCanceledException or RpcException)

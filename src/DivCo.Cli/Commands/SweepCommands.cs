@@ -19,7 +19,7 @@ internal static class SweepCommands
     {
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var file = source.Resolve();
-        file = file.Errors.Count == 0 ? await PythonStepCheck.CheckDatasetAsync(file, cancel) : file;
+        file = file.Errors.Count == 0 ? await PythonStepCheck.CheckDatasetAsync(file, terminal, cancel) : file;
         SpecInput.Read(file, terminal);
         using var connection = NearestServer.Connect(arguments, cancel);
         if (file.DatasetSurvey is { } survey)
@@ -55,10 +55,14 @@ internal static class SweepCommands
     {
         var id = arguments.GetValue(Arguments.Sweep)!;
         using var nearest = NearestServer.Connect(arguments, cancel);
+
+        // The server of a run ends with its sweep. The last reports then come from the folder.
+        var feed = new CallbackFeed(() => NearestServer.Connect(arguments, cancel), terminal);
         if (nearest.Reader is { } reader)
         {
-            await terminal.ShowAsync(reader.Follow(id, cancel));
+            await terminal.ShowAsync(feed.WatchAsync(reader.Follow(id, cancel), cancel));
             var still = await nearest.GetSweep(id, withTrials: true);
+            await feed.FinishAsync(still, cancel);
             terminal.WriteSweep(still);
             return GetExitCode(still);
         }
@@ -75,7 +79,8 @@ internal static class SweepCommands
                     : $"{id} continues; 'divco watch {id}' follows it again, 'divco stop {id}' stops it"
             )
         );
-        var last = await terminal.ShowAsync(follower.FollowAsync(cancel));
+        var last = await terminal.ShowAsync(feed.WatchAsync(follower.FollowAsync(cancel), cancel));
+        await feed.FinishAsync(last!, cancel);
         terminal.WriteSweep(last!);
         return GetExitCode(last!);
     }

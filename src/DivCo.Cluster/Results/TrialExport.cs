@@ -98,10 +98,13 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
         }
     }
 
-    /// <summary>Returns all settings of the trial by path, with their defaults. A list, a tuple or a dictionary becomes a string.</summary>
-    private IEnumerable<(string Path, Value Value)> ListSettings(Trial trial)
+    private IEnumerable<(string Path, Value Value)> ListSettings(Trial trial) =>
+        ListSettings(SweepDefaults.Resolve(spec, trial.Parameters));
+
+    /// <summary>Returns all settings of a complete trial by path. A list, a tuple or a dictionary becomes a string.</summary>
+    public static IEnumerable<(string Path, Value Value)> ListSettings(TrialSpec trial)
     {
-        return Flatten("", Struct.Parser.ParseJson(TrialFile.Write(SweepDefaults.Resolve(spec, trial.Parameters))));
+        return Flatten("", Struct.Parser.ParseJson(TrialFile.Write(trial)));
 
         static IEnumerable<(string, Value)> Flatten(string prefix, Struct section) =>
             section.Fields.SelectMany(field =>

@@ -44,12 +44,15 @@ public sealed record CheckpointEntry(
     public bool IsForRecovery(TrialSpec trial) => !HasMetrics && !CheckpointSteps.Contain(trial, Step);
 
     /// <summary>Returns true if the trial will still add metrics: those of the sample images, or those of an evaluation that is due at this step.</summary>
-    public bool AwaitsMetrics(TrialSpec trial)
+    public bool AwaitsMetrics(TrialSpec trial) =>
+        HasMetrics ? LeftOut is null && LacksEvaluation(trial, Step, Metrics.Keys) : !IsForRecovery(trial);
+
+    /// <summary>Returns true if an evaluation is due at a step, and none of these metrics comes from it.</summary>
+    internal static bool LacksEvaluation(TrialSpec trial, int step, IEnumerable<string> metrics)
     {
         var isDue =
-            trial.Evaluation is { Every: > 0 } evaluation && (Step == trial.Steps || Step % evaluation.Every == 0);
-        var awaitsEvaluation = isDue && LeftOut is null && !Metrics.Keys.Any(MetricNames.IsEvaluated);
-        return HasMetrics ? awaitsEvaluation : !IsForRecovery(trial);
+            trial.Evaluation is { Every: > 0 } evaluation && (step == trial.Steps || step % evaluation.Every == 0);
+        return isDue && !metrics.Any(MetricNames.IsEvaluated);
     }
 
     /// <summary>Hardware class that computed the weights. Only devices of this class can continue the training exactly.</summary>

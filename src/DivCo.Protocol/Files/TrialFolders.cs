@@ -25,6 +25,14 @@ public readonly record struct TrialFolders(string Root)
     /// <summary>Returns the name of a step's picture in <see cref="Samples"/>.</summary>
     public static string NamePicture(int step) => $"{PicturePrefix}{step:D6}.png";
 
+    /// <summary>Returns the step of a picture's file. Negative for another file.</summary>
+    public static int ParsePicture(string path)
+    {
+        var name = Path.GetFileNameWithoutExtension(path);
+        var hasPrefix = name.StartsWith(PicturePrefix, StringComparison.Ordinal);
+        return hasPrefix && int.TryParse(name[PicturePrefix.Length..], out var step) ? step : -1;
+    }
+
     public string GetCheckpoint(string name) => Path.Combine(Checkpoints, name);
 
     public string GetPicture(int step) => Path.Combine(Samples, NamePicture(step));
@@ -38,8 +46,7 @@ public readonly record struct TrialFolders(string Root)
     /// <summary>Lists the pictures of samples, ordered by step.</summary>
     public IEnumerable<(int Step, string Path)> ListPictures() =>
         from path in Directory.Exists(Samples) ? Directory.GetFiles(Samples, $"{PicturePrefix}*.png") : []
-        let digits = Path.GetFileNameWithoutExtension(path)[PicturePrefix.Length..]
-        let step = int.TryParse(digits, out var number) ? number : -1
+        let step = ParsePicture(path)
         where step >= 0
         orderby step
         select (step, path);

@@ -22,6 +22,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Number of processes that read the step's own Dataset.</summary>
     public int DataloaderWorkers { get; init; } = 1;
 
+    /// <summary>False if the Dataset may not survive a fork, so that even checks and its sampler must run in the child.</summary>
+    public bool MayFork { get; init; } = true;
+
     /// <summary>The results folder, near which a step without a sweep finds its moved project. Null if there is none.</summary>
     public string? Results { get; init; }
 
@@ -36,6 +39,12 @@ public sealed record ChildHost(string HardwareClass)
 
     /// <summary>Called on any thread with each new one of a child's <see cref="Reply{TAnswer}.Remarks"/>.</summary>
     public Action<string> Remarked { get; init; } = _ => { };
+
+    /// <summary>
+    /// Called on a background thread with a remark that can't wait for a reply, for example because the child hangs. Null to pass it to
+    /// <see cref="Printed"/>.
+    /// </summary>
+    public Action<string>? Alerted { get; init; }
 
     /// <summary>Gets each message before the child does. Null to keep none.</summary>
     public StepRecording? Recording { get; init; }
@@ -58,6 +67,9 @@ public sealed record ChildHost(string HardwareClass)
     public Action<StepForm> Opened { get; init; } = _ => { };
 
     internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
+
+    /// <summary>Returns the value of <see cref="MayFork"/>: false if <c>resources.dataloader_workers</c> is 0.</summary>
+    public static bool AllowsForks(Resources? resources) => resources is not { HasDataloaderWorkers: true, DataloaderWorkers: 0 };
 
     /// <summary>Returns <c>resources.dataloader_workers</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>
     /// <param name="devices">Number of devices that share this machine's cores.</param>

@@ -13,6 +13,9 @@ internal sealed class PythonChild : IDisposable
 {
     private const int MaxRemarks = 8;
 
+    /// <summary>The start of a printed line for <see cref="ChildHost.Alerted"/>: see <c>divco/_child/process/remarks.py</c>.</summary>
+    private const string AlertMark = "divco alert: ";
+
     private static readonly TimeSpan _exitDeadline = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _pollPeriod = TimeSpan.FromMilliseconds(250);
 
@@ -27,6 +30,7 @@ internal sealed class PythonChild : IDisposable
     private readonly CancellationTokenRegistration _onKill;
     private readonly IDisposable? _occupation;
     private ChildException? _failure;
+    private int _alerts;
     private bool _isInCollective;
     private bool _isDisposed;
 
@@ -39,7 +43,7 @@ internal sealed class PythonChild : IDisposable
         _process = process;
         _monitor?.Add(process);
         _occupation = host.Occupy();
-        _output = new ChildOutput(process.Output, host.Printed, _released.Token);
+        _output = new ChildOutput(process.Output, line => PassOn(line, host), _released.Token);
         _onKill = host.Kill.Register(Kill);
     }
 
@@ -82,7 +86,7 @@ internal sealed class PythonChild : IDisposable
         var printed = _output.Finish();
         if (_process.Output.CanRead) // otherwise, the child has just ended
         {
-            send(_process, printed);
+            send(_process, [.. printed.Where(line => !IsAlert(line))]);
         }
 
         _process.Output.Dispose();
@@ -174,6 +178,20 @@ internal sealed class PythonChild : IDisposable
 
         _isInCollective = answer.Collective is not null;
         return answer;
+    }
+
+    private static bool IsAlert(string line) => line.StartsWith(AlertMark, StringComparison.Ordinal);
+
+    private void PassOn(string line, ChildHost host)
+    {
+        if (IsAlert(line) && host.Alerted is { } alerted && _alerts++ < MaxRemarks)
+        {
+            alerted(ChildFinding.CleanRemark(line[AlertMark.Length..]));
+        }
+        else
+        {
+            host.Printed(IsAlert(line) ? $"warning: {_title} {line[AlertMark.Length..]}" : line);
+        }
     }
 
     private T? SendAndReceive<T>(ChildRequest request)

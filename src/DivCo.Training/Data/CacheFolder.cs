@@ -23,6 +23,9 @@ public static class CacheFolder
     /// <summary>Subfolder for recomputed steps, with a folder of checkpoints for each trial.</summary>
     public static string Steps => StepsIn(Root);
 
+    /// <summary>Subfolder with the last step that each callback has got of each trial. It's never cleared, or the callbacks would get them again.</summary>
+    public static string Bookmarks => Path.Combine(Root, "callbacks");
+
     /// <summary>Lists the packs of a cache, and then sums of its other files.</summary>
     public static IReadOnlyList<CacheItem> List(string root)
     {

@@ -94,7 +94,7 @@ internal sealed class PythonStep : IDisposable
             group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
             group.Join();
             int? loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.DataloaderWorkers : null;
-            var definitions = group.CallAll(_ => CreateRequest(config, bundle.Handle, host.Device, loaders));
+            var definitions = group.CallAll(_ => CreateRequest(config, bundle.Handle, host.Device, loaders, host.MayFork));
             var definition = definitions[0];
             new PythonStepFit(definition).CheckShards(definitions, config.Step.IsExact);
             if (known.FindRefusal([.. group.Children.SelectMany(ListReads)]) is { } refusal)
@@ -124,7 +124,8 @@ internal sealed class PythonStep : IDisposable
         TrainingConfig config,
         SafeFileHandle bundle,
         ChildDevice device,
-        int? loaders
+        int? loaders,
+        bool mayFork
     )
     {
         var arguments = config.Step!.Arguments.ToDictionary(
@@ -144,6 +145,7 @@ internal sealed class PythonStep : IDisposable
             config.Step.IsExact,
             device,
             loaders,
+            mayFork,
             config.CudnnWorkspaceMib
         );
     }

@@ -17,9 +17,11 @@ import importlib
 import typing
 
 from divco._client.batch_and_replay import Batch, Replay
+from divco._client.callbacks import Report
 from divco._client.picture import Picture
 from divco._client.run import int_log_uniform, int_uniform, log_uniform, run, uniform
 from divco._client.sweep import Sweep, Trial
+from divco._client.wandb_logger import WandbLogger
 from divco._program import InputError, Message
 from divco.data import Data
 
@@ -30,8 +32,10 @@ __all__ = [
     "Message",
     "Picture",
     "Replay",
+    "Report",
     "Sweep",
     "Trial",
+    "WandbLogger",
     "after",
     "int_log_uniform",
     "int_uniform",

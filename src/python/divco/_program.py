@@ -145,19 +145,26 @@ def execute(
     on_result: Callable[[Json], object] = lambda _: None,
     on_remark: Callable[[Message], object] = write_remark,
     switches: str = "",
+    callback: str = "",
 ) -> Answer:
     """Runs a command, and passes each line of JSON to `on_result` and each message, except errors, to `on_remark`.
 
     After KeyboardInterrupt, waits until the program has saved its work, and raises it again.
     A second one ends the program at once. A step that the program packs gets the `switches`.
+    With the name of a `callback`, a command that follows a sweep also prints the reports for it.
     """
     find_program()
+    caller = {
+        "DIVCO_CALLER_HAS_ARGUMENTS": str(int(has_arguments())),
+        "DIVCO_CALLER_SWITCHES": switches,
+        "DIVCO_CALLER_CALLBACK": callback,
+    }
 
     # In its own session, the program gets no Ctrl-C.
     # With ours it would have two signals, and would quit without saving.
     process = subprocess.Popen(
         [sys.executable, "-I", "-S", __file__, *arguments, "--output", "json", "--message-format", "json"],
-        env=os.environ | {"DIVCO_CALLER_HAS_ARGUMENTS": str(int(has_arguments())), "DIVCO_CALLER_SWITCHES": switches},
+        env=os.environ | caller,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

@@ -54,12 +54,13 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     public static Dataset? OpenRows(TrainingConfig config, TrialSpec trial) =>
         PythonStepFields.HasPythonData(trial) ? null : DatasetCatalog.Open(config, Split.Train, DataRoot);
 
-    public static ChildHost CreateHost(Gpu? gpu, string? instructions) =>
+    public static ChildHost CreateHost(Gpu? gpu, string? instructions, Resources? resources) =>
         new(ChildHardware.DescribeClass(gpu?.Hardware, instructions))
         {
             Instructions = instructions,
             Gpu = gpu?.Id,
             DataloaderWorkers = 0,
+            MayFork = ChildHost.AllowsForks(resources),
         };
 
     /// <returns>The sweep file, with the errors, the warnings and the summary of its steps.</returns>
@@ -78,7 +79,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// Observes a sweep's steps, and checks only their own Datasets, because a cluster will run them. Anything else that fails here is a warning.
     /// </summary>
     /// <param name="file">A sweep without errors.</param>
-    public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, CancellationToken cancel)
+    public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, Terminal terminal, CancellationToken cancel)
     {
         if (TrainingWay.Of(file.Spec) != TrainingWay.Python)
         {
@@ -87,7 +88,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
         foreach (var trial in SelectTrials(file))
         {
-            file = await Computation.RunAsync(() => CheckWithoutRehearsal(file, trial, cancel), cancel);
+            file = await Computation.RunAsync(() => CheckWithoutRehearsal(file, trial, terminal, cancel), cancel);
         }
 
         return file;
@@ -119,12 +120,12 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     private static string FindField(SweepFile file, TrialSpec trial) =>
         PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
 
-    private static SweepFile CheckWithoutRehearsal(SweepFile file, TrialSpec trial, CancellationToken cancel)
+    private static SweepFile CheckWithoutRehearsal(SweepFile file, TrialSpec trial, Terminal terminal, CancellationToken cancel)
     {
         var field = FindField(file, trial);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         deadline.CancelAfter(_datasetDeadline);
-        var host = new ChildHost(HardwareClass: "") { DataloaderWorkers = 0, Kill = deadline.Token };
+        var host = new ChildHost(HardwareClass: "") { DataloaderWorkers = 0, MayFork = ChildHost.AllowsForks(file.Spec.Resources), Alerted = alert => Warn(terminal, alert), Kill = deadline.Token };
         try
         {
             var (observations, goals) = PythonStepInputs.Observe(
@@ -157,6 +158,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             file = file.With([], data.Warnings.Select(warning => new Violation(field, warning)));
         }
     }
+
+    private static void Warn(Terminal terminal, string alert) => terminal.Write(new Message(MessageKind.Warning, $"the step {alert}"));
 
     private static SweepFile AddObservations(SweepFile file, StepObservations observations, StepGoals goals) =>
         PythonStepGoals.Confirm(file, goals) with
@@ -255,10 +258,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         try
         {
             var resources = SweepDefaults.Apply(file.Spec).Resources;
-            var host = CreateHost(gpu, Instructions) with
+            var host = CreateHost(gpu, Instructions, resources) with
             {
                 Printed = IsThorough ? terminal.WriteRemark : Keep,
                 Remarked = remark => file = file.With([], [new(field, remark)]),
+                Alerted = alert => Warn(terminal, alert),
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, deviceCount),
                 Results = Results is null ? null : Path.GetFullPath(Results),
                 Kill = deadline.Kill,
@@ -291,7 +295,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         catch (ChildException e) when (gpu is not null && e.Fault is ChildFault.Shortage or ChildFault.Device)
         {
             // A training may be using the GPU's memory. That says nothing about the step.
-            return CheckWithoutRehearsal(file, trial, cancel)
+            return CheckWithoutRehearsal(file, trial, terminal, cancel)
                 .With([], [new(field, $"wasn't checked, because it couldn't use cuda:{gpu.Number}: {e.Message}")]);
         }
         catch (ChildException e)
@@ -299,7 +303,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             // The message of a crash has the last lines already.
             printed.Where(_ => e.Fault != ChildFault.Crash).ToList().ForEach(terminal.WriteRemark);
             var cause = e is { IsBadRow: true, Fault: not ChildFault.Refused }
-                ? NameBadRows(trial, deadline.Kill) ?? e
+                ? NameBadRows(trial, file.Spec.Resources, deadline.Kill) ?? e
                 : e;
             return file.With([CodePacker.SplitField(cause.Message + ExplainMissingTensor(e, trial), field)], []);
         }
@@ -309,7 +313,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
         catch (DatasetException)
         {
-            return CheckWithoutRehearsal(file, trial, cancel)
+            return CheckWithoutRehearsal(file, trial, terminal, cancel)
                 .With([], [new(field, "wasn't checked, because its data can't be read on this machine")]);
         }
 
@@ -321,11 +325,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     }
 
     /// <summary>Surveys the data after a rehearsal has failed at a row. Returns an error that names all such rows, or null if it finds none.</summary>
-    private ChildException? NameBadRows(TrialSpec trial, CancellationToken kill)
+    private ChildException? NameBadRows(TrialSpec trial, Resources? resources, CancellationToken kill)
     {
         try
         {
-            var host = CreateHost(gpu: null, Instructions) with { Kill = kill };
+            var host = CreateHost(gpu: null, Instructions, resources) with { Kill = kill };
             PythonStepInputs.Observe(Parse(trial), host, Survey, _ => { }, cancel);
             return null;
         }

@@ -65,20 +65,20 @@ internal static class StartCheck
             var trials = CheckedTrials.Select(spec);
             var descriptions =
                 TrainingWay.Of(spec) == TrainingWay.Python
-                    ? trials.DistinctBy(trial => trial.Step).Select(trial => DescribeStep(trial, source.Folder, cancel))
+                    ? trials.DistinctBy(trial => trial.Step).Select(trial => DescribeStep(trial, spec.Resources, source.Folder, cancel))
                     : trials.Select(trial => Describe(trial, source.Folder));
             taken = isHere ? string.Join('\n', descriptions.Distinct()) : null;
         }
     }
 
-    private static string DescribeStep(TrialSpec trial, string source, CancellationToken cancel)
+    private static string DescribeStep(TrialSpec trial, Resources resources, string source, CancellationToken cancel)
     {
         var config = PythonStepCheck.Parse(trial);
         var rows = PythonStepCheck.OpenRows(config, trial);
         using var replica = new PythonReplica(
             config,
             rows,
-            PythonStepCheck.CreateHost(gpu: null, CpuInstructions.Wanted) with
+            PythonStepCheck.CreateHost(gpu: null, CpuInstructions.Wanted, resources) with
             {
                 Kill = cancel,
             },

@@ -4,6 +4,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Hardware;
 using DivCo.Training.Offline;
 using DivCo.Training.Settings;
@@ -59,7 +60,7 @@ internal static class BatchCommand
                 CpuInstructions.Select(trained?.Manifest.HardwareClass);
             }
 
-            var host = PythonStepInference.CreateHost(DeviceChoice.Cpu(1), cancel) with { DataloaderWorkers = 0 };
+            var host = PythonStepInference.CreateHost(DeviceChoice.Cpu(1), cancel) with { DataloaderWorkers = 0, MayFork = ChildHost.AllowsForks(trial.Sweep.Spec.Resources) };
             return StepBatch.Write(file, config, host, step, trained, differences.Add);
         }
     }

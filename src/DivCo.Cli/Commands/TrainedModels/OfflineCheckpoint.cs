@@ -28,6 +28,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <summary>Null unless <see cref="Config"/> has defaults in place of another version's settings.</summary>
     public string? VersionWarning { get; private init; }
 
+    /// <summary>The resources of the checkpoint's sweep, if the user has named its trial. Otherwise null.</summary>
+    public Protocol.V1.Resources? Resources { get; private init; }
+
     private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
 
     /// <summary>The folder of the checkpoint's sweep, if the user has named its trial. Otherwise null.</summary>
@@ -59,17 +62,18 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
         try
         {
-            var (folder, sweep, listed, reads) = await GetFolderAsync(
+            var place = await GetFolderAsync(
                 name ?? arguments.GetValue(Arguments.Checkpoint)!,
                 temporary,
                 arguments,
                 terminal,
                 cancel
             );
+            var (folder, sweep, listed, reads) = place;
             return await Computation.RunAsync(
                 () =>
                 {
-                    var checkpoint = Open(folder, sweep, onlyWeights);
+                    var checkpoint = Open(folder, sweep, onlyWeights) with { Resources = place.Resources };
                     if (listed is not null && checkpoint.Manifest.StateSha256 != listed.StateSha256)
                     {
                         throw new CommandException(
@@ -360,7 +364,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             using (trial)
             {
                 var recomputed = (await AnyStep.OpenAsync(trial, step)).Path;
-                return new(recomputed, trial.Folder, Listed: null, await FetchReadsAsync(recomputed));
+                return new(recomputed, trial.Folder, Listed: null, await FetchReadsAsync(recomputed)) { Resources = trial.Sweep.Spec.Resources };
             }
         }
 
@@ -368,7 +372,10 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         var folder = connection.Folder is null
             ? (await new Transfer(connection, terminal, cancel).DownloadAsync(chosen, temporary)).Path
             : chosen.Path;
-        return new(folder, SweepFolder.Containing(chosen.Path), chosen, await FetchReadsAsync(folder));
+        return new(folder, SweepFolder.Containing(chosen.Path), chosen, await FetchReadsAsync(folder))
+        {
+            Resources = (await connection.GetSweep(address.Sweep)).Spec.Resources,
+        };
 
         async Task<SweepFolder?> FetchReadsAsync(string checkpoint) =>
             connection.Folder is null
@@ -387,5 +394,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         SweepFolder? Sweep,
         Protocol.V1.Checkpoint? Listed,
         SweepFolder? DownloadedReads = null
-    );
+    )
+    {
+        /// <summary>Null if the user has named the folder.</summary>
+        public Protocol.V1.Resources? Resources { get; init; }
+    }
 }

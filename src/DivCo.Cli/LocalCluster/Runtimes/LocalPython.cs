@@ -48,6 +48,7 @@ internal sealed class LocalPython : LocalRuntime
             {
                 Gpu = gpu?.Id,
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, devices: 1),
+                MayFork = ChildHost.AllowsForks(resources),
                 Recording = recording,
                 Shards = shards,
                 Kill = cancel,

@@ -125,7 +125,9 @@ internal sealed class PythonTrial(
                 isGpu: Owner.Gpu is not null,
                 Options.Devices.Count
             ),
+            MayFork = ChildHost.AllowsForks(Resources),
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
+            Alerted = remark => Deliver(Grain.ReportRemark(remark)),
             FoundCarriedState = remark => Deliver(Grain.ReportCarriedState(remark)),
             Remarked = remark => Deliver(Grain.ReportRemark(remark)),
             Opened = form => _form = form,

@@ -31,6 +31,7 @@ internal static class SetupRole
     /// <param name="Accumulation">Number of micro-batches in each shard.</param>
     /// <param name="BatchRows">Number of rows in a micro-batch.</param>
     /// <param name="DataloaderWorkers">Number of processes that read the step's own Dataset. Null to leave it unopened.</param>
+    /// <param name="MayFork">False to read that Dataset only in the child itself, also for checks.</param>
     public sealed record Open(
         SafeFileHandle BundleFile,
         IReadOnlyDictionary<string, JsonElement> Arguments,
@@ -44,6 +45,7 @@ internal static class SetupRole
         bool IsExact,
         ChildDevice Device,
         int? DataloaderWorkers,
+        bool MayFork,
         int? CudnnWorkspaceMib
     ) : ChildRequest<PythonStepDefinition>, IReplayed;
 

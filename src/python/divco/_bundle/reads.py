@@ -12,6 +12,7 @@ import os
 import pathlib
 import re
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
@@ -59,6 +60,7 @@ class Reads:
         self._texts: dict[str, str] = {}
         self._copies = StoredFiles(self._find_text)
         self._began = time.time()
+        self._temporary = tempfile.gettempdir()
         self._has_run_program = False
         self._room = 0
         self._is_data = False
@@ -155,8 +157,17 @@ class Reads:
         """Python doesn't see what torch.save or another program writes."""
         if path in self._written:
             return True
-        is_new = self._began <= os.path.getmtime(path) <= time.time()
-        return is_new and (self._has_run_program or _read_text(path) is None)
+        return self._is_new(path) and (self._has_run_program or self._is_temporary(path) or _read_text(path) is None)
+
+    def _has_appeared_for_library(self, path: str) -> bool:
+        """True for a file that a library reads right after it was written, as wandb reads the port of its service."""
+        return self._is_new(path) and find_caller() is Caller.LIBRARY
+
+    def _is_new(self, path: str) -> bool:
+        return self._began <= os.path.getmtime(path) <= time.time()
+
+    def _is_temporary(self, path: str) -> bool:
+        return path.startswith(self._temporary + "/") and not path.startswith(self.project + "/")
 
     def _note_event(self, event: str, arguments: tuple[Any, ...]) -> None:
         if event in _PROGRAM_EVENTS:
@@ -214,7 +225,7 @@ class Reads:
             if text is None and self._is_data:
                 return
 
-            if self._may_have_written(path):
+            if self._may_have_written(path) or self._has_appeared_for_library(path):
                 read["digest"] = WRITTEN
             else:
                 read["digest"] = digests.sample_file(path)

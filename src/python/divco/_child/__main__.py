@@ -60,11 +60,13 @@ def run_fork_server() -> int:
 
 
 def run_child(socket: int) -> None:
-    from divco._child.process import channel, interruption
+    from divco._child.process import breakpoints, channel, interruption, slow_reads
 
     end_with_owner()
     name_process("divco-child")
     interruption.listen()
+    breakpoints.install()
+    slow_reads.start()
     connection = channel.adopt(socket)
     try:
         create_worker = import_worker()

@@ -142,6 +142,11 @@ def read_index(trial: Json) -> int:
     return int(trial["id"].rpartition("/")[2])
 
 
+def read_metrics(message: Json) -> dict[str, float]:
+    """Returns the metrics of a trial or a report. JSON has null for a value that isn't finite."""
+    return {name: math.nan if value is None else float(value) for name, value in sorted(message["metrics"].items())}
+
+
 def read_parameters(trial: Json) -> Json:
     """Returns the searched values of a trial. Uploaded files have their names, without their hashes."""
     return {path: _read_parameter(path, value) for path, value in sorted(trial["parameters"].items())}

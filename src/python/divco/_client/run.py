@@ -13,6 +13,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from divco._client.callbacks import Callback, check_callback
 from divco._client.modules import pack_metric, pack_step
 from divco._client.settings import to_changes, to_mapping
 from divco._client.sweep import Sweep, follow
@@ -69,6 +70,7 @@ def run(
     server: str | None = None,
     wait: bool = True,
     progress: bool = True,
+    callback: Callback | None = None,
     trust_code: bool = False,
     **settings: Any,
 ) -> Sweep:
@@ -110,6 +112,9 @@ def run(
         server: The address of a cluster, which gets the images and your code. For TLS, set DIVCO_CA and DIVCO_TOKEN.
         wait: False to return as soon as the cluster has the sweep.
         progress: False to show only warnings and remarks.
+        callback: A function that gets a `Report` for each reported step of each trial, such as `WandbLogger()`.
+            It runs in this process, and gets a trial's steps in order and only once, also after failures and when a
+            later call continues the sweep. Its exceptions are warnings, and the training goes on. See docs/logging.md.
         trust_code: True to run a stored sweep whose code, arguments, files or state aren't yours, such as a download.
         settings: Any other fields of the sweep or its trial (docs/fields.md), such as `steps=2000` or `optimizer={"lr":
             1e-4}`. None removes a field.
@@ -133,8 +138,11 @@ def run(
         raise TypeError(f"resume: expected True, False or an id, found {resume!r}; for a checkpoint, use start_from=")
     if server is None and not wait:
         raise ValueError("wait=False needs server=; to train in the background, start one with 'divco serve'")
+    if callback is not None and not wait:
+        raise ValueError("a callback only runs while this process waits; with wait=False, use sweep.wait(callback=...)")
     if server is not None and devices is not None:
         raise ValueError("devices= only names devices of this machine; on a cluster, use resources={'workers': N}")
+    check_callback(callback)
     results = pathlib.Path(os.path.abspath(os.path.expanduser(results)))
 
     has_python_data = not isinstance(source, (str, os.PathLike, Mapping))
@@ -153,10 +161,10 @@ def run(
     sweep += to_options(id=id, resume=resume is True, resume_id=named, no_resume=resume is False, inexact=inexact)
     switches = _read_switches()
     if server is None:
-        started = follow(None, progress, "run", *sweep, *to_options(results=results), switches=switches)
-        return Sweep._of_started(results / started, None, devices, progress, data)
+        started = follow(None, progress, "run", *sweep, *to_options(results=results), switches=switches, callback=callback)
+        return Sweep._of_started(results / started, None, devices, progress, data)._keep_callback(callback)
     started = call("submit", *sweep, switches=switches)["id"]
-    submitted = Sweep._of_started(started, server, None, progress, data)
+    submitted = Sweep._of_started(started, server, None, progress, data)._keep_callback(callback)
     return submitted.wait() if wait else submitted
 
 

@@ -12,9 +12,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from divco._client.batch_and_replay import Batch, Replay, read_batch
+from divco._client.callbacks import Callback, Delivery, check_callback
 from divco._client.modules import pack_step
 from divco._client.picture import Picture
-from divco._client.progress import Progress, index_means, read_index, read_parameters, read_state, render_table
+from divco._client.progress import Progress, index_means, read_index, read_metrics, read_parameters, read_state, render_table
 from divco._core.arguments import PREFIX
 from divco._core.keywords import suggest
 from divco._program import AnyPath, Json, call, execute, to_options, write_remark
@@ -60,6 +61,7 @@ class Sweep:
         self._devices = devices
         self._progress = progress
         self._data: Any = None
+        self._callback: Callback | None = None
         self._place = to_options(server=server) or to_options(results=self._folder.parent)
         self.id = self._folder.name
 
@@ -148,12 +150,16 @@ class Sweep:
         """Exports the networks of the best trial; see `Trial.export`."""
         return self.best.export(folder, **options)
 
-    def wait(self) -> Sweep:
+    def wait(self, *, callback: Callback | None = None) -> Sweep:
         """Shows the progress of a sweep that trains elsewhere, until it has ended.
 
         If you interrupt this call, the sweep trains on.
+
+        `callback` is as for `run`. It gets all reports that it hasn't got yet, also if the sweep has ended.
+        This object keeps its last callback, also that of `run`, for later calls of `wait`, `resume` and `extend`.
         """
-        follow(self._server, self._progress, "watch", self.id, *self._place)
+        self._keep_callback(callback)
+        follow(self._server, self._progress, "watch", self.id, *self._place, callback=self._callback)
         return self
 
     def stop(self) -> Sweep:
@@ -161,14 +167,16 @@ class Sweep:
         self._call("stop", self.id)
         return self.wait()
 
-    def resume(self, *, inexact: bool = False, wait: bool = True, trust_code: bool = False) -> Sweep:
+    def resume(self, *, inexact: bool = False, wait: bool = True, trust_code: bool = False, callback: Callback | None = None) -> Sweep:
         """Continues the sweep from its checkpoints, and waits until it has ended.
 
         On a cluster, `wait=False` returns at once.
 
         `inexact` continues from checkpoints of other hardware.
         `trust_code` allows code, arguments, stored files and states that aren't yours.
+        `callback` is as for `wait`.
         """
+        self._keep_callback(callback)
         decision = to_options(inexact=inexact, trust_code=trust_code)
         if self._server is None:
             return self._train("resume", *decision)
@@ -184,11 +192,13 @@ class Sweep:
         confirm: bool = False,
         wait: bool = True,
         trust_code: bool = False,
+        callback: Callback | None = None,
     ) -> Sweep:
         """Adds a number of trials, or sets a new limit on the sweep's hours, and continues like `resume`.
 
         With `confirm`, it trains the best settings again with other seeds; see `verdict`.
         """
+        self._keep_callback(callback)
         limit = None if hours is None else f"limits.max_hours={hours}"
         limits = to_options(trials=trials or None, set=limit, confirm=confirm)
         if self._server is None:
@@ -202,8 +212,15 @@ class Sweep:
             raise ValueError(f"{self.id} is already on this machine, in {self._folder}")
         return Sweep(self._call("download", self.id, *to_options(to=results))["path"], progress=self._progress)
 
+    def _keep_callback(self, callback: Callback | None) -> Sweep:
+        check_callback(callback)
+        if callback is not None:
+            self._callback = callback
+        return self
+
     def _train(self, command: str, *options: str) -> Sweep:
-        follow(None, self._progress, command, self.id, *to_options(devices=self._devices), *self._place, *options)
+        words = [command, self.id, *to_options(devices=self._devices), *self._place, *options]
+        follow(None, self._progress, *words, callback=self._callback)
         # If another process trains the sweep, the command has only sent its request there.
         return self.wait() if self.state in ("queued", "running") else self
 
@@ -238,7 +255,7 @@ class Trial:
         self.rank: int | None = status.get("rank")
         self.value: float | None = None if status.get("value") is None else float(status["value"])
         self.parameters: dict[str, Any] = read_parameters(status)
-        self.metrics: dict[str, float] = _read_metrics(status)
+        self.metrics: dict[str, float] = read_metrics(status)
         self.weights_sha256: str | None = status.get("checkpoint", {}).get("weights_sha256")
 
     def __repr__(self) -> str:
@@ -257,7 +274,7 @@ class Trial:
         call("history", self.id, *self._sweep._place, on_result=reports.append)
         steps: dict[int, dict[str, float]] = {}
         for report in reports:
-            steps.setdefault(report["step"], {}).update(_read_metrics(report))
+            steps.setdefault(report["step"], {}).update(read_metrics(report))
         return pandas.DataFrame.from_dict(steps, orient="index").rename_axis("step").sort_index()
 
     def skips(self) -> DataFrame:
@@ -311,7 +328,7 @@ class Trial:
         elif data is not None:
             raise ValueError("data= needs using=; give it your step")
         result = self._sweep._call("evaluate", self._address(at_step), *to_options(using=using, **options))
-        return _read_metrics({"metrics": result["figures"]})
+        return read_metrics({"metrics": result["figures"]})
 
     @suggest(step="at_step")
     def export(
@@ -435,7 +452,7 @@ class Trial:
         return self.id if at_step is None else f"{self.id}@{at_step}"
 
 
-def follow(server: str | None, is_shown: bool, *command: AnyPath, switches: str = "") -> str:
+def follow(server: str | None, is_shown: bool, *command: AnyPath, switches: str = "", callback: Callback | None = None) -> str:
     """Runs a command that lasts until a sweep has ended, and shows its progress. Returns the sweep's id.
 
     Raises an exception unless the sweep has succeeded or was stopped.
@@ -448,8 +465,14 @@ def follow(server: str | None, is_shown: bool, *command: AnyPath, switches: str 
             return _fetch_picture(trial, server)
         return None
 
+    def take(line: Json) -> None:
+        delivery.take(line)
+        progress.update(line)
+
     progress = Progress(is_shown, fetch)
-    answer = execute(*command, on_result=progress.update, on_remark=progress.remark, switches=switches)
+    delivery = Delivery(callback)
+    answer = execute(*command, on_result=take, on_remark=progress.remark, switches=switches, callback=delivery.name)
+    delivery.repeat_failure()
     status = answer.result.get("status", {})
     if answer.code and (answer.errors or status.get("state") != "STATE_STOPPED"):
         failures = {
@@ -473,8 +496,3 @@ def _fetch_picture(trial: Json, server: str | None) -> bytes:
         return pathlib.Path(
             call("download", trial["id"], *to_options(picture=True, to=folder, server=server))["path"]
         ).read_bytes()
-
-
-def _read_metrics(message: Json) -> dict[str, float]:
-    """Returns the metrics of a trial or a report. JSON has null for a value that isn't finite."""
-    return {name: math.nan if value is None else float(value) for name, value in sorted(message["metrics"].items())}

@@ -124,6 +124,8 @@ def suggest_fix(error: BaseException) -> str | None:
     frames = traceback.extract_tb(error.__traceback__)
     if "values to unpack" in str(error) and frames and re.search(r"=\s*batch\s*(#|$)", frames[-1].line or ""):
         return 'a batch is a dictionary, so read its values by name, as in batch["image"]'
+    if type(error).__name__ == "BdbQuit":
+        return "a worker has no terminal for this debugger; use breakpoint(), and stop there with trial.replay(STEP)"
     if re.search("not compiled with CUDA|No CUDA GPUs are available|no NVIDIA driver", str(error)):
         return 'in a step, take the device from a weight or from the data, as in batch["image"].device'
     if re.search("invalid device (ordinal|id|index)|different devices.*cuda:[1-9]", str(error), re.IGNORECASE):

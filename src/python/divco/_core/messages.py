@@ -619,6 +619,7 @@ class SetupRole(Protocol):
         is_exact: bool,
         device: ChildDevice,
         dataloader_workers: int | None,
+        may_fork: bool,
         cudnn_workspace_mib: int | None,
     ) -> PythonStepDefinition: ...
 

@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 import torch
 from torch import Tensor
 
-from divco._child.process import forks, interruption
+from divco._child.process import forks, interruption, slow_reads
 from divco._child.process.backend_flags import one_thread
 from divco._child.process.device import Device
 from divco._core import tensors
@@ -25,8 +25,8 @@ _NUMBER = struct.Struct("<Q")
 _MOST_AHEAD = 64
 """The planned batches that a loader gets at a time. With hundreds, it and the child would fill each other's socket."""
 
-_current_row: mmap.mmap | None = None
-"""In a loader, its `_Loader.current_row`."""
+_current_row: mmap.mmap | bytearray = bytearray(_NUMBER.size)
+"""The row that this process reads. In a loader, it's its `_Loader.current_row`."""
 
 
 class PackedBatch:
@@ -162,7 +162,8 @@ class Loaders:
             if loader := self._find_loader(request):
                 self._receive(loader)
             else:
-                with _reading(lambda: self._describe(request, None)), one_thread():
+                note_row(None)
+                with _reading(lambda: self._describe_row(request, _current_row), is_forked=False), one_thread():
                     self._batches[request] = _read_safely(self._read, request)
         batch = packed.unpack(device)
         if isinstance(batch, Failure):
@@ -196,7 +197,7 @@ class Loaders:
 
     def _receive(self, loader: _Loader) -> None:
         try:
-            with _reading(lambda: self._describe_work(loader)):
+            with _reading(lambda: self._describe_work(loader), is_forked=True):
                 _, files, _, _ = socket.recv_fds(loader.connection, 1, 1)
         except ConnectionError:
             files = []
@@ -213,8 +214,11 @@ class Loaders:
             self._batches[request] = batch
 
     def _describe_work(self, loader: _Loader) -> str:
-        [place] = _NUMBER.unpack(loader.current_row)
-        return self._describe(loader.requests[0], place - 1 if place else None)
+        return self._describe_row(loader.requests[0], loader.current_row)
+
+    def _describe_row(self, request: Hashable, current_row: mmap.mmap | bytearray) -> str:
+        [place] = _NUMBER.unpack(current_row)
+        return self._describe(request, place - 1 if place else None)
 
     def _replace(self, stopped: _Loader) -> _Loader:
         self._loaders.remove(stopped)
@@ -237,16 +241,15 @@ class Loaders:
 
 
 def note_row(place: int | None) -> None:
-    """Notes which row of its request a loader reads, so that a crash or a hang can name it."""
-    if _current_row is not None:
-        _NUMBER.pack_into(_current_row, 0, 0 if place is None else place + 1)
+    """Notes which row of its request this process reads, so that a crash or a hang can name it."""
+    _NUMBER.pack_into(_current_row, 0, 0 if place is None else place + 1)
 
 
 @contextlib.contextmanager
-def _reading(describe: Callable[[], str]) -> Iterator[None]:
-    """Lets the server interrupt a wait for rows, and names them if it does."""
+def _reading(describe: Callable[[], str], is_forked: bool) -> Iterator[None]:
+    """Lets the server interrupt a wait for rows, and names them if it does, or if they are slow."""
     try:
-        with interruption.allowed():
+        with slow_reads.waiting(describe, is_forked), interruption.allowed():
             yield
     except interruption.Interruption as hang:
         hang.rows = describe()

@@ -19,6 +19,7 @@ from divco._child.checks.rehearsals import Call, Plan, Rehearsals
 from divco._child.checks.step_summary import Summary
 from divco._child.handlers.training import Trainer
 from divco._child.process import forks, host_memory
+from divco._child.process import breakpoints
 from divco._child.process.device import Device
 from divco._child.training.construction import Constructor
 from divco._child.training.iterations.iteration import Iteration
@@ -159,6 +160,7 @@ class Checks(messages.ChecksRole):
         may_train: bool,
     ) -> messages.AuditResult:
         step = updates[0]["step"]
+        breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
         may_train = may_train and not self.trainer.watch  # that only traces the trainer's updates
         if may_train:

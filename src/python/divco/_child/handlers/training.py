@@ -11,6 +11,7 @@ from torch import Tensor
 
 from divco._child.checks.nan_experiments import StateWatch
 from divco._child.handlers.dataset import OwnDataset
+from divco._child.process import breakpoints
 from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
 from divco._child.training.exchange.collectives import Collectives
@@ -134,6 +135,7 @@ class Trainer(messages.TrainingRole):
         shares: bool,
     ) -> messages.ShardResults:
         self.training.optimizers.check_rates(step)  # not in rehearsals, which may lie beyond the last step
+        breakpoints.note_step(step)
         seconds_before = self.batches.seconds
         if later is not None:
             own = [batches[str(self.collectives.shard)]] if self.collectives.link else batches.values()

@@ -1,5 +1,9 @@
 """Advice that comes up while a child works. It travels with the next reply, even with an error."""
 
+import os
+
+_ALERT_MARK = "divco alert: "  # PythonChild.AlertMark
+
 _waiting: list[str] = []
 
 
@@ -7,6 +11,11 @@ def add(remark: str) -> None:
     """Adds a text that follows the trial's name. Users see equal texts once, so leave out what workers differ in."""
     if remark not in _waiting:
         _waiting.append(remark)
+
+
+def alert(remark: str) -> None:
+    """Like `add`, but the user sees the text at once. Any thread may call this, and so may a loader."""
+    os.write(2, f"\n{_ALERT_MARK}{' '.join(remark.splitlines())}\n".encode(errors="replace"))
 
 
 def take() -> list[str]:
