@@ -110,6 +110,7 @@ class Child:
             "is_exact": is_exact,
             "device": device,
             "dataloader_workers": 0,
+            "may_fork": True,
             "cudnn_workspace_mib": None,
         }
         with mock.patch.object(self.worker, "_load_bundle", return_value=bundle):

@@ -98,7 +98,7 @@ class TestRun:
     def test_each_argument_has_a_case(self):
         parameters = inspect.signature(divco.run).parameters.values()
         keywords = {one.name for one in parameters if one.kind == one.KEYWORD_ONLY}
-        tested_below = {"results", "devices", "server", "wait", "progress"}
+        tested_below = {"results", "devices", "server", "wait", "progress", "callback"}
         assert keywords - {name for given, _ in ARGUMENTS for name in given} == tested_below
 
     @pytest.mark.parametrize("server", [None, SERVER])

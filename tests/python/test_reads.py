@@ -5,6 +5,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import types
 
 import pytest
 import torch
@@ -41,6 +42,50 @@ def test_a_file_that_the_step_changes_is_no_input(use, is_own):
         use(file)
     [read] = [one for one in watched.list_all() if one["name"] == "cache"]
     assert (read["digest"] == reads.WRITTEN) == is_own
+
+
+TRACKER = """
+import pathlib, subprocess
+
+def read_port(file):
+    return pathlib.Path(file).read_text()
+
+def start(file):
+    subprocess.run(f"echo $$ > {file}", shell=True, check=True)
+    return read_port(file)
+"""
+
+
+class TestLibraries:
+    @pytest.fixture
+    def tracker(self, folder):
+        """A library whose service writes its port into a file."""
+        library = {"__name__": "tracker"}
+        exec(compile(TRACKER, str(folder / "site-packages/tracker.py"), "exec"), library)
+        return types.SimpleNamespace(**library)
+
+    @staticmethod
+    def watch(use):
+        """Returns the names of the files that count as inputs. The folder project is the user's."""
+        os.mkdir("project")
+        for name in ("port", "project/config"):
+            pathlib.Path(name).write_text("old")
+            os.utime(name, (0, 0))
+        watched = reads.Reads(os.path.abspath("project"))
+        watched._began -= 2  # file times are coarser than the clock
+        with watched.watch():
+            use()
+        return [os.path.basename(one["name"]) for one in watched.list_all() if one["digest"] != reads.WRITTEN]
+
+    @pytest.mark.parametrize("file", ["port", "project/port"])
+    def test_the_file_of_a_service_is_no_input(self, tracker, file):
+        assert self.watch(lambda: tracker.start(file)) == []
+
+    def test_nor_is_a_temporary_file_that_an_earlier_service_has_left(self, tracker):
+        assert self.watch(lambda: (tracker.read_port("port"), tracker.start("port"))) == []
+
+    def test_a_config_stays_an_input_if_it_is_edited_beside_a_service(self, tracker):
+        assert self.watch(lambda: (tracker.read_port("project/config"), tracker.start("project/config"))) == ["config"]
 
 
 def read_config():

@@ -1,7 +1,7 @@
 """Numbers the batches of a user's `batch_sampler`, through all its epochs.
 
-The sampler runs in a process of its own, always from its start. So a batch depends only on the seed and its number,
-whatever the sampler remembers, and no checkpoint has to hold that.
+The sampler runs in a process of its own or as a copy, always from its start. So a batch depends only on the seed and
+its number, whatever the sampler remembers, and no checkpoint has to hold that.
 """
 
 import bisect
@@ -104,15 +104,15 @@ class SampledBatches:
     """The batches of one trial.
 
     Args:
-        may_fork: False to run the sampler in this process, which then must not ask for much earlier batches.
+        may_fork: False to call `read_page` in this process, so that it must also give earlier pages.
         ranks: The number of ranks whose batches take turns in the pages.
         accumulation: The number of micro-batches in a shard.
     """
 
-    def __init__(self, pages: Pages, may_fork: bool, ranks: int = 1, accumulation: int = 1):
+    def __init__(self, read_page: Callable[[PageRequest], Page], may_fork: bool, ranks: int = 1, accumulation: int = 1):
         self._ranks = ranks
         self._accumulation = accumulation
-        self._process = Loaders(pages.read, int(may_fork), find_position=lambda request: request.number)
+        self._process = Loaders(read_page, int(may_fork), find_position=lambda request: request.number)
         self._kept: dict[int, Page] = {}
         self._starts = [0]
         """The number of the first batch of each page so far, and of the next page."""

@@ -1,11 +1,13 @@
 """Reads a sample of a Dataset's rows for the report on the data. The server decides what the facts mean.
 
 A forked process reads the rows. So the Dataset stays as it is, and a row that crashes or hangs ends only that process.
+With `dataloader_workers: 0`, the child reads them itself.
 """
 
 import collections
 import contextlib
 import dataclasses
+import functools
 import hashlib
 import itertools
 import math
@@ -65,7 +67,8 @@ def survey(source: Rows, most_rows: int, seconds: float) -> messages.DataSurvey:
     held_out = (Request(((index, 0),), is_held_out=True) for index in _spread(source.held_out_count))
     turns = itertools.zip_longest(itertools.islice(training, most_rows), itertools.islice(held_out, most_rows))
     requests = [request for turn in turns for request in turn if request]
-    found = sorted(zip(requests, _inspect_all(source, requests, seconds)), key=lambda pair: pair[0].rows)
+    inspect_all = _inspect_all if source.may_fork else _inspect_all_here
+    found = sorted(zip(requests, inspect_all(source, requests, seconds)), key=lambda pair: pair[0].rows)
     rows = [row for _, row in found]
 
     trained = [row for row in rows if not row.is_held_out]
@@ -114,6 +117,14 @@ def _inspect_all(source: Rows, requests: list[Request], seconds: float) -> list[
             request = requests[len(rows)]
             rows.append(_Row(_name(source, request), request.is_held_out, fault=f"its process ended with {ending}"))
     return rows
+
+
+def _inspect_all_here(source: Rows, requests: list[Request], seconds: float) -> list[_Row]:
+    """Like `_inspect_all`, but waits for the row that it has begun."""
+    end = time.monotonic() + seconds
+    in_time = itertools.takewhile(lambda _: time.monotonic() < end, requests)
+    with open(os.devnull, "w") as nowhere, contextlib.redirect_stdout(nowhere):
+        return [source.run_apart(functools.partial(_inspect, source), request) for request in in_time]
 
 
 def _send_all(source: Rows, requests: list[Request], connection: multiprocessing.connection.Connection) -> NoReturn:

@@ -24,9 +24,13 @@ class Epochs:
     def advance(self, epoch: int) -> None:
         """Starts all epochs up to this one. As in `load_data`, all trials get the same random numbers."""
         while self.followers and self._next <= epoch:
-            self._generators.seed("epoch", self._next)
-            set_epoch(self.followers, self._next)
+            self.start(self._next)
             self._next += 1
+
+    def start(self, epoch: int) -> None:
+        """Calls `set_epoch` for this epoch alone."""
+        self._generators.seed("epoch", epoch)
+        set_epoch(self.followers, epoch)
 
 
 def set_epoch(followers: Iterable[Any], epoch: int) -> None:

@@ -6,7 +6,8 @@ import functools
 import gc
 import itertools
 import os
-from collections.abc import Callable, Hashable, Mapping, Sequence
+import pickle
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from typing import Any
 
 from torch import Tensor
@@ -21,7 +22,7 @@ from torch.utils.data import (
 )
 
 from divco._bundle import digests, environment
-from divco._child.data import data_loader, epochs, rank_samplers
+from divco._child.data import data_loader, epochs, rank_samplers, unforked
 from divco._child.data.batch_parts import copy_row, take_rows
 from divco._child.data.batch_sampler import Page, PageRequest, Pages, SampledBatches
 from divco._child.data.host_copies import HostCopies
@@ -84,10 +85,11 @@ class Rows:
     """Reads batches of the user's data in `loaders`.
 
     Args:
-        may_fork: False to do everything in this process, which then can't return to an earlier epoch.
+        may_fork: False to do everything in this process, also the checks.
         copies: None if the data can't have been written for a GPU.
         batch_rows: The rows of a micro-batch, unless a `batch_sampler` decides.
         keeps_form: False if the step gets each batch as a dictionary, as a recipe does.
+        is_replay: True if a recording has the batches, and only one step is read. The sampler isn't copied then.
 
     Attributes:
         loader, validation_loader: The options of the user's DataLoaders. None where the user gives a Dataset.
@@ -104,13 +106,15 @@ class Rows:
         copies: HostCopies | None = None,
         batch_rows: int = 1,
         keeps_form: bool = True,
+        is_replay: bool = False,
     ):
         data, self.loader, self.validation_loader = data_loader.take_apart(source)
         self._data = data
         _check_kind(data.train, "train")
         if data.validation is not None:
             _check_kind(data.validation, "validation")
-        self._may_fork = may_fork
+        self.may_fork = may_fork
+        self._is_replay = is_replay
         self._keeps_form = keeps_form
         self._on_host = copies.reading if copies else contextlib.nullcontext
         self._first_process = self._process = os.getpid()
@@ -120,13 +124,14 @@ class Rows:
         self._witness: Loaders | None = None
 
         self._epochs = epochs.Epochs(epochs.find_followers(data.train), self._generators)
+        self._visits = None if may_fork else unforked.EpochVisits(self._epochs)
         with self._on_host():
             self._epochs.advance(0)
             epochs.Epochs(epochs.find_followers(data.validation, besides=data.train), self._generators).advance(0)
             self.count = _count(data.train, "train")
             self.held_out_count = 0 if data.validation is None else _count(data.validation, "validation")
 
-        self.first_batches = self._list_first_batches() if self.has_sampler and may_fork else []
+        self.first_batches = self._list_first_batches() if self.has_sampler and not is_replay else []
         rank_samplers.refuse_equal_ranks(data.batch_sampler, self.first_batches)
         first_rows = len(self.first_batches[0]) if self.first_batches else batch_rows
         self._batch_rows = (self.loader and self.loader.batch_size) or first_rows
@@ -169,7 +174,7 @@ class Rows:
         if not self.has_sampler:
             return None
         ranks = rank_samplers.count_ranks(self._data.batch_sampler)
-        return SampledBatches(self._create_pages(seed), self._may_fork, ranks, accumulation)
+        return SampledBatches(self._open_pages(seed), self.may_fork, ranks, accumulation)
 
     @functools.cached_property
     def declared(self) -> dict[str, str]:
@@ -190,19 +195,37 @@ class Rows:
         choice = self.first_drawn or range(self.count)
         indexes = sorted({choice[len(choice) * part // _FIXED_ROWS] for part in range(_FIXED_ROWS)})
         fixed = self.create_requests(indexes)
-        found = self._read_in_new_process(fixed)
+        if is_exact and self._visits:
+            self._check_unforked(self._visits, indexes)
+        found = self._read_apart(fixed)
         if is_exact:
             later = self.create_requests(indexes, draw=1)
-            if found != self._read_in_new_process([*later, *reversed(fixed)])[: -len(fixed) - 1 : -1]:
+            if found != self._read_apart([*later, *reversed(fixed)])[: -len(fixed) - 1 : -1]:
                 raise self._refuse_state(later)
         if is_exact and self.has_sampler:
             self._refuse_steering()
         counts = f"{self.count} {self.held_out_count} {self.first_batches or ''}"
         return tensors.combine([counts, *found, *self.declared.values()])
 
+    def hide_epochs_from(self, step: object) -> None:
+        """Keeps the Dataset in its first epoch between two batches if the step holds it, as it is with loaders."""
+        if self._visits and self._epochs.followers and not self._is_replay:
+            followers = set(map(id, self._epochs.followers))
+            self._visits.returns_to_start = any(id(value) in followers for _, value in object_graph.walk({"step": step}))
+
+    def run_apart(self, read: Callable[[Any], Any], request: Hashable) -> Any:
+        """Returns `read(request)` from a new process. Without forks, this one calls it."""
+
+        def describe(request: Hashable, place: int | None) -> str:
+            return self._describe(request, place) if isinstance(request, Request) else str(request)
+
+        with contextlib.closing(Loaders(read, int(self.may_fork), describe=describe)) as process:
+            with contextlib.nullcontext() if self.may_fork else self._reading_here():
+                return process.get(request, _HOST)
+
     def keep_witness(self) -> None:
         """Starts one process for all later audits. A Dataset can only use CUDA in forks from before its start."""
-        self._witness = self._start_loaders(int(self._may_fork))
+        self._witness = self._start_loaders(int(self.may_fork))
 
     def audit(self, request: Request) -> None:
         """Reads a batch again in another process. Raises StepError if that gives other values."""
@@ -213,7 +236,7 @@ class Rows:
             second = self._witness.get(request, _HOST)
             self._witness.forget(request)
         else:
-            second = _run_in_new_process(self._read, request)
+            second = self.run_apart(self._read, request)
         names = [name for name in first | second if checksum_batch(first.get(name)) != checksum_batch(second.get(name))]
         if not names:
             return
@@ -276,7 +299,7 @@ class Rows:
         Args:
             begin_row: Gets the place of each row in the request, unless the Dataset reads them together.
         """
-        self._enter_epoch(request.epoch)
+        self._enter_epoch(self._find_epoch(request))
         self._prepare_process()
         dataset = self.get_dataset(request.is_held_out)
         indexes = self.list_indexes(request)
@@ -309,16 +332,18 @@ class Rows:
     def _start_loaders(self, count: int) -> Loaders:
         if not self._epochs.followers:
             return Loaders(self._read, count, describe=self._describe)
-        training = set(map(id, epochs.list_parts(self._data.train)))
-        is_apart = training.isdisjoint(map(id, epochs.list_parts(self._data.validation)))
-        return Loaders(
-            self._read,
-            count,
-            lambda request: None if request.is_held_out and is_apart else request.epoch,
-            describe=self._describe,
-        )
+        return Loaders(self._read, count, self._find_epoch, describe=self._describe)
 
-    def _enter_epoch(self, epoch: int) -> None:
+    def _find_epoch(self, request: Request) -> int | None:
+        """Returns the epoch in which the training data must be for a request. None if any will do."""
+        return None if request.is_held_out and self._is_validation_apart else request.epoch
+
+    @functools.cached_property
+    def _is_validation_apart(self) -> bool:
+        training = set(map(id, epochs.list_parts(self._data.train)))
+        return training.isdisjoint(map(id, epochs.list_parts(self._data.validation)))
+
+    def _enter_epoch(self, epoch: int | None) -> None:
         """Prepares this process for the user's code."""
         if self._process != os.getpid():
             self._process = os.getpid()
@@ -326,7 +351,12 @@ class Rows:
             self._lifetime.enter_context(self._on_host())
             forks.renew_pools()
             gc.freeze()  # the collector would touch all inherited rows, and so copy their memory
-        self._epochs.advance(epoch)
+        if epoch is None:
+            return
+        if self._visits:
+            self._visits.enter(epoch)
+        else:
+            self._epochs.advance(epoch)
         if self._epochs.followers and not self.has_sampler and len(self._data.train) != self.count:
             raise StepError(
                 f"train: set_epoch({epoch}) changes the Dataset's length from {self.count} to {len(self._data.train)}; "
@@ -348,12 +378,26 @@ class Rows:
         return Generators({"data": self._data, "loaders": [self.loader, self.validation_loader]})
 
     def _create_pages(self, seed: int) -> Pages:
-        return Pages(self._data, seed, self._generators, self._enter_epoch)
+        data = self._data
+        if not self.may_fork and not self._is_replay:
+            shared = [*epochs.list_parts(data.train), *self._generators.by_path.values()]
+            data = dataclasses.replace(data, batch_sampler=unforked.copy_sampler(data.batch_sampler, shared))
+        return Pages(data, seed, self._generators, self._enter_epoch)
+
+    def _open_pages(self, seed: int) -> Callable[[PageRequest], Page]:
+        if self.may_fork:
+            return self._create_pages(seed).read
+        pages = unforked.UnforkedPages(lambda: self._create_pages(seed), self._generators, self._enter_epoch)
+
+        def read(request: PageRequest) -> Page:
+            with self._reading_here():
+                return pages.read(request)
+
+        return read
 
     def _list_first_batches(self) -> list[list[Any]]:
-        pages = self._create_pages(seed=0)
-        first: Page = _run_in_new_process(pages.read, PageRequest(0))
-        if first != _run_in_new_process(pages.read, PageRequest(0)):
+        first: Page = self.run_apart(self._create_pages(seed=0).read, PageRequest(0))
+        if first != self.run_apart(self._create_pages(seed=0).read, PageRequest(0)):
             raise StepError(
                 "batch_sampler: two processes list other batches, but all workers need the same ones. Draw from a "
                 "global generator, from one that __init__ creates, or from one with a seed"
@@ -368,15 +412,43 @@ class Rows:
             requests = (Request(((batch[0], draw),)) for draw, batch in enumerate(batches))
             return {request: checksum_batch(self._read(request)) for request in requests}
 
-        found = _run_in_new_process(read_beside_sampler, PageRequest(0))
-        if list(found.values()) != self._read_in_new_process(list(found)):
+        found = self.run_apart(read_beside_sampler, PageRequest(0))
+        if list(found.values()) != self._read_apart(list(found)):
             raise StepError(
                 "batch_sampler: it changes the rows of the Dataset, but loaders read them in other processes; "
                 "yield what a row needs as its index, as in (row, size), or change the Dataset in its set_epoch"
             )
 
-    def _read_in_new_process(self, requests: list[Request]) -> list[str]:
-        loaders = Loaders(self._read, 1, describe=self._describe)
+    def _check_unforked(self, visits: unforked.EpochVisits, indexes: list[int]) -> None:
+        """Raises StepError for a Dataset whose rows depend on earlier ones, although no new process can show that."""
+
+        def list_draws(request: Request) -> bytes:
+            self._generators.seed("draws")
+            self._fetch_or_explain(request)
+            return pickle.dumps(self._generators.get_states())
+
+        def checksum_rows(epoch: int) -> list[str | None]:
+            requests = self.create_requests(indexes[::2])
+            return [self._try_checksum(dataclasses.replace(request, epoch=epoch)) for request in requests]
+
+        # A cache of transformed rows draws no random numbers the second time. The first row may open something.
+        first, *_, last = Request(tuple((index, 0) for index in indexes * 2)).split()
+        _, before, after = (self.run_apart(list_draws, request) for request in (first, last, last))
+        if before != after and first != last:
+            raise self._refuse_state(self.create_requests(indexes, draw=1))
+
+        visits.checksum_rows = checksum_rows
+        self.run_apart(lambda _: visits.enter(1), "set_epoch(1)")
+        self.run_apart(lambda _: visits.enter(0), "set_epoch(0)")
+
+    def _try_checksum(self, request: Request) -> str | None:
+        """Returns None for rows that can't be read, for example because the Dataset is shorter in that epoch."""
+        with contextlib.suppress(RowError):
+            return checksum_batch(self._read(request))
+        return None
+
+    def _read_apart(self, requests: list[Request]) -> list[str]:
+        loaders = Loaders(self._read, int(self.may_fork), describe=self._describe)
         try:
             loaders.plan(requests)
             return [checksum_batch(loaders.get(request, _HOST)) for request in requests]
@@ -400,8 +472,14 @@ class Rows:
         return "validation " * request.is_held_out + ", ".join(names if place is None else names[place : place + 1])
 
     def _read(self, request: Request) -> dict[str, Any]:
-        with self._on_host() if os.getpid() == self._first_process else contextlib.nullcontext():
+        with self._reading_here() if os.getpid() == self._first_process else contextlib.nullcontext():
             return self._read_batch(request)
+
+    @contextlib.contextmanager
+    def _reading_here(self) -> Iterator[None]:
+        """Lets the step's own process run the code of the data."""
+        with self._on_host(), self._visits.visiting() if self._visits else contextlib.nullcontext():
+            yield
 
     def _read_batch(self, request: Request) -> dict[str, Any]:
         if _reads_batches(self.get_dataset(request.is_held_out)):
@@ -450,11 +528,6 @@ class Rows:
             if "MDB_READERS_FULL" in str(error):  # in a fork, py-lmdb never frees a reader's slot
                 raise StepError(f"{start}: {summarize(error)}; open it with readonly=True, lock=False") from None
             raise RowError(f"{start}: {summarize(error)}\n{format_traceback(error)}") from None
-
-
-def _run_in_new_process(read: Callable[[Any], Any], request: Hashable) -> Any:
-    with contextlib.closing(Loaders(read, 1)) as process:
-        return process.get(request, _HOST)
 
 
 def _reads_batches(dataset: Any) -> bool:

@@ -57,6 +57,14 @@ class Generators:
         for path, key, seed_one in self._seeders:
             seed_one(_derive_seed(path, first if key in self._equal else own))
 
+    def get_states(self) -> dict[str, Any]:
+        """Returns a copy of each generator's state, by its path."""
+        return {path: _read_state(generator) for path, generator in self.by_path.items()}
+
+    def set_states(self, states: Mapping[str, Any]) -> None:
+        for path, state in states.items():
+            _write_state(self.by_path[path], state)
+
     def hash_own(self) -> dict[str, str]:
         """Returns a checksum of the state of each generator that the roots reach, except for the global ones."""
         states = {path: _read_state(one) for path, one in self.by_path.items() if id(one) in self._own}
@@ -87,6 +95,17 @@ def _read_state(generator: Any) -> object:
     if isinstance(generator, numpy.random.RandomState):
         return generator.get_state(legacy=False)
     return generator.bit_generator.state
+
+
+def _write_state(generator: Any, state: Any) -> None:
+    if isinstance(generator, torch.Generator):
+        generator.set_state(torch.tensor(state, dtype=torch.uint8, device="cpu"))
+    elif isinstance(generator, random.Random):
+        generator.setstate(state)
+    elif isinstance(generator, numpy.random.RandomState):
+        generator.set_state(state)
+    else:
+        generator.bit_generator.state = state
 
 
 def _is_generator(value: object) -> bool:
