@@ -142,14 +142,16 @@ class Recorder:
 
     def __call__(self, report):
         self.reports.append(report)
-        if report.step == 12:
-            pathlib.Path("logged").touch()
-        self.then(report)
+        try:
+            self.then(report)
+        finally:
+            if report.step == 12:
+                pathlib.Path("logged").touch()
 
     def assert_complete(self, trial):
         own = [report for report in self.reports if report.trial == trial.index]
         assert [report.step for report in own] == list(range(21))
-        assert [report.state for report in own[-2:]] == ["running", "succeeded"]
+        assert (own[10].state, own[20].state) == ("running", "succeeded")
         assert {0, 10, 20} <= {report.step for report in own if report.picture and "error" in report.metrics}
         assert len({report.run_id for report in own}) == 1
         assert own[0].parameters == trial.parameters
@@ -196,12 +198,15 @@ class TestTheProgram:
     def test_the_same_call_continues_the_reports_and_another_callback_gets_them_all(self):
         def interrupt(report):
             if report.step == 12:
+                _program.call("stop", report.sweep)
                 raise KeyboardInterrupt
 
+        pathlib.Path("kill").touch()  # so the trial stops at its checkpoint, before the last report
         recorder = Recorder(interrupt)
         with pytest.raises(KeyboardInterrupt):
             divco.run(**SETTINGS, devices="cpu:1", callback=recorder)
-        sweep = divco.run(**SETTINGS, devices="cpu:1", callback=recorder, resume=True)
+        assert recorder.reports[-1].step < 20
+        sweep = divco.run(**SETTINGS, devices="cpu:1", callback=recorder)
         recorder.assert_complete(sweep[0])
 
         steps = []

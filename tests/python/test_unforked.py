@@ -256,7 +256,7 @@ class TestTheProgram:
     def test_a_decoder_with_a_thread_trains_and_a_breakpoint_stops_in_the_replay(self, capfd, monkeypatch):
         trial = divco.run(step=Decoding, steps=7, devices="cpu:1", resources={"dataloader_workers": 0})[0]
         assert "trial.replay(3)" in capfd.readouterr().err
-        trial.generate(count=2)
+        trial.generate()
 
         stops = []
         monkeypatch.setattr(sys, "breakpointhook", lambda: stops.append(sys._getframe(1).f_locals["step"]))

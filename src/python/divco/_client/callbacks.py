@@ -27,7 +27,7 @@ class Report:
             finite is NaN.
         picture: The samples of a checkpoint. None in other steps.
         state: "running", except in the last report before the trial halts: there, it's "succeeded", "failed",
-            "stopped", "paused" or "cut short".
+            "stopped", "paused" or "cut short". No such report comes if the trial halts while it repeats lost steps.
         parameters: The searched values by path, as in `Trial.parameters`.
         settings: All settings of the trial by path, such as "batch_size". Lists and dictionaries are strings.
         run_id: 16 hexadecimal digits for the run of a logger. They stay the same when the trial continues after an
@@ -106,7 +106,9 @@ class Delivery:
 
 def _read_report(line: Json) -> Report:
     trial = line["trial"]
-    parameters = read_parameters(trial)
+    settings = line["settings"]
+    if "seed" in settings:
+        settings["seed"] = int(settings["seed"])  # protobuf writes numbers of 64 bits as strings
     return Report(
         sweep=trial["id"].rpartition("/")[0],
         trial=read_index(trial),
@@ -114,7 +116,7 @@ def _read_report(line: Json) -> Report:
         metrics=read_metrics(line["report"]),
         picture=Picture(base64.b64decode(line["picture"])) if line["picture"] else None,
         state=read_state(trial),
-        parameters=parameters,
-        settings=line["settings"],
+        parameters=read_parameters(trial),
+        settings=settings,
         run_id=line["run_id"],
     )
