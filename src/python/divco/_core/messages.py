@@ -33,6 +33,7 @@ Name = Literal[
     "prove_route",
     "check_measures",
     "describe_images",
+    "measure_batch",
     "measure_sample",
     "probe_sample",
     "reduce_measures",
@@ -221,6 +222,11 @@ class ChildMemory(TypedDict):
     inherited: int
 
 
+class BatchForm(TypedDict):
+    kind: str
+    names: list[str]
+
+
 class ProbeResult(TypedDict):
     terms: dict[str, list[str]]
     curves: list[str]
@@ -228,6 +234,7 @@ class ProbeResult(TypedDict):
     warnings: list[str]
     proof: StateProof
     row: list[TensorForm]
+    form: BatchForm | None
     weights: list[TensorForm]
     optimizer: list[TensorForm]
 
@@ -287,16 +294,9 @@ class RowString(TypedDict):
     is_sample: bool
 
 
-class WrittenMeasures(TypedDict):
-    numbers: dict[str, float]
-    offset: int
-    bytes: int
-
-
 class WrittenRow(TypedDict):
     tensors: list[TensorEntry]
     strings: list[RowString]
-    measures: WrittenMeasures
 
 
 class TensorSurvey(TypedDict):
@@ -392,9 +392,16 @@ class LoadedRows(TypedDict):
 SampledRows = ServedRows | LoadedRows
 
 
+class Measures(TypedDict):
+    numbers: dict[str, float]
+    bad_places: dict[str, int]
+
+
 class MeasureProbe(TypedDict):
     names: list[str] | None
-    passes: int
+    needs_samples: bool
+    rows: int
+    has_loader: bool
     keeps_state: bool
     accumulator: str | None
 
@@ -433,6 +440,8 @@ class SamplingRole(Protocol):
         weights_folder: str | None,
     ) -> list[WrittenRow]: ...
 
+    def measure_batch(self, *, rows_file: File, batch: SampledRows, seed: int, number: int) -> Measures: ...
+
     def measure_sample(
         self,
         *,
@@ -440,12 +449,12 @@ class SamplingRole(Protocol):
         results_file: File,
         batch: SampledRows,
         outputs: list[TensorEntry],
-        position: int,
-    ) -> WrittenMeasures: ...
+        number: int,
+    ) -> Measures: ...
 
     def probe_sample(self, *, rows_file: File, batch: SampledRows, count: int, measures: bool) -> ProbedSample: ...
 
-    def reduce_measures(self, *, file: File, lengths: list[int]) -> dict[str, list[float]]: ...
+    def reduce_measures(self) -> Measures: ...
 
     def sample(
         self,
@@ -457,7 +466,6 @@ class SamplingRole(Protocol):
         seed: int,
         series: int,
         first: int,
-        measured: int,
         names: list[str] | None,
     ) -> list[WrittenRow]: ...
 
@@ -547,11 +555,19 @@ class UpdateDefinition(TypedDict):
     has_after: bool
 
 
+class LoaderDefinition(TypedDict):
+    batch_size: int
+    epoch_rows: int | None
+    drops_last: bool
+    is_distributed: bool
+
+
 class RowsDefinition(TypedDict):
     count: int
     held_out: int
     has_sampler: bool
     fingerprint: str
+    loader: LoaderDefinition | None
 
 
 class PythonStepDefinition(TypedDict):
@@ -564,6 +580,7 @@ class PythonStepDefinition(TypedDict):
     is_iteration: bool
     libraries: dict[str, str]
     ranges: dict[str, list[float]]
+    dataloader_workers: int
 
 
 class SetupRole(Protocol):
@@ -576,6 +593,7 @@ class SetupRole(Protocol):
         frozen: dict[str, str],
         lost: list[str],
         step: int,
+        form: BatchForm | None,
     ) -> None: ...
 
     def checksum_tensors(self) -> str: ...
@@ -621,6 +639,7 @@ class SetupRole(Protocol):
         dataloader_workers: int | None,
         may_fork: bool,
         cudnn_workspace_mib: int | None,
+        prefers_num_workers: bool,
     ) -> PythonStepDefinition: ...
 
     def open_features(
@@ -838,6 +857,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "prove_route": lambda child: child.route.prove_route,
     "check_measures": lambda child: child.sampling.check_measures,
     "describe_images": lambda child: child.sampling.describe_images,
+    "measure_batch": lambda child: child.sampling.measure_batch,
     "measure_sample": lambda child: child.sampling.measure_sample,
     "probe_sample": lambda child: child.sampling.probe_sample,
     "reduce_measures": lambda child: child.sampling.reduce_measures,
