@@ -7,7 +7,11 @@ namespace DivCo.Cli.Tests;
 /// <summary>Tests which steps a callback gets while a trial reports every 10 steps, and measures every 25.</summary>
 public sealed class CompleteStepsTests
 {
-    private readonly TrialSpec _trial = new() { Steps = 100, Checkpoint = new() { Every = 25 } };
+    private readonly TrialSpec _trial = new()
+    {
+        Steps = 100,
+        Checkpoint = new() { Every = 25 },
+    };
     private readonly List<MetricsReport> _lines = [];
     private readonly List<Checkpoint> _checkpoints = [];
     private readonly List<int> _pictures = [];

@@ -75,7 +75,8 @@ public sealed record ChildHost(string HardwareClass)
     internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
 
     /// <summary>Returns the value of <see cref="MayFork"/>: false if <c>resources.dataloader_workers</c> is 0.</summary>
-    public static bool AllowsForks(Resources? resources) => resources is not { HasDataloaderWorkers: true, DataloaderWorkers: 0 };
+    public static bool AllowsForks(Resources? resources) =>
+        resources is not { HasDataloaderWorkers: true, DataloaderWorkers: 0 };
 
     /// <summary>Returns <c>resources.dataloader_workers</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>
     /// <param name="devices">Number of devices that share this machine's cores.</param>

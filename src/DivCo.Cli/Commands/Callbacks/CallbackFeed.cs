@@ -106,7 +106,7 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
                 {
                     return RpcFailure.Reason(e);
                 }
-                catch (Exception e) when (e is RpcException or CommandException or OperationCanceledException || Invocation.IsExpected(e))
+                catch (Exception e) when (IsExpected(e))
                 {
                     problem = e is RpcException failure ? RpcFailure.Reason(failure) : e.Message;
                 }
@@ -120,6 +120,9 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
         }
     }
 
+    private static bool IsExpected(Exception failure) =>
+        failure is RpcException or CommandException or OperationCanceledException || Invocation.IsExpected(failure);
+
     private bool HasChanged(Trial trial) => _seen.GetValueOrDefault(trial.Id) != (trial.Revision, trial.State);
 
     private async Task WriteAsync(ClusterConnection connection, Sweep sweep, Trial trial, CancellationToken cancel)
@@ -128,7 +131,8 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
         var bookmark = Path.Combine(CacheFolder.Bookmarks, $"{runId}-{Hash(_callback)}");
         if (!_lastSteps.TryGetValue(trial.Id, out var afterStep))
         {
-            _lastSteps[trial.Id] = afterStep = ReadBookmark(bookmark);
+            afterStep = ReadBookmark(bookmark);
+            _lastSteps[trial.Id] = afterStep;
         }
 
         // Read in this order: whatever the checkpoints call complete is then in the history and among the pictures.
@@ -140,7 +144,10 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
         var pictures = samples.Samples.ToLookup(sample => TrialFolders.ParsePicture(sample.Name));
 
         // A paused trial may have continued since its revision.
-        var hasContinued = CompleteSteps.IsHalted(trial.State) && !sweep.HasEnded() && (await connection.GetTrial(trial.Id)).Runs != trial.Runs;
+        var hasContinued =
+            CompleteSteps.IsHalted(trial.State)
+            && !sweep.HasEnded()
+            && (await connection.GetTrial(trial.Id)).Runs != trial.Runs;
         var state = hasContinued ? State.Running : trial.State;
         var spec = SweepDefaults.Resolve(sweep.Spec, trial.Parameters);
         var reports = CompleteSteps.Take(spec, state, checkpoints, lines, pictures.Select(one => one.Key), afterStep);

@@ -127,12 +127,23 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     private static string FindField(SweepFile file, TrialSpec trial) =>
         PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Step).Field;
 
-    private static SweepFile CheckWithoutRehearsal(SweepFile file, TrialSpec trial, Terminal terminal, CancellationToken cancel)
+    private static SweepFile CheckWithoutRehearsal(
+        SweepFile file,
+        TrialSpec trial,
+        Terminal terminal,
+        CancellationToken cancel
+    )
     {
         var field = FindField(file, trial);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         deadline.CancelAfter(_datasetDeadline);
-        var host = new ChildHost(HardwareClass: "") { DataloaderWorkers = 0, MayFork = ChildHost.AllowsForks(file.Spec.Resources), Alerted = alert => Warn(terminal, alert), Kill = deadline.Token };
+        var host = new ChildHost(HardwareClass: "")
+        {
+            DataloaderWorkers = 0,
+            MayFork = ChildHost.AllowsForks(file.Spec.Resources),
+            Alerted = alert => Warn(terminal, alert),
+            Kill = deadline.Token,
+        };
         try
         {
             var (observations, goals) = PythonStepInputs.Observe(
@@ -167,7 +178,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
     }
 
-    private static void Warn(Terminal terminal, string alert) => terminal.Write(new Message(MessageKind.Warning, $"the step {alert}"));
+    private static void Warn(Terminal terminal, string alert) =>
+        terminal.Write(new Message(MessageKind.Warning, $"the step {alert}"));
 
     private static SweepFile AddObservations(SweepFile file, StepObservations observations, StepGoals goals) =>
         PythonStepGoals.Confirm(file, goals) with

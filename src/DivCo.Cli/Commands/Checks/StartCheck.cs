@@ -65,7 +65,9 @@ internal static class StartCheck
             var trials = CheckedTrials.Select(spec);
             var descriptions =
                 TrainingWay.Of(spec) == TrainingWay.Python
-                    ? trials.DistinctBy(trial => trial.Step).Select(trial => DescribeStep(trial, spec.Resources, source.Folder, cancel))
+                    ? trials
+                        .DistinctBy(trial => trial.Step)
+                        .Select(trial => DescribeStep(trial, spec.Resources, source.Folder, cancel))
                     : trials.Select(trial => Describe(trial, source.Folder));
             taken = isHere ? string.Join('\n', descriptions.Distinct()) : null;
         }

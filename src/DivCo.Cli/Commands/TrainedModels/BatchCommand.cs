@@ -60,7 +60,11 @@ internal static class BatchCommand
                 CpuInstructions.Select(trained?.Manifest.HardwareClass);
             }
 
-            var host = PythonStepInference.CreateHost(DeviceChoice.Cpu(1), cancel) with { DataloaderWorkers = 0, MayFork = ChildHost.AllowsForks(trial.Sweep.Spec.Resources) };
+            var host = PythonStepInference.CreateHost(DeviceChoice.Cpu(1), cancel) with
+            {
+                DataloaderWorkers = 0,
+                MayFork = ChildHost.AllowsForks(trial.Sweep.Spec.Resources),
+            };
             return StepBatch.Write(file, config, host, step, trained, differences.Add);
         }
     }

@@ -364,7 +364,10 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             using (trial)
             {
                 var recomputed = (await AnyStep.OpenAsync(trial, step)).Path;
-                return new(recomputed, trial.Folder, Listed: null, await FetchReadsAsync(recomputed)) { Resources = trial.Sweep.Spec.Resources };
+                return new(recomputed, trial.Folder, Listed: null, await FetchReadsAsync(recomputed))
+                {
+                    Resources = trial.Sweep.Spec?.Resources,
+                };
             }
         }
 
@@ -374,7 +377,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             : chosen.Path;
         return new(folder, SweepFolder.Containing(chosen.Path), chosen, await FetchReadsAsync(folder))
         {
-            Resources = (await connection.GetSweep(address.Sweep)).Spec.Resources,
+            Resources = (await connection.GetSweep(address.Sweep)).Spec?.Resources,
         };
 
         async Task<SweepFolder?> FetchReadsAsync(string checkpoint) =>

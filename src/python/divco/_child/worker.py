@@ -216,7 +216,9 @@ class Worker(messages.Child):
             copies = HostCopies(data) if self.device.is_gpu or redirection.is_needed else None
             with forks.leaving_out(construction.list_unused_weights(module, data) if self.device.is_gpu else []):
                 keeps_form = not getattr(module, "named_batches", False)
-                rows, fingerprint = self._open_rows(data, dataloader_workers, may_fork, batch_rows, is_exact, copies, keeps_form)
+                rows, fingerprint = self._open_rows(
+                    data, dataloader_workers, may_fork, batch_rows, is_exact, copies, keeps_form
+                )
                 rows.hide_epochs_from(module)
                 rank_samplers.check_ranks(rows.data.batch_sampler, shards)
                 self._dataset = OwnDataset(rows, seed, self.device, accumulation)
@@ -462,7 +464,14 @@ class Worker(messages.Child):
         return bundle.load(open(f"/proc/self/fd/{file}", "rb"))  # other children read it too, at other positions
 
     def _open_rows(
-        self, data: Any, loaders: int, may_fork: bool, batch_rows: int, is_exact: bool, copies: HostCopies | None, keeps_form: bool
+        self,
+        data: Any,
+        loaders: int,
+        may_fork: bool,
+        batch_rows: int,
+        is_exact: bool,
+        copies: HostCopies | None,
+        keeps_form: bool,
     ) -> tuple[Rows, str]:
         """Returns the rows of the step's own Dataset, and their fingerprint."""
         rows = Rows(data, loaders, may_fork, copies=copies, batch_rows=batch_rows, keeps_form=keeps_form)

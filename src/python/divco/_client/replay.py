@@ -140,10 +140,19 @@ class Replayer(LocalWorker):
         return f"{start}, although each shard is finite alone and without a loss scale"
 
     def _open_rows(
-        self, data: Any, loaders: int, may_fork: bool, batch_rows: int, is_exact: bool, copies: HostCopies | None, keeps_form: bool
+        self,
+        data: Any,
+        loaders: int,
+        may_fork: bool,
+        batch_rows: int,
+        is_exact: bool,
+        copies: HostCopies | None,
+        keeps_form: bool,
     ) -> tuple[Rows, str]:
         """The recording has compared the rows. Loaders and a fingerprint would fork the user's process."""
-        rows = Rows(data, 0, may_fork=False, copies=copies, batch_rows=batch_rows, keeps_form=keeps_form, is_replay=True)
+        rows = Rows(
+            data, 0, may_fork=False, copies=copies, batch_rows=batch_rows, keeps_form=keeps_form, is_replay=True
+        )
         return rows, ""
 
     def _send(self, message: messages.RecordedMessage) -> None:

@@ -161,7 +161,9 @@ def run(
     sweep += to_options(id=id, resume=resume is True, resume_id=named, no_resume=resume is False, inexact=inexact)
     switches = _read_switches()
     if server is None:
-        started = follow(None, progress, "run", *sweep, *to_options(results=results), switches=switches, callback=callback)
+        started = follow(
+            None, progress, "run", *sweep, *to_options(results=results), switches=switches, callback=callback
+        )
         return Sweep._of_started(results / started, None, devices, progress, data)._keep_callback(callback)
     started = call("submit", *sweep, switches=switches)["id"]
     submitted = Sweep._of_started(started, server, None, progress, data)._keep_callback(callback)

@@ -15,7 +15,15 @@ from divco._client.batch_and_replay import Batch, Replay, read_batch
 from divco._client.callbacks import Callback, Delivery, check_callback
 from divco._client.modules import pack_step
 from divco._client.picture import Picture
-from divco._client.progress import Progress, index_means, read_index, read_metrics, read_parameters, read_state, render_table
+from divco._client.progress import (
+    Progress,
+    index_means,
+    read_index,
+    read_metrics,
+    read_parameters,
+    read_state,
+    render_table,
+)
 from divco._core.arguments import PREFIX
 from divco._core.keywords import suggest
 from divco._program import AnyPath, Json, call, execute, to_options, write_remark
@@ -167,7 +175,9 @@ class Sweep:
         self._call("stop", self.id)
         return self.wait()
 
-    def resume(self, *, inexact: bool = False, wait: bool = True, trust_code: bool = False, callback: Callback | None = None) -> Sweep:
+    def resume(
+        self, *, inexact: bool = False, wait: bool = True, trust_code: bool = False, callback: Callback | None = None
+    ) -> Sweep:
         """Continues the sweep from its checkpoints, and waits until it has ended.
 
         On a cluster, `wait=False` returns at once.
@@ -452,7 +462,9 @@ class Trial:
         return self.id if at_step is None else f"{self.id}@{at_step}"
 
 
-def follow(server: str | None, is_shown: bool, *command: AnyPath, switches: str = "", callback: Callback | None = None) -> str:
+def follow(
+    server: str | None, is_shown: bool, *command: AnyPath, switches: str = "", callback: Callback | None = None
+) -> str:
     """Runs a command that lasts until a sweep has ended, and shows its progress. Returns the sweep's id.
 
     Raises an exception unless the sweep has succeeded or was stopped.

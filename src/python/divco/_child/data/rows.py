@@ -212,7 +212,9 @@ class Rows:
         """Keeps the Dataset in its first epoch between two batches if the step holds it, as it is with loaders."""
         if self._visits and self._epochs.followers and not self._is_replay:
             followers = set(map(id, self._epochs.followers))
-            self._visits.returns_to_start = any(id(value) in followers for _, value in object_graph.walk({"step": step}))
+            self._visits.returns_to_start = any(
+                id(value) in followers for _, value in object_graph.walk({"step": step})
+            )
 
     def run_apart(self, read: Callable[[Any], Any], request: Hashable) -> Any:
         """Returns `read(request)` from a new process. Without forks, this one calls it."""

@@ -18,8 +18,7 @@ from divco._child.checks.nan_tracing import TimeLimitError
 from divco._child.checks.rehearsals import Call, Plan, Rehearsals
 from divco._child.checks.step_summary import Summary
 from divco._child.handlers.training import Trainer
-from divco._child.process import forks, host_memory
-from divco._child.process import breakpoints
+from divco._child.process import breakpoints, forks, host_memory
 from divco._child.process.device import Device
 from divco._child.training.construction import Constructor
 from divco._child.training.iterations.iteration import Iteration
