@@ -48,7 +48,7 @@ class WandbLogger:
             _open_runs.pop(key).finish(exit_code=int(report.state == "failed"))
 
     def _start_run(self, report: Report) -> Any:
-        options = {"group": report.sweep} | self._options
+        options: dict[str, Any] = {"group": report.sweep} | self._options
         options["name"] = f"{options.get('name') or report.sweep}/{report.trial}"
         own = options.get("config") or {}
         options["config"] = report.settings | dict(own if hasattr(own, "keys") else vars(own))
