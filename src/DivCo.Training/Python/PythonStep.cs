@@ -97,7 +97,7 @@ internal sealed class PythonStep : IDisposable
             group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
             group.Join();
             int? loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.DataloaderWorkers : null;
-            var request = CreateRequest(config, bundle.Handle, host.Device, loaders) with
+            var request = CreateRequest(config, bundle.Handle, host.Device, loaders, host.MayFork) with
             {
                 PrefersNumWorkers = host.PrefersNumWorkers,
             };
@@ -132,7 +132,8 @@ internal sealed class PythonStep : IDisposable
         TrainingConfig config,
         SafeFileHandle bundle,
         ChildDevice device,
-        int? loaders
+        int? loaders,
+        bool mayFork
     )
     {
         var arguments = config.Step!.Arguments.ToDictionary(
@@ -152,6 +153,7 @@ internal sealed class PythonStep : IDisposable
             config.Step.IsExact,
             device,
             loaders,
+            mayFork,
             config.CudnnWorkspaceMib
         );
     }

@@ -135,6 +135,8 @@ def suggest_fix(error: BaseException) -> str | None:
             "a batch has the form that the Dataset gives it, so unpack a pair with x, y = batch. "
             "For the number of the step, give the method a parameter step"
         )
+    if type(error).__name__ == "BdbQuit":
+        return "a worker has no terminal for this debugger; use breakpoint(), and stop there with trial.replay(STEP)"
     if re.search("not compiled with CUDA|No CUDA GPUs are available|no NVIDIA driver", str(error)):
         return 'in a step, take the device from a weight or from the data, as in batch["image"].device'
     if re.search("invalid device (ordinal|id|index)|different devices.*cuda:[1-9]", str(error), re.IGNORECASE):

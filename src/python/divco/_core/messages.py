@@ -637,6 +637,7 @@ class SetupRole(Protocol):
         is_exact: bool,
         device: ChildDevice,
         dataloader_workers: int | None,
+        may_fork: bool,
         cudnn_workspace_mib: int | None,
         prefers_num_workers: bool,
     ) -> PythonStepDefinition: ...
