@@ -5,6 +5,7 @@ There are two ways to train: DivCo's built-in GANs, or a step in PyTorch. docs/p
     import divco
 
     sweep = divco.run("photos", parameters={"tau": divco.log_uniform(0.01, 1)}, trials=8)  # a built-in GAN
+    sweep = divco.run(step=main, epochs=2)                                                 # your script: see Loop
     sweep = divco.run("photos", step=MyStep)                                               # your step
     sweep = divco.run("photos", step=divco.recipes.Classes(G, D, 10))                      # your networks
     trained = sweep.best.load()
@@ -27,6 +28,7 @@ __all__ = [
     "Batch",
     "Data",
     "InputError",
+    "Loop",
     "Message",
     "Picture",
     "Replay",
@@ -49,6 +51,7 @@ __all__ = [
 
 _SUBMODULES = {"data", "features", "losses", "metrics", "models", "onnx", "recipes", "steps"}
 _IMPORTED_LATER = {
+    "Loop": "._script.loop",
     "after": ".steps",
     "iteration": ".steps",
     "load_data": "._client.local_worker",
@@ -70,6 +73,7 @@ if typing.TYPE_CHECKING:
     from divco import steps as steps
     from divco._client.local_worker import load_data, manual_seed
     from divco._client.weights import load_export
+    from divco._script.loop import Loop
     from divco.steps import after, iteration, no_sync, number, update
 else:
 

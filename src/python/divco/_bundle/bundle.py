@@ -45,6 +45,7 @@ OBJECTS = "objects.pt"
 PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
 _LONGEST_NAME = 120
 _VALUE_DIGITS = 24
+_NO_ARGUMENTS = "it takes none. If it parses the command line, give divco.run arguments=sys.argv[1:]"
 
 IS_LOADING_VARIABLE = "DIVCO_LOADS_STEP"
 """Set in processes that import a step's file, so that a call of divco.run in that file can't start another sweep."""
@@ -325,7 +326,10 @@ def construct(target: Any, arguments: Mapping[str, Any], name: str) -> nn.Module
     _check_arguments(target, keywords, name)
     step = target(**keywords)
     if not isinstance(step, nn.Module):
-        raise StepError(f"{name} returns a {type(step).__name__}; expected a torch.nn.Module")
+        raise StepError(
+            f"{name} returns a {type(step).__name__}; expected a torch.nn.Module, "
+            "or for a script, end it with return divco.Loop(train_step, loader)"
+        )
     return step
 
 
@@ -334,7 +338,7 @@ def _check_arguments(target: Any, arguments: Mapping[str, Any], name: str) -> No
     named = {one.name: one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)}
     takes_any = any(one.kind == one.VAR_KEYWORD for one in parameters)
     if not takes_any and (unknown := arguments.keys() - named.keys()):
-        advice = f"use one of {', '.join(named)}" if named else "it takes none"
+        advice = f"use one of {', '.join(named)}" if named else _NO_ARGUMENTS
         if (owner := min(unknown).partition(".")[0]) in named:
             advice = f"to set a key of {owner}, also give the whole dictionary as arguments.{owner}"
         raise StepError(f"trial.arguments.{min(unknown)}: {name} has no such argument; {advice}")

@@ -33,8 +33,8 @@ class _MissingArguments(list[str]):
             frame = [frame for frame in traceback.extract_stack() if is_own(frame.filename)][-1]
             raise StepError(
                 f"{frame.filename}:{frame.lineno} reads the command line, but workers don't get the arguments of "
-                "your script, and would train with the defaults. Parse them below if __name__ == '__main__', and "
-                "pass the values with arguments={...}; if you want the defaults, write parse_args([])"
+                "your script, and would train with the defaults. Parse them inside the function that you give to "
+                "divco.run, and add arguments=sys.argv[1:]; if you want the defaults, write parse_args([])"
             )
 
 

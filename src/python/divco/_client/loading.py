@@ -18,12 +18,14 @@ from divco._client.local_worker import LocalWorker
 from divco._core.errors import StepError, add_note
 from divco._core.placement import Redirection
 from divco._program import Json
+from divco._script.loop import Loop
 from divco._state.declared import DeclaredState
 from divco._state.found import StoredValues
 
 _ADVICE = (
     "If a value comes from load_data, a clock or an unseeded generator, list it in the step's attribute replicated"
 )
+_LOOP_ADVICE = "load() has run your setup again, so a time or the folder of a log may differ without harm"
 _GPU_ADVICE = 'The CPU has stood in for a GPU, and draws other random numbers; try load(device="cuda")'
 
 
@@ -66,7 +68,8 @@ class _Loader(LocalWorker):
             self.expect(**loading["expect"])
             self.open(**loading["open"] | {"bundle_file": self._open_file(loading["bundle"])})
             module = self.step.module
-            compare = functools.partial(comparison.compare_attributes, trial, {"": module}, outline, _ADVICE)
+            advice = _LOOP_ADVICE if isinstance(module, Loop) else _ADVICE
+            compare = functools.partial(comparison.compare_attributes, trial, {"": module}, outline, advice)
             is_built_alike = not compare()  # loading may change attributes, or correct them
             remarks = self._load_weights(trial, self._open_tensors(loading["weights"]), outline["frozen"])
             module.to(self._device)

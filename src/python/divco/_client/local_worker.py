@@ -5,6 +5,7 @@ import copy
 import importlib.machinery
 import importlib.util
 import linecache
+import logging
 import os
 import random
 import sys
@@ -34,8 +35,10 @@ _ATTRIBUTES = [
     (torch.fx.experimental._config, "use_duck_shape"),
     (importlib.machinery.SourceFileLoader, "get_code"),
     *stored_files.REPLACED,
+    (sys, "stdout"),
+    (sys, "stderr"),
 ]
-"""The attributes that a worker sets."""
+"""The attributes that a worker sets, or the setup of a script."""
 
 
 class LocalWorker(Worker):
@@ -153,6 +156,9 @@ def preserve_process(device: str) -> Iterator[None]:
         stack.callback(torch.set_grad_enabled, torch.is_grad_enabled())
         stack.callback(torch.backends.nnpack.set_flags, torch._C._get_nnpack_enabled())
         stack.callback(torch._C._set_multithreading_enabled, torch._C._is_multithreading_enabled())
+        stack.callback(torch.set_anomaly_enabled, torch.is_anomaly_enabled(), torch.is_anomaly_check_nan_enabled())
+        stack.callback(logging.root.setLevel, logging.root.level)
+        stack.callback(_refill, logging.root.handlers, list(logging.root.handlers))
         for generator in Generators({}, device).by_path.values():
             _preserve_generator(stack, generator)
 

@@ -13,6 +13,13 @@ if TYPE_CHECKING:
     from divco._bundle.packing import Request
 
 
+def bind_arguments(step: Any, arguments: object) -> Any:
+    """Returns a step that brings its config or its command line along."""
+    from divco._script.calls import bind
+
+    return bind(step, arguments)
+
+
 def pack_step(step: Any, data: Any) -> str:
     """Returns the value of the field `step`. Packs the step here, unless the program can do it from its file."""
     if isinstance(step, str) and data is None:

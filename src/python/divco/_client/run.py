@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from divco._client.modules import pack_metric, pack_step
+from divco._client.modules import bind_arguments, pack_metric, pack_step
 from divco._client.settings import to_changes, to_mapping
 from divco._client.sweep import Sweep, follow
 from divco._core.keywords import suggest
@@ -55,7 +55,7 @@ def run(
     /,
     *,
     step: Module | Callable[..., Module] | str | None = None,
-    arguments: Mapping[str, Any] | None = None,
+    arguments: Any = None,
     metrics: Mapping[str, Module | str] | None = None,
     parameters: Mapping[str, Any] | None = None,
     trials: int | None = None,
@@ -81,12 +81,15 @@ def run(
         source: A folder of images, which gets the task and the settings of `divco init`.
             Or a sweep file, or a dictionary with its content.
             With `step`, also a Dataset or a `divco.Data`, or nothing if the step has the method `load_data`.
-        step: Your own step: a module with your networks, and with methods that `update` marks. See docs/steps.md.
+        step: The function `main` of your script, which returns a `divco.Loop`. See docs/iterations.md.
+            Or your own step: a module with your networks, and with methods that `update` marks. See docs/steps.md.
             Give an instance, or its class or a function that returns it, or name one of these as "train.py:Step".
             The workers get an instance with its weights, and construct the others with the trial's seed.
             For your own generator and discriminator, give one of `divco.recipes`. See docs/networks.md.
         arguments: For the step's class or function: None, booleans, numbers and strings, also in lists, tuples and
             dictionaries. Search them in `parameters`, as "arguments.NAME" or "arguments.NAME.KEY".
+            If `main` takes one config instead, such as a Namespace, give that. If it parses the command line, give
+            `sys.argv[1:]`. `parameters` then names the fields of that config, or the results of argparse.
         metrics: Your own metrics by name.
         parameters: The fields of the trial to search, by path, such as "optimizer.lr".
             Each has a list of values or a range, such as `log_uniform`. To start with a known good value, write
@@ -136,6 +139,9 @@ def run(
     if server is not None and devices is not None:
         raise ValueError("devices= only names devices of this machine; on a cluster, use resources={'workers': N}")
     results = pathlib.Path(os.path.abspath(os.path.expanduser(results)))
+    if arguments is not None and type(arguments) is not dict:
+        step = bind_arguments(step, arguments)
+        arguments = None
 
     has_python_data = not isinstance(source, (str, os.PathLike, Mapping))
     described = _describe_python_data(step) if has_python_data else source

@@ -130,6 +130,8 @@ def suggest_fix(error: BaseException) -> str | None:
         return 'a worker sees only its own GPU, so write "cuda" without a number, and choose GPUs with --devices'
     if re.search("CUDA in forked subprocess|CUDA error: initialization error|generator but found 'cuda'", str(error)):
         return "this code runs on the CPU, as all of a Dataset does; use no generator or stream of CUDA in it"
+    if isinstance(error, UnboundLocalError) and (variable := re.search(r"'(\w+)'", str(error))):
+        return f"if {variable[1]} belongs to the enclosing function, begin the inner one with `nonlocal {variable[1]}`"
     if "Default process group has not been initialized" in str(error):
         return "only a step with @divco.iteration has a process group, from its __init__ on"
     if "does not require grad" in str(error) and any(frame.name == "grad" for frame in frames):

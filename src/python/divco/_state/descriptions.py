@@ -103,9 +103,8 @@ def _list_parts(value: Any) -> Iterable[tuple[object, object]]:
     if type(value) in (nn.DataParallel, nn.parallel.DistributedDataParallel):
         return []  # its attributes only name devices
     if isinstance(value, nn.Module):
-        plain = [
-            (name, part) for name, part in (_list_defaults(value) | vars(value)).items() if name not in LAYER_INTERNALS
-        ]
+        own = objects.read_variables(value) or _list_defaults(value) | vars(value)
+        plain = [(name, part) for name, part in own.items() if name not in LAYER_INTERNALS]
         registered = [*value._modules.items(), *value._parameters.items(), *value._buffers.items()]
         return [*plain, *((name, part) for name, part in registered if part is not None)]
     if isinstance(value, dict):

@@ -37,7 +37,7 @@ CACHE_NAMES = "_non_persistent_buffers_set"
 Scopes = Mapping[str, object]
 """The objects at which names begin: the step, and perhaps the variables of modules, classes and closures."""
 
-_CLOSED = LAYER_INTERNALS - {"training", CACHE_NAMES} | {PER_SHARD, REPLICATED}
+_CLOSED = LAYER_INTERNALS - {"training", CACHE_NAMES} | {PER_SHARD, REPLICATED, objects.CELLS}
 
 
 @dataclasses.dataclass
@@ -79,20 +79,28 @@ def locate(scopes: Scopes, name: str, is_buffer: bool = False) -> Home | None:
     scope = scopes[path]
     home = None
     if type(scope) is types.CellType:
-        home = Home(path, Place(scope, ["cell_contents"], REPLICATED), {f"the cell of {path}": scope})
+        home = Home(path, _find_content(scope), {f"the cell of {path}": scope})
 
     for key in keys[count:]:
         owner = unwrap(home.place.read()) if home else scope
         if home and issubclass(type(owner), objects.CONTAINERS):
             break
         is_variable = home is None and (type(scope) is dict or issubclass(type(scope), type))
-        table = _find_variables(owner, key) if is_variable else _find_table(owner, key, is_buffer)
-        if table is None or key.startswith("__"):
+        if (cell := objects.find_cells(owner).get(key)) is not None:
+            place = _find_content(cell)
+        else:
+            table = _find_variables(owner, key) if is_variable else _find_table(owner, key, is_buffer)
+            place = Place(table, [key], REPLICATED)
+        if place.root is None or key.startswith("__"):
             return None
         owners = (home.owners if home else {}) | {path: owner}
         path = f"{path}.{key}"
-        home = Home(path, Place(table, [key], REPLICATED), owners)
+        home = Home(path, place, owners)
     return None if home is None or home.is_in("_modules") else home
+
+
+def _find_content(cell: types.CellType) -> Place:
+    return Place(cell, ["cell_contents"], REPLICATED)
 
 
 def _find_variables(scope: Any, key: str) -> object:

@@ -53,6 +53,9 @@ DATA_CLASSES = frozenset(
 FACTORIES = (dict, float, int, list, set)
 """The functions that a file can give to a defaultdict."""
 
+CELLS = "_divco_cells"
+"""The attribute in which a `divco.Loop` has the variables of its functions. They count as its own attributes."""
+
 _PLAIN_BASES = (object, types.SimpleNamespace, collections.defaultdict, torch.Size, *CONTAINERS)
 _HEAP_TYPE = 1 << 9
 
@@ -89,6 +92,25 @@ def find_registry(value: object, name: str) -> dict[str, Any] | None:
         return None
     registries = map(_get_dictionary(value).get, ("_parameters", "_buffers", "_modules"))
     return next((one for one in registries if isinstance(one, dict) and name in one), None)
+
+
+def find_cells(value: object) -> dict[str, types.CellType]:
+    """Returns the variables of a `divco.Loop` by their names. Empty for any other object."""
+    return _get_dictionary(value).get(CELLS, {}) if issubclass(type(value), torch.nn.Module) else {}
+
+
+def read_cell(cell: types.CellType, default: object = None) -> Any:
+    """Returns `default` for a variable without a value, such as a log that only rank 0 opens."""
+    try:
+        return cell.cell_contents
+    except ValueError:
+        return default
+
+
+def read_variables(value: object) -> dict[str, Any]:
+    """Returns the values of `find_cells`, without those variables that have none."""
+    values = {name: read_cell(cell, cell) for name, cell in find_cells(value).items()}
+    return {name: one for name, one in values.items() if type(one) is not types.CellType}
 
 
 @functools.cache

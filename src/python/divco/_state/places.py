@@ -3,6 +3,7 @@
 import dataclasses
 import difflib
 import inspect
+import types
 from collections.abc import Iterator
 from typing import Any
 
@@ -133,6 +134,8 @@ def _find_item(holder: Any, key: str) -> Any:
 
 
 def _read(holder: Any, key: str) -> Any:
+    if type(holder) is types.CellType:
+        return objects.read_cell(holder, ABSENT)
     item = _find_item(holder, key)
     if item is ABSENT:
         return getattr(holder, key, ABSENT)

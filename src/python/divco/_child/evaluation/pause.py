@@ -10,6 +10,7 @@ from divco._child.training.state.savepoint import Savepoint
 from divco._child.training.step import CONSTANT, Step
 from divco._core import tensors
 from divco._core.errors import StepError, format_names, format_traceback, summarize
+from divco._state import objects
 from divco._state.found import ROOT
 
 Attempt = Callable[[Collection[Attribute], Collection[Attribute]], Mapping[str, str] | Exception]
@@ -63,7 +64,9 @@ class Pause:
         for path in filter(None, (attribute.path for attribute in blocked)):
             owner, _, key = path.rpartition(".")
             holder = attributes.read_path(self._step.module, owner) if owner else self._step.module
-            if type(own := getattr(holder, "__dict__", None)) is dict:
+            if (cell := objects.find_cells(holder).get(key)) is not None:
+                cell.cell_contents = _Blocked()
+            elif type(own := getattr(holder, "__dict__", None)) is dict:
                 own[key] = _Blocked()
 
     def refuse_unsaved(self, attempt: Attempt, lost: Collection[str]) -> bool:

@@ -10,6 +10,7 @@ from divco._child.training.step import CONSTANT, Step, is_inside
 from divco._core import tensors
 from divco._core.compiled import name_layers
 from divco._core.errors import StepError, format_names, require
+from divco._script.loop import Loop
 from divco._state.places import PER_SHARD, REPLICATED, read_listed
 
 
@@ -118,6 +119,8 @@ def _find_owner(step: Step, leftovers: Leftovers, name: str, drifted: list[str])
 def _advise(step: Step, rule: str, paths: list[str]) -> str:
     quoted = [json.dumps(path, ensure_ascii=False) for path in [*read_listed(step.module, rule), *paths]]
     line = f"{rule} = ({', '.join(quoted)}{',' if len(quoted) == 1 else ''})"
+    if isinstance(step.module, Loop):
+        return f"give divco.Loop `{line}`" if rule == PER_SHARD else f"set `loop.{line}` before you return the loop"
     if rule in vars(step.module):
         return f"end {step.name}.__init__ with the line `self.{line}`"
     return f"give the class {step.name} the line `{line}`"

@@ -19,6 +19,7 @@ from torch import Tensor, nn
 from divco._bundle.bundle import is_own
 from divco._core import tensors
 from divco._core.compiled import unwrap
+from divco._state import objects
 
 if TYPE_CHECKING:
     import numpy as numpy
@@ -158,6 +159,7 @@ def _list_instance_parts(path: str, value: Any) -> list[tuple[str, object]]:
     kind = type(value)
     if issubclass(kind, nn.Module):
         children = _name_parts(path, value._modules.items())
+        children += _name_parts(path, objects.find_cells(value).items())
         registered = [(path, value._modules), (path, value._parameters), (path, value._buffers)]
         is_scripted = kind.__module__.startswith(_OPAQUE_MODULES)
         return children if is_scripted else [*children, *registered, (path, vars(value)), (path, kind)]
@@ -208,7 +210,8 @@ def read_attributes(value: object) -> dict[str, object]:
     if issubclass(type(value), nn.Module):
         for table in ("_modules", "_parameters", "_buffers"):
             found.update(found.pop(table, {}).items())
-        return found
+        found.pop(objects.CELLS, None)
+        return found | objects.read_variables(value)
     return {} if _is_opaque(type(value)) else _read_slots(value) | found
 
 

@@ -1,0 +1,159 @@
+"""The step that the function `main` of a script returns."""
+
+import functools
+import inspect
+import types
+from collections.abc import Callable, Sequence
+from typing import Any, NoReturn
+
+from torch import nn
+
+from divco import steps
+from divco._core.keywords import suggest
+from divco._script.variables import find_variables
+from divco._state import objects
+from divco.data import Data
+
+
+@suggest(measure="validate", validation="validation_data", val_loader="validation_data", epochs="divco.run(epochs=)")
+class Loop(nn.Module):
+    """A training loop, made of inner functions of your `main`. Return it there, and give `main` to `divco.run`.
+
+    docs/iterations.md is the guide. Checkpoints hold the variables that the functions use, also through other inner
+    functions, and those that they assign with `nonlocal`. Each is an attribute of the loop, as in `trial.load().ema`.
+    If a module has that attribute already, such as `train` or `parameters`, the name ends with an underscore.
+
+    Args:
+        train_step: The loop's body, with its own `zero_grad()`, `backward()` and `step()`. It gets a batch, and any of
+            the parameters `step`, `epoch`, `batch_idx` and `is_last_batch`. It returns its loss, a dictionary of
+            values for the curves, or None.
+        data: A DataLoader, a Dataset or a `divco.Data`. None if `divco.run` gets the data.
+        validate: Gets a batch of `validation_data`, in `eval()` and without gradients. It returns a dictionary with the
+            batch's mean of each metric.
+        validation_data: A DataLoader or a Dataset. By default, `validate` and `sample` get training examples.
+        sample: Gets a batch like `validate`, and returns a dictionary of tensors [examples, ...] for the pictures.
+        per_shard: The names of the networks of which each shard has its own weights.
+
+    Raises:
+        TypeError: A function isn't callable, or `validation_data` comes without plain `data`.
+    """
+
+    # divco reads these attributes of any step, so no variable may stand in for them.
+    create_optimizers = load_data = measure = reduce_measures = sample = None
+    fps = goal = loss_weights = named_batches = optimizers = ranges = sample_rate = tiling = None
+    replicated = summed = None
+
+    def __init__(
+        self,
+        train_step: Callable[..., Any],
+        data: Any = None,
+        *,
+        validate: Callable[..., Any] | None = None,
+        validation_data: Any = None,
+        sample: Callable[..., Any] | None = None,
+        per_shard: str | Sequence[str] = (),
+    ):
+        super().__init__()
+        optional = {"validate": validate, "sample": sample}
+        functions = {"train_step": train_step} | {name: one for name, one in optional.items() if one is not None}
+        for name, function in functions.items():
+            if not callable(function):
+                raise TypeError(f"{name}: expected a function that takes a batch, found {function!r:.60}")
+
+        self.per_shard = per_shard
+        own = vars(self)
+        own.update(measure=validate, sample=sample, load_data=_create_loading(data, validation_data))
+        own[objects.CELLS] = {}
+        iteration = self._find_free_name(_name_function(train_step))
+        own[iteration] = steps.iteration(functools.partial(train_step))  # the mark must not get onto the user's function
+        self._add_variables(list(functions.values()))
+
+    def __getattr__(self, name: str) -> Any:
+        cells = objects.find_cells(self)
+        if name in cells:
+            try:
+                return cells[name].cell_contents
+            except ValueError:
+                raise AttributeError(f"the variable {name} has no value in this process") from None
+        try:
+            return super().__getattr__(name)
+        except AttributeError:
+            names = ", ".join(sorted({*cells, *self._modules, *self._parameters}))
+            raise AttributeError(f"the loop's functions use no variable {name!r}; they use {names}") from None
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        """Assigns a variable, so that the loop's functions see the value."""
+        if (cell := objects.find_cells(self).get(name)) is not None:
+            cell.cell_contents = value
+        if cell is None or name in self._modules or name in self._parameters:
+            super().__setattr__(name, value)
+
+    def __dir__(self) -> list[str]:
+        return sorted({*super().__dir__(), *objects.find_cells(self)})  # type: ignore[no-untyped-call]
+
+    def __reduce_ex__(self, protocol: object) -> NoReturn:
+        raise TypeError(
+            "a divco.Loop can't be copied or pickled, because its functions would no longer share their variables; "
+            "give divco.run the function main instead of its result, and save or copy single networks"
+        )
+
+    def train(self, mode: bool = True) -> "Loop":
+        """Sets the mode of all networks. It never calls a method `train` that is somebody's training loop."""
+        trainers = [layer for layer in self.modules() if not _sets_mode(layer.train)]
+        for trainer in trainers:
+            vars(trainer)["train"] = types.MethodType(nn.Module.train, trainer)
+        try:
+            return super().train(mode)
+        finally:
+            for trainer in trainers:
+                del vars(trainer)["train"]
+
+    def _add_variables(self, functions: list[Callable[..., Any]]) -> None:
+        """The variables stay in their cells, where the user's code reads and writes them."""
+        found = find_variables(functions)
+        cells = objects.find_cells(self)
+        names: dict[tuple[str, int], str] = {}
+        for name, cell in found.cells:
+            free = self._find_free_name(name)
+            cells[free] = cell
+            names[name, id(objects.read_cell(cell))] = free
+        for name, network in found.networks:
+            self._modules[names.get((name, id(network))) or self._find_free_name(name)] = network
+        parameters: dict[str, Any] = self._parameters  # an optimizer also takes plain tensors
+        for name, weight in found.weights:
+            parameters[names.get((name, id(weight))) or self._find_free_name(name)] = weight
+
+    def _find_free_name(self, name: str) -> str:
+        tables = (vars(self), objects.find_cells(self), self._modules, self._parameters)
+        while hasattr(type(self), name) or any(name in table for table in tables):
+            name += "_"
+        return name
+
+
+def _create_loading(data: Any, validation_data: Any) -> Callable[[], Any] | None:
+    """Returns the method `load_data`. The data stay inside it, so that they don't count as state."""
+    if validation_data is not None and (data is None or isinstance(data, Data)):
+        raise TypeError(
+            f"validation_data needs a DataLoader or a Dataset as data, found {data!r:.60}; "
+            "give the validation set where you give the training set, as in divco.Data(train, validation=...)"
+        )
+    if data is None:
+        return None
+    both = data if validation_data is None else Data(data, validation=validation_data)
+    return lambda: both
+
+
+def _name_function(function: Callable[..., Any]) -> str:
+    """Returns the name of the iteration, which a single returned loss gets too."""
+    name = getattr(function, "__name__", "")
+    return name if name.isidentifier() and name.isascii() else "train_step"
+
+
+def _sets_mode(method: Callable[..., Any]) -> bool:
+    """Returns True for a method with the signature of `nn.Module.train`, or for one that only its instance has."""
+    if not inspect.ismethod(method) or method.__func__ is nn.Module.train or "train" in vars(method.__self__):
+        return True
+    for first in inspect.signature(method).parameters.values():
+        is_flag = isinstance(first.default, bool) or first.annotation in (bool, "bool")
+        return is_flag or first.name == "mode" or first.kind is first.VAR_POSITIONAL
+    return False

@@ -1,0 +1,137 @@
+"""Finds the variables that some inner functions use, and the networks in those."""
+
+import collections
+import dataclasses
+import functools
+import inspect
+import re
+import sys
+import types
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+from torch import Tensor, nn
+from torch.nn.parallel import DistributedDataParallel
+from torch.utils.data import DataLoader, Dataset
+
+from divco._bundle.sources import is_own
+from divco._core.compiled import unwrap
+from divco._state import objects
+
+_CLOSED_PACKAGES = sys.stdlib_module_names - {"argparse", "collections", "types"}
+_CLOSED_CLASSES = (type, Tensor, DataLoader, Dataset)
+"""A network in the data, such as a transform, belongs to the loaders."""
+
+_MOST_ITEMS = 10_000
+"""A larger container holds data."""
+
+_TABLES = ("_modules", "_parameters")
+
+
+@dataclasses.dataclass
+class Variables:
+    """All that some functions reach. A name may occur twice, if it has a meaning in several functions.
+
+    Attributes:
+        cells: The variables of the enclosing functions.
+        networks: Each network in a variable, and the outermost ones inside other objects. An optimizer's weights get
+            their names from the first one that has them.
+        weights: The weights that are in no network.
+    """
+
+    cells: list[tuple[str, types.CellType]]
+    networks: list[tuple[str, nn.Module]]
+    weights: list[tuple[str, Tensor]]
+
+
+def find_variables(functions: Iterable[Callable[..., Any]]) -> Variables:
+    """Follows containers, objects and the user's other functions. What they hold gets a name such as nets_G."""
+    search = _Search(functions)
+    reached = search.run()
+
+    layers = [(name, value) for name, value in reached if issubclass(type(value), nn.Module)]
+    inner = {id(part) for _, layer in layers for part in layer.children()}
+    named = [(name, objects.read_cell(cell)) for name, cell in search.cells.values()]
+    networks = [(name, value) for name, value in named if issubclass(type(value), nn.Module)]
+    inner.update(id(network) for _, network in networks)
+    networks += [(name, layer) for name, layer in layers if id(layer) not in inner]
+    networks.sort(key=lambda named_network: _rank(named_network[1]))
+
+    held = {id(tensor) for _, network in networks for tensor in (*network.parameters(), *network.buffers())}
+    weights = [(name, value) for name, value in reached if _is_weight(value) and id(value) not in held]
+    return Variables(list(search.cells.values()), networks, weights)
+
+
+class _Search:
+    """A search that gives each object its shortest name. `cells` has the variables by their ids."""
+
+    def __init__(self, functions: Iterable[Callable[..., Any]]):
+        self.cells: dict[int, tuple[str, types.CellType]] = {}
+        self._functions = list(functions)
+        codes = [getattr(inspect.unwrap(function), "__code__", None) for function in self._functions]
+        files = {code.co_filename for code in codes if code}  # the script may be installed like a library
+        self._is_own = functools.cache(lambda file: file in files or is_own(file))
+
+    def run(self) -> list[tuple[str, Any]]:
+        reached: dict[int, tuple[str, Any]] = {}
+        waiting = collections.deque[tuple[str, Any]](("self", function) for function in self._functions)
+        while waiting:
+            name, value = waiting.popleft()
+            if type(value) not in objects.ATOMS and id(value) not in reached:
+                reached[id(value)] = (name, value)
+                waiting.extend(self._list_parts(name, value))
+        return list(reached.values())
+
+    def _list_parts(self, name: str, value: Any) -> list[tuple[str, Any]]:
+        kind = type(value)
+        if kind is types.FunctionType:
+            return [(name, vars(value).get("__wrapped__")), *self._list_used(value)]
+        if kind is types.MethodType:
+            return [(name, value.__self__), (name, value.__func__)]
+        if kind is functools.partial:
+            return [(name, value.func), (name, value.args), *value.keywords.items()]
+
+        parts: list[tuple[object, Any]] = []
+        if issubclass(kind, objects.CONTAINERS) and objects.find_container(kind).__len__(value) <= _MOST_ITEMS:
+            keys, items = objects.read_items(value)
+            parts += zip(objects.label_items(keys), items)
+        if not issubclass(kind, _CLOSED_CLASSES) and str(kind.__module__).partition(".")[0] not in _CLOSED_PACKAGES:
+            parts += objects.read_attributes(value).items()
+        return [(_join(name, key), part) for key, part in parts if type(part) not in objects.ATOMS]
+
+    def _list_used(self, function: types.FunctionType) -> list[tuple[str, Any]]:
+        """Notes the cells of one of the user's functions. Returns their values, and those of the globals it names."""
+        code = function.__code__
+        if not self._is_own(code.co_filename):
+            return []
+        used = []
+        for name, cell in zip(code.co_freevars, function.__closure__ or ()):
+            if not name.startswith("__"):
+                self.cells.setdefault(id(cell), (name, cell))
+                used.append((name, objects.read_cell(cell)))
+        return used + [(name, function.__globals__.get(name)) for name in _list_names(code)]
+
+
+def _list_names(code: types.CodeType) -> Iterator[str]:
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, types.CodeType):
+            yield from _list_names(constant)
+
+
+def _join(name: str, key: object) -> str:
+    """The attributes of a trainer whose method is the loop keep their own names."""
+    if key in _TABLES:
+        return name
+    word = re.sub(r"\W", "_", str(key))
+    return word if name == "self" and word.isidentifier() else f"{name}_{word}"
+
+
+def _rank(network: nn.Module) -> tuple[bool, int]:
+    """Puts a network before its parts, and before its wrapper."""
+    return isinstance(unwrap(network), DistributedDataParallel), -len(list(unwrap(network).modules()))
+
+
+def _is_weight(value: Any) -> bool:
+    kind = type(value)
+    return issubclass(kind, nn.Parameter) or (issubclass(kind, Tensor) and value.is_leaf and value.requires_grad)
