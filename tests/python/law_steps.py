@@ -263,6 +263,14 @@ def create_lightning():
     return lightning_gan.Step(), {"point": torch.randn(ROWS, 2)}
 
 
+def create_script():
+    import own_script
+
+    loop = own_script.main()
+    del loop.load_data, loop.measure  # they would hide those of Measured
+    return loop, draw_images("image", side=own_script.SIDE)
+
+
 def create_plane():
     import plane
 
@@ -321,6 +329,7 @@ EXAMPLES = {
     "flow_matching:create_step": create_flow,
     "lightning_gan:Step": create_lightning,
     "own-gan:step": create_notebook,
+    "own_script:main": create_script,
     "plane:Plane": create_plane,
     "two_stages:first_stage": lambda: create_stage("first_stage"),
     "two_stages:second_stage": lambda: create_stage("second_stage"),
@@ -350,7 +359,7 @@ class Measured:
 
 
 def is_iteration(case):
-    return case in [*ITERATIONS, "lightning_gan:Step", "readme"]
+    return case in [*ITERATIONS, "lightning_gan:Step", "own_script:main", "readme"]
 
 
 def create(case):

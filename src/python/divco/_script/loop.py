@@ -14,6 +14,13 @@ from divco._script.variables import find_variables
 from divco._state import objects
 from divco.data import Data
 
+_STEP_ATTRIBUTES = frozenset(
+    {"create_optimizers", "load_data", "measure", "reduce_measures", "sample"}
+    | {"fps", "goal", "loss_weights", "named_batches", "optimizers", "ranges", "sample_rate", "tiling"}
+    | {"per_shard", "replicated", "summed"}
+)
+"""divco reads these of any step, so no variable may stand in for them."""
+
 
 @suggest(measure="validate", validation="validation_data", val_loader="validation_data", epochs="divco.run(epochs=)")
 class Loop(nn.Module):
@@ -38,11 +45,6 @@ class Loop(nn.Module):
         TypeError: A function isn't callable, or `validation_data` comes without plain `data`.
     """
 
-    # divco reads these attributes of any step, so no variable may stand in for them.
-    create_optimizers = load_data = measure = reduce_measures = sample = None
-    fps = goal = loss_weights = named_batches = optimizers = ranges = sample_rate = tiling = None
-    replicated = summed = None
-
     def __init__(
         self,
         train_step: Callable[..., Any],
@@ -62,7 +64,8 @@ class Loop(nn.Module):
 
         self.per_shard = per_shard
         own = vars(self)
-        own.update(measure=validate, sample=sample, load_data=_create_loading(data, validation_data))
+        methods = {"measure": validate, "sample": sample, "load_data": _create_loading(data, validation_data)}
+        own.update({name: method for name, method in methods.items() if method is not None})
         own[objects.CELLS] = {}
         iteration = self._find_free_name(_name_function(train_step))
         own[iteration] = steps.iteration(functools.partial(train_step))  # the mark must not get onto the user's function
@@ -124,7 +127,7 @@ class Loop(nn.Module):
             parameters[names.get((name, id(weight))) or self._find_free_name(name)] = weight
 
     def _find_free_name(self, name: str) -> str:
-        tables = (vars(self), objects.find_cells(self), self._modules, self._parameters)
+        tables = (_STEP_ATTRIBUTES, vars(self), objects.find_cells(self), self._modules, self._parameters)
         while hasattr(type(self), name) or any(name in table for table in tables):
             name += "_"
         return name

@@ -1,0 +1,287 @@
+"""A script keeps its main(). The reference is that script with its own two loops, which no checkpoint interrupts."""
+
+import argparse
+import copy
+import dataclasses
+import functools
+import logging
+import types
+
+import divco
+import forked_shards
+import pytest
+import torch
+from assertions import assert_equal, assert_mentions
+from divco._bundle import packing
+from divco._core.errors import StepError, suggest_fix
+from divco._script.calls import bind
+from stand_in import Trial
+from torch import distributed, nn
+from torch.nn.parallel import DistributedDataParallel
+from torch.utils.data import DataLoader, DistributedSampler, TensorDataset
+
+X = torch.linspace(-2, 2, 48).view(12, 4)
+POINTS = TensorDataset(X, X.sin())
+STEPS = 6
+
+pytestmark = pytest.mark.usefixtures("unchecked_rows")
+
+
+class Counting(nn.Linear):
+    """Its results depend on an attribute that's in no state_dict."""
+
+    calls = 0
+
+    def forward(self, x):
+        self.calls += 1
+        return super().forward(x) / (1 + self.calls / 10)
+
+
+class Solver(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.net = nn.Sequential(nn.Linear(4, 4), nn.Dropout())
+
+    def train(self, loaders):
+        raise AssertionError("this is the training loop")
+
+
+def script(lr=0.1, is_distributed=False, create=divco.Loop):
+    """Has each kind of variable. All of them change the weights of `model`."""
+    if is_distributed and not distributed.is_initialized():
+        distributed.init_process_group("gloo")
+    loader = DataLoader(POINTS, 2, sampler=DistributedSampler(POINTS)) if is_distributed else DataLoader(POINTS, 4)
+    model = nn.Sequential(nn.Linear(4, 4), nn.Dropout(0.2))
+    wrapped = DistributedDataParallel(model) if is_distributed else model
+    teachers = {"all": [Counting(4, 4).requires_grad_(False)]}
+    trainer = types.SimpleNamespace(ema=copy.deepcopy(model).requires_grad_(False), losses=[])
+    offset = torch.zeros(4, requires_grad=not is_distributed)
+    optimizer = torch.optim.SGD([*model.parameters(), offset][: 2 if is_distributed else 3], lr, momentum=0.9)
+    scheduler = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.5)
+    parameters = 0
+    best = 1.0
+    if not is_distributed or distributed.get_rank() == 0:
+        lines = 0
+    last: float  # only the first step gives it a value
+
+    @torch.no_grad()
+    def follow():
+        nonlocal parameters
+        parameters += 1
+        trainer.ema[0].weight.lerp_(model[0].weight, 1 / (1 + parameters))
+
+    def train(batch, step, is_last_batch):
+        nonlocal best, last, lines
+        x, y = batch
+        target = y * best + teachers["all"][0](x) + trainer.ema[0](x) + sum(trainer.losses) + (last if step else 0)
+        loss = (wrapped(x) + offset - target).square().mean()
+        optimizer.zero_grad()
+        loss.backward()
+        optimizer.step()
+        follow()
+        last = loss.item() / 100
+        trainer.losses.append(last)
+        if is_last_batch:
+            scheduler.step()
+            best /= 2
+        if not is_distributed or distributed.get_rank() == 0:
+            lines += 1
+        return loss
+
+    def validate(batch):
+        return {"updates": parameters, "weight": trainer.ema[0].weight.sum()}
+
+    if create is divco.Loop:
+        return divco.Loop(train, loader, validate=validate)
+    create(train, loader)
+    return [model[0].weight.detach(), trainer.ema[0].weight, offset.detach(), parameters, best, trainer.losses]
+
+
+def run_plain_loop(train, loader):
+    rank = distributed.get_rank() if isinstance(loader.sampler, DistributedSampler) else 0
+    for epoch in range(STEPS // len(loader)):
+        if isinstance(loader.sampler, DistributedSampler):
+            loader.sampler.set_epoch(epoch)
+        for number, batch in enumerate(loader):
+            step = epoch * len(loader) + number
+            divco.manual_seed(0, step, rank)
+            train(batch, step, number == len(loader) - 1)
+
+
+def train_plainly(**arguments):
+    divco.manual_seed(0)
+    return script(**arguments, create=run_plain_loop)
+
+
+def read(loop):
+    trainer = loop.trainer
+    weights = [loop.model[0].weight.detach(), trainer.ema[0].weight, loop.offset.detach()]
+    return [*weights, loop.parameters_, loop.best, trainer.losses]
+
+
+class TestState:
+    def test_checkpoints_hold_every_variable_without_an_audit(self):
+        expected = train_plainly()
+        whole = Trial(script, shards=1)
+        checkpoints = {stop: whole.train(stop).save() for stop in (1, 4)}
+        assert_equal(read(whole.train(STEPS).worker.step.module), expected)
+
+        for stop, checkpoint in checkpoints.items():
+            continued = Trial(script, shards=1).load(stop, checkpoint).train(STEPS)
+            assert_equal(read(continued.worker.step.module), expected)
+            assert continued.hash() == whole.hash()
+
+    def test_audits_and_validation_leave_no_trace(self):
+        expected = train_plainly()
+        trial = Trial(script, shards=1)
+        early = trial.train(2, audits=[0, 1]).save()
+        weight = trial.worker.step.module.trainer.ema[0].weight.sum().item()
+        measured = trial.train(4, audits=[2]).measure(early)
+        assert (measured["updates"], measured["weight"]) == (2, weight)
+        assert trial.remark is None
+        assert_equal(read(trial.train(STEPS).worker.step.module), expected)
+
+    def test_two_shards_equal_ddp_after_a_restart(self):
+        create = functools.partial(script, is_distributed=True)
+
+        def start(seat):
+            return forked_shards.Shard(seat, create).train(2, audits=[1]).save_all()
+
+        def finish(seat):
+            loop = forked_shards.Shard(seat, create).load(2, checkpoint).train(STEPS).worker.step.module
+            return read(loop), getattr(loop, "lines", None)
+
+        checkpoint, _ = forked_shards.run_shards(2, start)
+        found, lines = zip(*forked_shards.run_shards(2, finish))
+        assert_equal(found, forked_shards.run_with_gloo(2, lambda: train_plainly(is_distributed=True)))
+        assert lines == (STEPS, None)
+
+    def test_validation_may_not_read_what_no_checkpoint_holds(self):
+        def main():
+            model = nn.Linear(4, 4)
+            ema = None
+
+            def train_step(batch):
+                nonlocal ema
+                ema = copy.deepcopy(model)
+                return model(batch[0]).mean()
+
+            return divco.Loop(train_step, POINTS, validate=lambda batch: {"error": (ema or model)(batch[0]).mean()})
+
+        with pytest.raises(StepError, match=r"step\.ema"):
+            Trial(main, shards=1).train(1).measure()
+
+
+class TestVariables:
+    def test_weights_have_the_names_of_their_variables(self):
+        names = [name for name, _ in script().named_parameters() if not name.endswith("bias")]
+        assert sorted(names) == ["model.0.weight", "offset", "teachers_all_0.weight", "trainer_ema.0.weight"]
+
+    def test_a_variable_never_hides_an_attribute_of_a_step(self):
+        training, goal, sample, device, step = 1, 2, nn.Linear(1, 1), 4, 5
+        loop = divco.Loop(lambda batch: (training, goal, sample, device, step))
+        assert (loop.training_, loop.goal_, loop.sample_, loop.device, loop.step) == (1, 2, sample, 4, 5)
+        assert loop.training is True
+        assert not hasattr(loop, "goal")
+        assert not hasattr(loop, "sample")
+
+    def test_the_functions_see_an_assignment(self):
+        strength = 1
+        loop = divco.Loop(lambda batch: None, sample=lambda batch: strength)
+        loop.strength = 2
+        assert loop.sample(None) == 2
+
+    def test_a_method_brings_the_networks_of_its_trainer(self):
+        class Trainer:
+            def fit(self, batch):
+                pass
+
+        trainer = Trainer()
+        trainer.G = nn.Linear(1, 1)
+        assert divco.Loop(trainer.fit).G is trainer.G
+
+    def test_eval_does_not_call_a_training_loop(self):
+        class Merging(nn.Module):
+            def train(self, mode=True):
+                self.is_merged = not mode
+
+        solver, adapter = Solver(), Merging()
+        divco.Loop(lambda batch: (solver, adapter)).eval()
+        assert not solver.net[1].training
+        assert adapter.is_merged
+        assert "train" not in vars(solver)
+
+    def test_the_result_of_main_is_no_step(self):
+        with pytest.raises(StepError, match="the function main"):
+            packing.pack(packing.Request(script()))
+
+    def test_a_forgotten_nonlocal_gets_advice(self):
+        def train_step(batch):
+            total += batch  # noqa: F821, F841
+
+        with pytest.raises(UnboundLocalError) as raised:
+            train_step(1)
+        assert "nonlocal total" in suggest_fix(raised.value)
+
+
+@dataclasses.dataclass(frozen=True)
+class Config:
+    lr: float
+    model: dict
+
+
+def parse():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--learning-rate", type=float, default=1.0)
+    parser.add_argument("--data", required=True)
+    return parser.parse_args()
+
+
+class TestArguments:
+    def test_a_search_replaces_fields_in_a_copy_of_the_config(self):
+        config = Config(0.1, {"depth": 2, "width": 8})
+        call = bind(lambda args: args, config)
+        assert call(lr=0.5, **{"model.depth": 3}) == Config(0.5, {"depth": 3, "width": 8})
+        assert config == Config(0.1, {"depth": 2, "width": 8})
+
+    def test_main_parses_the_command_line(self):
+        call = bind(parse, ["--data", "photos", "--learning-rate", "2"])
+        assert vars(call()) == {"data": "photos", "learning_rate": 2}
+        assert vars(call(learning_rate=0.5)) == {"data": "photos", "learning_rate": 0.5}
+
+    @pytest.mark.parametrize(
+        ("main", "arguments", "field", "meant"),
+        [
+            (parse, ["--data", "photos"], "learning_rat", "learning_rate"),
+            (vars, argparse.Namespace(width=1), "widht", "width"),
+            (repr, Config(0.1, {"depth": 2}), "model.dept", "model.depth"),
+        ],
+    )
+    def test_a_misspelled_field_is_refused(self, main, arguments, field, meant):
+        with pytest.raises(StepError) as raised:
+            bind(lambda *given: main(*given), arguments)(**{field: 1})
+        assert_mentions(raised.value, f"arguments.{field}", meant)
+
+    @pytest.mark.parametrize(("main", "arguments"), [(parse, Config(1, {})), (repr, []), ("a.py:main", []), (parse, [1])])
+    def test_main_must_take_them(self, main, arguments):
+        with pytest.raises(TypeError, match="arguments"):
+            divco.run(step=main, arguments=arguments)
+
+
+def main(args):
+    logging.getLogger().addHandler(logging.NullHandler())
+    torch.autograd.set_detect_anomaly(True)
+    return script(args.lr, is_distributed=True)
+
+
+@pytest.mark.long
+def test_a_sweep_searches_a_namespace_and_gives_the_trained_variables():
+    settings = {"epochs": 2, "shards": {"data": 2}, "seed": 0, "goal": {"weight": "minimize"}, "progress": False}
+    sweep = divco.run(step=main, arguments=argparse.Namespace(lr=1.0), parameters={"lr": [0.05]}, **settings)
+    handlers = list(logging.getLogger().handlers)
+    trained = sweep.best.load(at_step=STEPS)
+    assert (logging.getLogger().handlers, torch.is_anomaly_enabled()) == (handlers, False)
+
+    # This process has other kernels than the trial, unless its variables were set before it imported PyTorch.
+    expected, _ = forked_shards.run_with_gloo(2, lambda: train_plainly(lr=0.05, is_distributed=True))
+    torch.testing.assert_close(read(trained), expected, rtol=1e-5, atol=1e-6)
