@@ -55,7 +55,7 @@ def find_variables(functions: Iterable[Callable[..., Any]]) -> Variables:
     networks = [(name, value) for name, value in named if issubclass(type(value), nn.Module)]
     inner.update(id(network) for _, network in networks)
     networks += [(name, layer) for name, layer in layers if id(layer) not in inner]
-    networks.sort(key=lambda named_network: _rank(named_network[1]))
+    networks.sort(key=lambda pair: _rank(*pair))
 
     held = {id(tensor) for _, network in networks for tensor in (*network.parameters(), *network.buffers())}
     weights = [(name, value) for name, value in reached if _is_weight(value) and id(value) not in held]
@@ -127,9 +127,9 @@ def _join(name: str, key: object) -> str:
     return word if name == "self" and word.isidentifier() else f"{name}_{word}"
 
 
-def _rank(network: nn.Module) -> tuple[bool, int]:
+def _rank(name: str, network: nn.Module) -> tuple[bool, int, str]:
     """Puts a network before its parts, and before its wrapper."""
-    return isinstance(unwrap(network), DistributedDataParallel), -len(list(unwrap(network).modules()))
+    return isinstance(unwrap(network), DistributedDataParallel), -len(list(unwrap(network).modules())), name
 
 
 def _is_weight(value: Any) -> bool:
