@@ -88,6 +88,8 @@ class Redirection(TorchFunctionMode):
 
         if func is Tensor.to and len(args) > 1:
             args = (args[0], self._redirect(args[1]), *args[2:])
+        elif func is torch._C._nn._parse_to and args:  # Module.to(rank) fails there if the machine has no GPU
+            args = (self._redirect(args[0]), *args[1:])
         elif options.get("device") is not None:
             options["device"] = self._redirect(options["device"])
         elif _device.CURRENT_DEVICE is not None and func in _FACTORIES:  # that mode comes after this one
