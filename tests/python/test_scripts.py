@@ -12,8 +12,9 @@ import forked_shards
 import pytest
 import torch
 from assertions import assert_equal, assert_mentions
-from divco._bundle import packing
+from divco._bundle import bundle, packing
 from divco._core.errors import StepError, suggest_fix
+from divco._core.placement import Redirection
 from divco._script.calls import bind
 from stand_in import Trial
 from torch import distributed, nn
@@ -156,6 +157,19 @@ class TestState:
         assert_equal(found, forked_shards.run_with_gloo(2, lambda: train_plainly(is_distributed=True)))
         assert lines == (STEPS, None)
 
+    def test_the_loader_is_no_state(self):
+        class Cached(TensorDataset):
+            def __getitem__(self, index):
+                self.last = Counting(1, 1)  # no checkpoint could hold it
+                return super().__getitem__(index)
+
+        def main():
+            loader = DataLoader(Cached(X), 4)
+            model = nn.Linear(4, 4)
+            return divco.Loop(lambda batch: model(batch[0]).sum() / len(loader), loader)
+
+        assert Trial(main, shards=1).train(3, audits=[1, 2]).remark is None
+
     def test_validation_may_not_read_what_no_checkpoint_holds(self):
         def main():
             model = nn.Linear(4, 4)
@@ -215,6 +229,10 @@ class TestVariables:
         with pytest.raises(StepError, match="the function main"):
             packing.pack(packing.Request(script()))
 
+    def test_a_network_may_move_to_the_gpu_of_its_rank(self):
+        with Redirection("cpu").applying():
+            assert nn.Linear(1, 1).to(1).weight.is_cpu
+
     def test_a_forgotten_nonlocal_gets_advice(self):
         def train_step(batch):
             total += batch  # noqa: F821, F841
@@ -243,6 +261,11 @@ class TestArguments:
         call = bind(lambda args: args, config)
         assert call(lr=0.5, **{"model.depth": 3}) == Config(0.5, {"depth": 3, "width": 8})
         assert config == Config(0.1, {"depth": 2, "width": 8})
+
+    def test_only_searched_fields_have_bare_names(self):
+        searched = ["lr", "seed", "arguments.model.depth"]
+        assert bundle.list_arguments(bind(repr, Config(0.1, {}), searched)) == ["lr"]
+        assert bundle.list_arguments(bind(parse, [], searched)) == ["lr", "seed"]
 
     def test_main_parses_the_command_line(self):
         call = bind(parse, ["--data", "photos", "--learning-rate", "2"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from divco._program import InputError, Message, has_arguments, write_remark
@@ -13,11 +14,11 @@ if TYPE_CHECKING:
     from divco._bundle.packing import Request
 
 
-def bind_arguments(step: Any, arguments: object) -> Any:
+def bind_arguments(step: Any, arguments: object, searched: Iterable[str]) -> Any:
     """Returns a step that brings its config or its command line along."""
     from divco._script.calls import bind
 
-    return bind(step, arguments)
+    return bind(step, arguments, searched)
 
 
 def pack_step(step: Any, data: Any) -> str:

@@ -3,10 +3,11 @@
 import argparse
 import copy
 import difflib
-import inspect
+import keyword
 import sys
 import types
 from collections.abc import Callable, Iterable, Mapping
+from inspect import Parameter, Signature, signature
 from typing import Any
 from unittest import mock
 
@@ -18,12 +19,23 @@ _COMPUTED = (property, types.FunctionType, types.MethodType)
 
 
 class _Call:
-    """A function whose keywords are the fields of its `arguments`. It travels to the workers as a pickle."""
+    """A function whose keywords are the fields of its `arguments`. It travels to the workers as a pickle.
 
-    def __init__(self, main: Callable[..., Any], arguments: Any):
+    Args:
+        searched: The fields that its signature shows, so that `parameters` may have their bare names. It hides the
+            others, because a config often has `epochs` or `seed` too, which then wouldn't only mean divco's settings.
+    """
+
+    def __init__(self, main: Callable[..., Any], arguments: Any, searched: list[str]):
         self.__name__ = getattr(main, "__name__", "main")
         self.main = main
         self.arguments = arguments
+        self._searched = searched
+
+    @property
+    def __signature__(self) -> Signature:
+        named = [Parameter(name, Parameter.KEYWORD_ONLY, default=None) for name in self._searched]
+        return Signature([*named, Parameter("__fields", Parameter.VAR_KEYWORD)])
 
 
 class _ConfigCall(_Call):
@@ -56,23 +68,29 @@ class _CommandLineCall(_Call):
         return step
 
 
-def bind(main: Any, arguments: Any) -> Callable[..., Any]:
+def bind(main: Any, arguments: Any, searched: Iterable[str] = ()) -> Callable[..., Any]:
     """Returns a step that gives `main` a list as its command line, and any other object as its only argument.
 
-    Raises TypeError if `main` doesn't take that.
+    `searched` are the keys of `parameters`. Raises TypeError if `main` doesn't take the arguments.
     """
     kind = type(arguments).__name__
     if not callable(main) or isinstance(main, nn.Module):
         raise TypeError(
-            f"arguments: a {kind} needs a function as step=, found {main!r:.60}; give the function, or a dict of keywords"
+            f"arguments: a {kind} needs a function as step=, found {main!r:.60}; give that, or a dict of keywords"
         )
     is_command_line = isinstance(arguments, list)
     if is_command_line and not all(isinstance(word, str) for word in arguments):
         raise TypeError(f"arguments: a list is a command line, such as sys.argv[1:]; found {arguments!r:.60}")
 
-    call = _CommandLineCall(main, arguments) if is_command_line else _ConfigCall(main, arguments)
+    starts = {path.partition(".")[0] for path in searched} - {"arguments"}
+    names = sorted(name for name in starts if name.isidentifier() and not keyword.iskeyword(name))
+    call: _CommandLineCall | _ConfigCall
+    if is_command_line:
+        call = _CommandLineCall(main, arguments, names)
+    else:
+        call = _ConfigCall(main, arguments, [name for name in names if name in _list_fields(arguments)])
     try:
-        inspect.signature(main).bind(*([] if is_command_line else [arguments]))
+        signature(main).bind(*([] if is_command_line else [arguments]))
     except TypeError as error:
         needed = "no arguments" if is_command_line else "it as its only argument"
         raise TypeError(

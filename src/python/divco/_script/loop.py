@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NoReturn
 
 from torch import nn
+from torch.utils.data import DataLoader
 
 from divco import steps
 from divco._core.keywords import suggest
@@ -67,8 +68,9 @@ class Loop(nn.Module):
         methods = {"measure": validate, "sample": sample, "load_data": _create_loading(data, validation_data)}
         own.update({name: method for name, method in methods.items() if method is not None})
         own[objects.CELLS] = {}
+        own[objects.LOADERS] = _list_loaders(data, validation_data)
         iteration = self._find_free_name(_name_function(train_step))
-        own[iteration] = steps.iteration(functools.partial(train_step))  # the mark must not get onto the user's function
+        own[iteration] = steps.iteration(functools.partial(train_step))  # leaves the user's function unmarked
         self._add_variables(list(functions.values()))
 
     def __getattr__(self, name: str) -> Any:
@@ -144,6 +146,17 @@ def _create_loading(data: Any, validation_data: Any) -> Callable[[], Any] | None
         return None
     both = data if validation_data is None else Data(data, validation=validation_data)
     return lambda: both
+
+
+def _list_loaders(*sources: Any) -> list[object]:
+    """Returns the DataLoaders and their samplers. The functions may still use them, as in `len(loader)`."""
+    found: list[object] = []
+    for source in sources:
+        if isinstance(source, Data):
+            found += _list_loaders(source.train, source.validation)
+        elif isinstance(source, DataLoader):
+            found += [source, source.sampler, source.batch_sampler]
+    return found
 
 
 def _name_function(function: Callable[..., Any]) -> str:

@@ -56,6 +56,9 @@ FACTORIES = (dict, float, int, list, set)
 CELLS = "_divco_cells"
 """The attribute in which a `divco.Loop` has the variables of its functions. They count as its own attributes."""
 
+LOADERS = "_divco_loaders"
+"""The attribute with the loaders and samplers of a `divco.Loop`. divco reads the batches, so they are no state."""
+
 _PLAIN_BASES = (object, types.SimpleNamespace, collections.defaultdict, torch.Size, *CONTAINERS)
 _HEAP_TYPE = 1 << 9
 

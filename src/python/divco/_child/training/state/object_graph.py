@@ -83,6 +83,7 @@ def walk(roots: Mapping[str, object], is_complete: bool = False) -> Iterator[tup
     """Yields each reachable object once, with its shortest path, such as step.G.cache.
 
     It enters the instances of libraries, but only the user's own functions, classes and modules.
+    It leaves out the loaders of a `divco.Loop`.
     Unless `is_complete`, the first item stands for a long list in a huge graph.
     """
     seen: dict[int, object] = {}
@@ -92,6 +93,8 @@ def walk(roots: Mapping[str, object], is_complete: bool = False) -> Iterator[tup
         value = unwrap(value)
         if type(value) not in _ATOMS and id(value) not in seen:
             seen[id(value)] = value
+            if issubclass(type(value), nn.Module):
+                seen.update((id(loader), loader) for loader in vars(value).get(objects.LOADERS, ()))
             yield path, value
             is_data = type(value) is list and len(value) > _LONG_LIST and len(seen) + len(waiting) > _MANY_OBJECTS
             waiting.extend(_list_parts(path, value[:1] if is_data and not is_complete else value))
