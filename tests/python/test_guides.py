@@ -151,7 +151,7 @@ class TestFirstHour(Guide):
         self.assert_written("results/*/trials/0/samples/*.png")
 
     def test_iteration(self):
-        self.follow("docs/iterations.md", until="Somebody's trainer class")
+        self.follow("docs/iterations.md", until="Epochs, validation and samples")
 
     def test_own_networks(self):
         (self.folder / "my_networks.py").write_text(MY_NETWORKS)
