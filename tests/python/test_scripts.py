@@ -214,6 +214,10 @@ class TestVariables:
         trainer.G = nn.Linear(1, 1)
         assert divco.Loop(trainer.fit).G is trainer.G
 
+    def test_a_default_brings_its_network(self):
+        head = nn.Linear(1, 1)
+        assert divco.Loop(lambda batch, scale=1, network=head: None).network is head
+
     def test_eval_does_not_call_a_training_loop(self):
         class Merging(nn.Module):
             def train(self, mode=True):
@@ -285,7 +289,9 @@ class TestArguments:
             bind(lambda *given: main(*given), arguments)(**{field: 1})
         assert_mentions(raised.value, f"arguments.{field}", meant)
 
-    @pytest.mark.parametrize(("main", "arguments"), [(parse, Config(1, {})), (repr, []), ("a.py:main", []), (parse, [1])])
+    @pytest.mark.parametrize(
+        ("main", "arguments"), [(parse, Config(1, {})), (repr, []), ("a.py:main", []), (parse, [1])]
+    )
     def test_main_must_take_them(self, main, arguments):
         with pytest.raises(TypeError, match="arguments"):
             divco.run(step=main, arguments=arguments)

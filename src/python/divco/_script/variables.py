@@ -100,7 +100,7 @@ class _Search:
         return [(_join(name, key), part) for key, part in parts if type(part) not in objects.ATOMS]
 
     def _list_used(self, function: types.FunctionType) -> list[tuple[str, Any]]:
-        """Notes the cells of one of the user's functions. Returns their values, and those of the globals it names."""
+        """Notes the cells of one of the user's functions. Returns their values, its defaults, and its globals."""
         code = function.__code__
         if not self._is_own(code.co_filename):
             return []
@@ -109,6 +109,8 @@ class _Search:
             if not name.startswith("__"):
                 self.cells.setdefault(id(cell), (name, cell))
                 used.append((name, objects.read_cell(cell)))
+        used += zip(reversed(code.co_varnames[: code.co_argcount]), reversed(function.__defaults__ or ()))
+        used += (function.__kwdefaults__ or {}).items()
         return used + [(name, function.__globals__.get(name)) for name in _list_names(code)]
 
 
