@@ -264,6 +264,14 @@ def create_lightning():
     return lightning_gan.Step(), {"point": torch.randn(ROWS, 2)}
 
 
+def create_script():
+    import own_script
+
+    loop = own_script.main()
+    del loop.load_data, loop.measure  # they would hide those of Measured
+    return loop, draw_images("image", side=own_script.SIDE)
+
+
 def create_pairs():
     import pairs
 
@@ -329,6 +337,7 @@ EXAMPLES = {
     "flow_matching:create_step": create_flow,
     "lightning_gan:Step": create_lightning,
     "own-gan:step": create_notebook,
+    "own_script:main": create_script,
     "pairs:Pairs": create_pairs,
     "plane:Plane": create_plane,
     "two_stages:first_stage": lambda: create_stage("first_stage"),
@@ -360,7 +369,7 @@ class Measured:
 
 
 def is_iteration(case):
-    return case in [*ITERATIONS, "lightning_gan:Step", "pairs:Pairs", "readme"]
+    return case in [*ITERATIONS, "lightning_gan:Step", "own_script:main", "pairs:Pairs", "readme"]
 
 
 def create(case):

@@ -19,6 +19,7 @@ from torch import Tensor, nn
 from divco._bundle.bundle import is_own
 from divco._core import tensors
 from divco._core.compiled import unwrap
+from divco._state import objects
 
 if TYPE_CHECKING:
     import numpy as numpy
@@ -82,6 +83,7 @@ def walk(roots: Mapping[str, object], is_complete: bool = False) -> Iterator[tup
     """Yields each reachable object once, with its shortest path, such as step.G.cache.
 
     It enters the instances of libraries, but only the user's own functions, classes and modules.
+    It leaves out the loaders of a `divco.Loop`.
     Unless `is_complete`, the first item stands for a long list in a huge graph.
     """
     seen: dict[int, object] = {}
@@ -91,6 +93,8 @@ def walk(roots: Mapping[str, object], is_complete: bool = False) -> Iterator[tup
         value = unwrap(value)
         if type(value) not in _ATOMS and id(value) not in seen:
             seen[id(value)] = value
+            if issubclass(type(value), nn.Module):
+                seen.update((id(loader), loader) for loader in vars(value).get(objects.LOADERS, ()))
             yield path, value
             is_data = type(value) is list and len(value) > _LONG_LIST and len(seen) + len(waiting) > _MANY_OBJECTS
             waiting.extend(_list_parts(path, value[:1] if is_data and not is_complete else value))
@@ -158,6 +162,7 @@ def _list_instance_parts(path: str, value: Any) -> list[tuple[str, object]]:
     kind = type(value)
     if issubclass(kind, nn.Module):
         children = _name_parts(path, value._modules.items())
+        children += _name_parts(path, objects.find_cells(value).items())
         registered = [(path, value._modules), (path, value._parameters), (path, value._buffers)]
         is_scripted = kind.__module__.startswith(_OPAQUE_MODULES)
         return children if is_scripted else [*children, *registered, (path, vars(value)), (path, kind)]
@@ -208,7 +213,8 @@ def read_attributes(value: object) -> dict[str, object]:
     if issubclass(type(value), nn.Module):
         for table in ("_modules", "_parameters", "_buffers"):
             found.update(found.pop(table, {}).items())
-        return found
+        found.pop(objects.CELLS, None)
+        return found | objects.read_variables(value)
     return {} if _is_opaque(type(value)) else _read_slots(value) | found
 
 
