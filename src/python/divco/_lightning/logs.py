@@ -1,0 +1,86 @@
+"""Keeps what `self.log` has collected as plain data between two steps, and turns it into curves.
+
+Lightning creates an object for each logged name when it first sees that name. A checkpoint can only hold data.
+"""
+
+import dataclasses
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from torch import Tensor
+
+from divco._core.errors import StepError
+from divco._lightning.refusals import LOGGER_ADVICE
+
+Packed = tuple[dict[str, Any], ...]
+
+_STATE = ("value", "cumulated_batch_size", "has_reset", "_computed", "_forward_cache", "_update_count")
+
+
+def pack(results: Any) -> Packed:
+    """Empties one of the Trainer's collections of results, and returns its content.
+
+    A tensor's sums don't matter after their reset. A torchmetrics object stays, because Lightning resets it again.
+    """
+    kept = {key: result for key, result in results.items() if not (result.is_tensor and result.has_reset)}
+    results.clear()
+    return tuple(_pack_result(key, result) for key, result in kept.items())
+
+
+def unpack(lightning: Any, packed: Packed, results: Any, trainer: Any) -> None:
+    """Reverses `pack`."""
+    classes = lightning.trainer.connectors.logger_connector.result
+    for entry in packed:
+        options = classes._Metadata(**entry["options"])
+        options.sync = classes._Sync(fn=trainer.strategy.reduce, **entry["sync"])
+        results[entry["key"]] = result = classes._ResultMetric(options, entry["is_tensor"])
+        vars(result).update(entry["state"])
+
+
+def list_step_names(results: Any) -> Iterable[str]:
+    """Returns the names under which a collection logs the values of single batches."""
+    return [results._forked_name(one, on_step=True)[1] for one in results.values() if one.meta.on_step]
+
+
+def create_logger(lightning: Any, folder: str) -> Any:
+    """Returns the logger that modules and callbacks see. Its attribute `received` has the numbers that they give it."""
+
+    class Logger(lightning.loggers.Logger):  # type: ignore[misc]  # Lightning is optional
+        name = "divco"
+        version = 0
+        log_dir = save_dir = folder
+
+        def __init__(self) -> None:
+            super().__init__()
+            self.received: dict[str, Tensor | float] = {}
+
+        def log_metrics(self, metrics: Mapping[str, Tensor | float], step: int | None = None) -> None:
+            self.received.update(metrics)
+
+        def log_hyperparams(self, *_: object, **__: object) -> None:
+            """The trial has its arguments already."""
+
+        def __getattr__(self, name: str) -> object:
+            raise AttributeError(f"the logger has no {name}: {LOGGER_ADVICE}")
+
+    return Logger()
+
+
+def _pack_result(key: str, result: Any) -> dict[str, Any]:
+    sync = result.meta.sync
+    if sync.group is not None:
+        raise StepError(f"self.log({result.meta.name!r}) has a sync_dist_group; remove it, and all shards take part")
+    names = [field.name for field in dataclasses.fields(result.meta) if field.name != "_sync"]
+    options = {name: getattr(result.meta, name) for name in names}
+    state = {name: vars(result)[name] for name in _STATE if name in vars(result)}
+    return {
+        "key": key,
+        "is_tensor": result.is_tensor,
+        "options": options | {"reduce_fx": result.meta.reduce_fx.__name__},
+        "sync": {"_should": sync.should, "rank_zero_only": sync.rank_zero_only, "_op": sync.op},
+        "state": {name: _detach(value) for name, value in state.items()},
+    }
+
+
+def _detach(value: object) -> object:
+    return value.detach() if isinstance(value, Tensor) else value

@@ -1,0 +1,89 @@
+"""Finds the parts of a Lightning training that divco can't run as the Trainer would."""
+
+import inspect
+from collections.abc import Iterator
+from typing import Any
+
+from torch.utils.data import DataLoader, RandomSampler, SequentialSampler
+
+from divco._core.errors import StepError
+
+_SEARCH = "search that value with divco.run(parameters=)"
+_CALLBACKS = {
+    "BaseFinetuning": "give the optimizer all weights at the start, and switch their requires_grad in a hook",
+    "BatchSizeFinder": _SEARCH,
+    "Checkpoint": "divco saves its own checkpoints, and divco.run(goal=) chooses the best one",
+    "DeviceStatsMonitor": "divco records the use of its devices",
+    "EarlyStopping": "use divco.run(early_terminate={'patience': N}), with the metric as the goal",
+    "LearningRateFinder": _SEARCH,
+    "LearningRateMonitor": "divco records each learning rate",
+    "ModelPruning": "it replaces parameters, so prune the module that trial.load() returns",
+    "ModelSummary": "divco prints its own summary",
+    "ProgressBar": "divco shows its own progress",
+    "StochasticWeightAveraging": "it replaces the scheduler during the training, so use WeightAveraging",
+    "ThroughputMonitor": "divco records the speed of each trial",
+    "Timer": "set limits={'max_trial_hours': ...}",
+}
+"""What to do instead of each callback of Lightning, and of its subclasses."""
+
+LOGGER_ADVICE = (
+    "divco's logger only takes numbers. To train without those calls' output, give divco.run "
+    'trainer={"logger": DummyLogger()}, from Lightning\'s module loggers.logger'
+)
+_LOGGER_EXTRAS = frozenset({"experiment", "log_audio", "log_image", "log_table", "log_text", "log_video", "watch"})
+
+
+def check_module(lightning: Any, module: Any) -> None:
+    """Raises StepError for another major version of Lightning, and for a method that reads its own batches."""
+    if not lightning.__version__.startswith("2."):
+        raise StepError(f"expected Lightning 2, found {lightning.__version__}; install that version")
+    for name in ("training_step", "validation_step"):
+        if "dataloader_iter" in inspect.signature(getattr(module, name)).parameters:
+            raise StepError(
+                f"{type(module).__name__}.{name} takes dataloader_iter, but divco reads the batches; let it take batch"
+            )
+
+
+def check_callbacks(lightning: Any, callbacks: list[Any]) -> None:
+    """Raises StepError for those that do a job of divco, or that change what a checkpoint must hold."""
+    errors = [
+        f"divco can't run the callback {type(callback).__name__}; remove it: {advice}"
+        for callback in callbacks
+        for name, advice in _CALLBACKS.items()
+        if isinstance(callback, getattr(lightning.callbacks, name, ()))
+    ]
+    if errors:
+        raise StepError("\n".join(errors))
+
+
+def check_logger_calls(lightning: Any, owners: list[Any]) -> None:
+    """Raises StepError if a module or a callback gives its logger more than numbers, perhaps only after hours."""
+    for owner in owners:
+        for method, names in _list_used_names(lightning, type(owner)):
+            is_for_fit = "test" not in method.split("_") and "predict" not in method.split("_")
+            if is_for_fit and names & {"logger", "loggers"} and (extras := names & _LOGGER_EXTRAS):
+                raise StepError(f"{type(owner).__name__}.{method} uses logger.{min(extras)}, but {LOGGER_ADVICE}")
+
+
+def check_training_loader(loader: object, trainer: Any) -> None:
+    """Raises StepError unless it's one DataLoader that gives each shard its own examples."""
+    if not isinstance(loader, DataLoader):
+        raise StepError(
+            f"train_dataloader: expected one DataLoader, found a {type(loader).__name__}; "
+            "to combine several Datasets, give one DataLoader a StackDataset or a ConcatDataset"
+        )
+    sampler = getattr(loader.batch_sampler, "sampler", None)
+    if trainer.world_size > 1 and type(sampler) in (RandomSampler, SequentialSampler):
+        raise StepError(
+            f"trainer: with use_distributed_sampler=False, the {type(sampler).__name__} of train_dataloader would give "
+            f"each of the {trainer.world_size} shards all examples; remove that argument"
+        )
+
+
+def _list_used_names(lightning: Any, kind: type) -> Iterator[tuple[str, set[str]]]:
+    """Yields the methods that a class doesn't get from Lightning, with the attributes and globals that they use."""
+    for name in dir(kind):
+        function = inspect.getattr_static(kind, name)
+        if inspect.isfunction(function) and not function.__module__.startswith(f"{lightning.__name__}."):
+            code = getattr(inspect.unwrap(function), "__code__", function.__code__)
+            yield name, set(code.co_names)

@@ -1,0 +1,384 @@
+"""The iteration that moves a real Trainer through one batch.
+
+Lightning's loops call all hooks, optimizers and schedulers, and also run the validation. This file only replaces the
+`while` of those loops, and the reading of training batches. The Trainer's counters are state like any other attribute.
+"""
+
+import contextlib
+import dataclasses
+import math
+from collections.abc import Iterator, Mapping
+from typing import Any
+from unittest import mock
+
+from torch import Tensor, distributed, nn
+from torch.utils.data import DataLoader
+
+from divco._core.batch import Batch
+from divco._core.errors import StepError
+from divco._lightning import logs, refusals
+from divco._lightning.fit import Fit, find_package
+from divco._lightning.trainer import connect, create_trainer
+from divco.data import Data
+from divco.steps import iteration
+
+MODULE = "module"
+"""The attribute that has the user's module, and so the start of its tensors' names."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Length:
+    """The length of a trial. Its epochs are None if it only has steps."""
+
+    steps: int
+    epochs: int | None
+
+    def count_steps(self, batches: int) -> int:
+        """Returns the trial's steps if an epoch has so many batches."""
+        return self.steps if self.epochs is None else self.epochs * batches
+
+
+@dataclasses.dataclass
+class _Fetcher:
+    """Gives Lightning's loop one batch."""
+
+    batch: object
+    done: bool
+
+    def __next__(self) -> tuple[object, int, int]:
+        return self.batch, 0, 0
+
+
+class LightningStep(nn.Module):
+    """A worker calls `load_data` if it has data, and then `start`.
+
+    Attributes:
+        logged: The sums of `self.log`, for the training and for the validation.
+        validated: The metrics of the latest step's validation. None if that step had none.
+    """
+
+    def __init__(self, lightning: Any, module: Any, fit: Fit, data: Data | None, length: Length, device: str):
+        super().__init__()
+        self.module = module
+        self.trainer = create_trainer(lightning, fit.trainer, device)
+        self.goal = getattr(module, "goal", None)
+        self.logged: tuple[logs.Packed, logs.Packed] = ((), ())
+        self.validated: dict[str, Tensor] | None = None
+        self._lightning = lightning
+        self._length = length
+        self._data = data or Data(None)
+        self._has_data = False
+        self._has_own_logger = "logger" not in fit.trainer
+
+        fit_loop = self.trainer.fit_loop
+        fit_loop.setup_data = self._open_training_loader
+        fit_loop.max_epochs = length.epochs or -1
+        self._set_max_steps(batches=length.steps)
+        loaders = {"train_dataloaders": self._data.train, "val_dataloaders": self._data.validation}
+        connect(lightning, self.trainer, module, datamodule=fit.datamodule, **loaders)
+        if self._has_own_logger:
+            refusals.check_logger_calls(lightning, [module, *self.trainer.callbacks])
+
+    def load_data(self) -> Data:
+        """Calls the hooks `prepare_data` and `setup`, and returns the loaders."""
+        if not self.trainer.fit_loop._data_source.is_defined():
+            raise self._refuse_missing_data()
+        self._prepare_data()
+        self._lightning.trainer.call._call_setup_hook(self.trainer)
+        self._open_training_loader()
+        self._has_data = True
+
+        validation = None
+        if self.trainer.enable_validation:
+            source = self._validation_loop._data_source
+            source.instance = self._lightning.trainer.connectors.data_connector._request_dataloader(source)
+            validation = self._list_validation_loaders()[0]
+        return dataclasses.replace(self._data, train=self.trainer.train_dataloader, validation=validation)
+
+    def start(self) -> None:
+        """Does all that `Trainer.fit` does before its first epoch. Each new worker repeats that before it loads a state.
+
+        So what `on_fit_start` and `on_train_start` create, such as an average, counts as constructed.
+        """
+        if not self._has_data:
+            self._start_without_data()
+            return
+        trainer = self.trainer
+        self._lightning.trainer.call._call_configure_model(trainer)
+        trainer.strategy.setup(trainer)
+        with self._running():
+            self._call_hooks("on_fit_start")
+            self.module.zero_grad()
+            if trainer.enable_validation:
+                self._validation_loop.setup_data()
+            trainer._run_sanity_check()
+            trainer.fit_loop.reset()
+            trainer.fit_loop.on_run_start()
+        if not trainer.enable_validation:
+            vars(self)["measure"] = None
+
+    @iteration
+    def training_step(self, batch: Any, step: int, epoch: int, batch_idx: int, is_last_batch: bool) -> dict[str, Any]:
+        """Returns the loss of the first backward pass, and all that the step has logged."""
+        self._check_position(batch_idx, is_last_batch)
+        trainer = self.trainer
+        fit_loop = trainer.fit_loop
+        remaining = self._length.count_steps(trainer.num_training_batches) - step - 1
+        with self._running(), self._collecting_curves() as curves:
+            self._move_to(epoch, batch_idx)
+            if batch_idx == 0:
+                fit_loop.on_advance_start()
+                fit_loop.epoch_loop.reset()
+            self._train_batch(_Fetcher(self._convert_batch(batch), is_last_batch))
+            if is_last_batch or remaining == 0:
+                fit_loop.on_advance_end()
+            if remaining == 0:
+                fit_loop.on_run_end()
+                self._call_hooks("on_fit_end")
+                self._lightning.trainer.call._call_teardown_hook(trainer)
+        if trainer.should_stop and remaining > 0:
+            raise StepError(
+                f"step {step} sets trainer.should_stop, but only the sweep stops a trial; "
+                "remove that, and use divco.run(early_terminate=)"
+            )
+        return curves
+
+    def measure(self, batch: Any, batch_idx: int) -> None:
+        """Validates a checkpoint that lies between two of the Trainer's validations. divco undoes that afterwards."""
+        loop = self._validation_loop
+        if self.validated is not None or batch_idx >= loop.max_batches[0] * self.trainer.world_size:
+            return
+        with _being_alone():
+            if not self.trainer.validating:
+                self.trainer.validating = True
+                loop._logged_outputs = []
+                loop._data_fetcher = _Fetcher(batch=None, done=False)
+                loop.on_run_start()
+            loop._evaluation_step(self._convert_batch(batch), batch_idx, 0, None)
+
+    def reduce_measures(self, results: list[None]) -> dict[str, Tensor]:
+        """Returns the validation's metrics. divco only reads the batches of the first loader."""
+        if self.validated is not None:
+            return self.validated
+        loop = self._validation_loop
+        with _being_alone():
+            loop._store_dataloader_outputs()
+            for number, loader in list(enumerate(self._list_validation_loaders()))[1:]:
+                limit = loop.max_batches[number] * self.trainer.world_size
+                for batch_idx, batch in zip(range(limit), loader):
+                    loop._evaluation_step(batch, batch_idx, number, None)
+                loop._store_dataloader_outputs()
+            return _merge(loop.on_run_end())
+
+    def release(self, device: str) -> nn.Module:
+        """Returns the user's module, without the Trainer."""
+        self.module.trainer = None
+        return self.module.to(device)  # only its own method changes its property device
+
+    @property
+    def _validation_loop(self) -> Any:
+        return self.trainer.fit_loop.epoch_loop.val_loop
+
+    def _list_validation_loaders(self) -> list[Any]:
+        """Returns the user's loaders, which give all examples in each shard."""
+        given = self._validation_loop._data_source.instance
+        combined = self._lightning.utilities.CombinedLoader
+        if isinstance(given, combined) and given._mode != "sequential":
+            raise StepError(f"val_dataloader: can't follow the CombinedLoader {given._mode!r}; return a list instead")
+        loaders: list[Any] = combined(getattr(given, "iterables", given), "sequential").flattened
+        if not loaders or not all(isinstance(loader, DataLoader) for loader in loaders):
+            raise StepError(
+                f"val_dataloader: expected a DataLoader or a list of those, found {given!r:.60}; "
+                'to train without validation, set trainer={"limit_val_batches": 0}'
+            )
+        return loaders
+
+    def _prepare_data(self) -> None:
+        """Each shard may run on another machine, so each calls the hook. They take turns, as they may share a disk."""
+        call = self._lightning.trainer.call
+        trainer = self.trainer
+        for rank in range(trainer.world_size):
+            if rank == trainer.global_rank:
+                if trainer.datamodule is not None:
+                    call._call_lightning_datamodule_hook(trainer, "prepare_data")
+                call._call_lightning_module_hook(trainer, "prepare_data")
+            trainer.strategy.barrier()
+
+    def _open_training_loader(self) -> None:
+        """Replaces the fit loop's `setup_data`, which would begin to read batches."""
+        trainer = self.trainer
+        fit_loop = trainer.fit_loop
+        if fit_loop._combined_loader is not None:
+            return
+        connector = self._lightning.trainer.connectors.data_connector
+        stage = self._lightning.trainer.states.RunningStage.TRAINING
+        given = connector._request_dataloader(fit_loop._data_source)
+        loader = trainer._data_connector._prepare_dataloader(given, shuffle=True, mode=stage)
+        refusals.check_training_loader(loader, trainer)
+        fit_loop._combined_loader = self._lightning.utilities.CombinedLoader(loader, "max_size_cycle")
+        fit_loop.max_batches = batches = len(loader)
+        self._set_max_steps(batches)
+
+        interval = trainer.val_check_interval
+        trainer.val_check_batch = interval if isinstance(interval, int) else max(1, int(batches * interval))
+        if trainer.val_check_batch > batches > 0 and trainer.check_val_every_n_epoch is not None:
+            raise StepError(
+                f"trainer: val_check_interval is {interval}, but an epoch has {batches} batches; "
+                "lower it, or set check_val_every_n_epoch to None"
+            )
+
+    def _set_max_steps(self, batches: int) -> None:
+        """Lightning counts the optimizer's steps. An epoch of `batches` always ends with one."""
+        if self._length.epochs is None and batches > 0:
+            accumulation = self.trainer.accumulate_grad_batches
+            epochs, rest = divmod(self._length.steps, batches)
+            steps = epochs * math.ceil(batches / accumulation) + rest // accumulation
+            self.trainer.fit_loop.epoch_loop.max_steps = steps
+
+    def _start_without_data(self) -> None:
+        """Calls the hooks that may create layers. The datamodule only loads its data if the module's `setup` fails."""
+        trainer = self.trainer
+        call = self._lightning.trainer.call
+        try:
+            with mock.patch.object(trainer, "datamodule", None):
+                call._call_setup_hook(trainer)
+        except Exception:
+            self._prepare_data()
+            call._call_setup_hook(trainer)
+        call._call_configure_model(trainer)
+        trainer.precision_plugin.convert_module(self.module)
+
+        # These may need the data. If a layer is then missing, loading the weights fails.
+        with contextlib.suppress(Exception):
+            trainer.strategy.setup_optimizers(trainer)
+        for hook in ("on_fit_start", "on_train_start"):
+            with contextlib.suppress(Exception):
+                self._call_hooks(hook)
+
+    def _call_hooks(self, name: str) -> None:
+        self._lightning.trainer.call._call_callback_hooks(self.trainer, name)
+        self._lightning.trainer.call._call_lightning_module_hook(self.trainer, name)
+
+    def _check_position(self, batch_idx: int, is_last_batch: bool) -> None:
+        if not self._has_data:
+            raise self._refuse_missing_data()
+        batches = self.trainer.num_training_batches
+        if is_last_batch != (batch_idx + 1 == batches):
+            raise StepError(
+                f"train_dataloader has the length {batches}, but its epoch {'ends' if is_last_batch else 'goes on'} "
+                f"after {batch_idx + 1} batches in each shard; let its sampler yield that many for each rank"
+            )
+
+    def _refuse_missing_data(self) -> StepError:
+        return StepError(
+            f"{type(self.module).__name__} has no DataLoader; give divco.run a LightningDataModule or a DataLoader, "
+            "or give the module a method train_dataloader"
+        )
+
+    def _move_to(self, epoch: int, batch_idx: int) -> None:
+        """Only changes the counters in a trial that starts from another one's checkpoint, or goes on after its end."""
+        fit_loop = self.trainer.fit_loop
+        if self.trainer.current_epoch != epoch:
+            counters = fit_loop.epoch_progress.current
+            counters.processed = counters.completed = epoch
+            counters.ready = counters.started = epoch + (batch_idx > 0)
+        counters = fit_loop.epoch_loop.batch_progress.current
+        counters.ready = counters.started = counters.processed = counters.completed = batch_idx
+
+    def _convert_batch(self, batch: Any) -> Any:
+        """The hooks around the transfer expect a batch on the host."""
+        plain = dict(batch) if isinstance(batch, Batch) else batch
+        utilities = self._lightning.utilities
+        owners = [owner for owner in (self.module, self.trainer.datamodule) if owner is not None]
+        hooks = ("on_before_batch_transfer", "transfer_batch_to_device")
+        if any(utilities.model_helpers.is_overridden(hook, owner) for hook in hooks for owner in owners):
+            return utilities.move_data_to_device(plain, "cpu")
+        return plain
+
+    def _train_batch(self, fetcher: _Fetcher) -> None:
+        """Trains, and then validates if that's due."""
+        epoch_loop = self.trainer.fit_loop.epoch_loop
+        run_validation = epoch_loop.val_loop.run
+
+        def validate() -> None:
+            self.validated = _merge(run_validation())
+
+        self.validated = None
+        try:
+            epoch_loop.advance(fetcher)
+        except StopIteration as error:
+            raise StepError(
+                "on_train_batch_start returns -1, or the step raises StopIteration, but divco can't skip the rest of "
+                "an epoch; return None, and give the DataLoader a shorter sampler"
+            ) from error
+        with mock.patch.object(epoch_loop.val_loop, "run", validate):
+            epoch_loop.on_advance_end(fetcher)
+
+    @contextlib.contextmanager
+    def _running(self) -> Iterator[None]:
+        """Surrounds Lightning's loops. Afterwards, the Trainer has nothing that another process would lack."""
+        trainer = self.trainer
+        validation = self._validation_loop
+        collections = (trainer.fit_loop.epoch_loop._results, validation._results)
+        for packed, results in zip(self.logged, collections):
+            logs.unpack(self._lightning, packed, results, trainer)
+        yield
+        self.logged = (logs.pack(collections[0]), logs.pack(collections[1]))
+        self.module._metric_attributes = None  # its keys are addresses
+        trainer._last_val_time = 0.0
+        if validation._data_fetcher is not None:
+            validation._data_fetcher.teardown()
+            validation._data_fetcher = None
+
+    @contextlib.contextmanager
+    def _collecting_curves(self) -> Iterator[dict[str, Any]]:
+        """Yields a dictionary that has a block's curves afterwards. Single validation batches have none."""
+        trainer = self.trainer
+        curves: dict[str, Any] = {}
+        logged = trainer._logger_connector._logged_metrics
+        before = dict(logged)
+        backward = trainer.strategy.backward
+
+        def note_loss(loss: Tensor, *arguments: Any, **keywords: Any) -> Tensor:
+            if "training_step" not in curves:
+                curves["training_step"] = loss.detach() * trainer.accumulate_grad_batches
+            return backward(loss, *arguments, **keywords)
+
+        with mock.patch.object(trainer.strategy, "backward", note_loss):
+            yield curves
+        hidden = set(logs.list_step_names(self._validation_loop._results))
+        curves |= {name: value for name, value in logged.items() if value is not before.get(name) and name not in hidden}
+        if self._has_own_logger:
+            curves |= trainer.logger.received
+            trainer.logger.received.clear()
+
+
+def adapt(module: nn.Module, fit: Fit | None, data: object, length: Length, device: str) -> nn.Module:
+    """Returns the step for a module that has no update. That's the module itself unless it's a LightningModule.
+
+    Args:
+        data: What the caller has given `divco.run`, apart from a datamodule.
+    """
+    lightning = find_package(module, "LightningModule")
+    if lightning is None:
+        return module
+    loaders = data if data is None or isinstance(data, Data) else Data(data)
+    if loaders and not isinstance(loaders.train, DataLoader):
+        raise StepError(
+            f"a LightningModule takes its batches from a DataLoader, but divco.run has got a "
+            f"{type(loaders.train).__name__}; give it DataLoader(dataset, batch_size=..., shuffle=True)"
+        )
+
+    # Messages name a step after its class.
+    kind = type(type(module).__name__, (LightningStep,), {"__module__": __name__})
+    return kind(lightning, module, fit or Fit(), loaders, length, device)
+
+
+def _merge(outputs: list[Mapping[str, Tensor]]) -> dict[str, Tensor]:
+    """Joins the metrics of all validation loaders."""
+    return {name: value for output in outputs for name, value in output.items()}
+
+
+def _being_alone() -> contextlib.AbstractContextManager[Any]:
+    """One shard gets all batches, so Lightning and torchmetrics must not add the results of others."""
+    return mock.patch.object(distributed, "is_initialized", lambda: False)
