@@ -1,21 +1,20 @@
-"""Trains an unchanged Lightning GAN as an iteration, and searches its learning rate. Needs no download.
+"""Trains a GAN that is written for Lightning, and searches its learning rate. Needs no download.
 
 python lightning_gan.py
 """
-
-import types
 
 import divco
 import lightning as L
 import torch
 from torch import nn
 from torch.nn import functional as F
+from torch.utils.data import DataLoader
 
 
 class Gan(L.LightningModule):
     """An ordinary module with manual optimization, which `L.Trainer` can fit too."""
 
-    def __init__(self, lr):
+    def __init__(self, lr=1e-3):
         super().__init__()
         self.automatic_optimization = False
         self.lr = lr
@@ -39,43 +38,36 @@ class Gan(L.LightningModule):
         optimizer_d.step()
         self.log_dict({"g": loss_g, "d": loss_d})
 
+    def on_train_epoch_end(self):
+        for scheduler in self.lr_schedulers():
+            scheduler.step()
+
+    def validation_step(self, real):
+        fake = self.generator(torch.randn_like(real))
+        self.log("val_distance", (fake.norm(dim=1) - 1).abs().mean(), sync_dist=True)
+
     def configure_optimizers(self):
         networks = (self.generator, self.discriminator)
-        return [torch.optim.Adam(network.parameters(), self.lr, betas=(0.5, 0.999)) for network in networks]
+        optimizers = [torch.optim.Adam(network.parameters(), self.lr, betas=(0.5, 0.999)) for network in networks]
+        epochs = self.trainer.max_epochs
+        return optimizers, [torch.optim.lr_scheduler.CosineAnnealingLR(one, epochs) for one in optimizers]
 
 
-class Step(nn.Module):
-    """Gives the module the four things that it uses of a Trainer."""
+class Circle(L.LightningDataModule):
+    """Points on the unit circle."""
 
-    goal = {"distance": "minimize"}
+    def setup(self, stage):
+        self.points = F.normalize(torch.randn(2248, 2))
 
-    def __init__(self, lr=1e-3):
-        super().__init__()
-        self.gan = Gan(lr)
-        optimizers = self.gan.configure_optimizers()
-        self.gan.trainer = types.SimpleNamespace(optimizers=optimizers)
-        self.gan.optimizers = lambda: optimizers
-        self.gan.manual_backward = torch.Tensor.backward
+    def train_dataloader(self):
+        return DataLoader(self.points[:2048], batch_size=64, shuffle=True)
 
-    @divco.iteration
-    def run(self, batch):
-        logs = {}
-        self.gan.log_dict = logs.update
-        self.gan.training_step(batch["point"])
-        return logs
-
-    def sample(self, batch):
-        return {"point": self.gan.generator(torch.randn_like(batch["point"]))}
-
-    def measure(self, batch, sample):
-        return {"distance": (sample["point"].norm() - 1).abs()}
-
-    def load_data(self):
-        """Returns points on the unit circle."""
-        rows = [{"point": point} for point in F.normalize(torch.randn(2200, 2))]
-        return divco.Data(rows[:2000], validation=rows[2000:])
+    def val_dataloader(self):
+        return DataLoader(self.points[2048:], batch_size=100)
 
 
 if __name__ == "__main__":
-    sweep = divco.run(step=Step, method="grid", parameters={"arguments.lr": [1e-3, 4e-3]}, steps=2000, batch_size=64)
-    print(sweep.best.parameters, sweep.best.metrics["distance"])
+    search = {"method": "grid", "parameters": {"lr": [1e-3, 4e-3]}, "goal": {"val_distance": "minimize"}}
+    sweep = divco.run(Circle(), step=Gan, epochs=50, **search)
+    print(sweep.best.parameters, sweep.best.metrics["val_distance"])
+    gan = sweep.best.load()

@@ -1,0 +1,237 @@
+"""Ordinary LightningModules, and their training by `Trainer.fit` with the random numbers of a trial."""
+
+import collections
+import copy
+import os
+import signal
+
+import divco
+import lightning as L
+import torch
+import torchmetrics
+from lightning.pytorch.callbacks import EMAWeightAveraging
+from torch import distributed, nn
+from torch.nn import functional as F
+from torch.optim import lr_scheduler
+from torch.utils.data import DataLoader, TensorDataset
+
+
+def create_examples(count, seed):
+    points = torch.randn(count, 4, generator=torch.Generator().manual_seed(seed))
+    return TensorDataset(points, (points[:, 0] * points[:, 1] > 0).long())
+
+
+class Points(L.LightningDataModule):
+    """An epoch has five batches on one device, and three on two. The last one is smaller."""
+
+    def setup(self, stage):
+        self.train_set = create_examples(38, seed=1)
+        self.val_set = create_examples(22, seed=2)
+
+    def train_dataloader(self):
+        return DataLoader(self.train_set, batch_size=8)
+
+    def val_dataloader(self):
+        return DataLoader(self.val_set, batch_size=4)
+
+
+class Gan(L.LightningModule):
+    """Has its own loader, a warm-up by epochs, and schedulers that a hook moves."""
+
+    def __init__(self, lr=0.05):
+        super().__init__()
+        self.save_hyperparameters()
+        self.automatic_optimization = False
+        self.G = nn.Sequential(nn.Linear(4, 8), nn.BatchNorm1d(8), nn.ReLU(), nn.Linear(8, 4))
+        self.D = nn.Sequential(nn.utils.spectral_norm(nn.Linear(4, 8)), nn.ReLU(), nn.Linear(8, 1))
+
+    def train_dataloader(self):
+        return DataLoader(create_examples(38, seed=1), batch_size=8)
+
+    def training_step(self, batch, batch_idx):
+        real, _ = batch
+        optimizer_g, optimizer_d = self.optimizers()
+        with self.toggled_optimizer(optimizer_g):
+            fake = self.G(torch.randn_like(real))
+            loss_g = F.mse_loss(fake, real) + (self.current_epoch >= 1) * F.softplus(-self.D(fake)).mean()
+            optimizer_g.zero_grad()
+            self.manual_backward(loss_g)
+            self.clip_gradients(optimizer_g, gradient_clip_val=0.5)
+            optimizer_g.step()
+        self.log("g", loss_g, on_step=True, on_epoch=True, sync_dist=True)
+
+        loss_d = F.softplus(self.D(fake.detach())).mean() + F.softplus(-self.D(real)).mean()
+        optimizer_d.zero_grad()
+        self.manual_backward(loss_d * min(1, self.global_step / 8))
+        optimizer_d.step()
+        self.log("worst_d", loss_d, on_step=False, on_epoch=True, reduce_fx="max")
+
+    def on_train_epoch_end(self):
+        for scheduler in self.lr_schedulers():
+            scheduler.step()
+
+    def configure_optimizers(self):
+        optimizers = [torch.optim.Adam(network.parameters(), self.hparams.lr) for network in (self.G, self.D)]
+        return optimizers, [lr_scheduler.CosineAnnealingLR(one, self.trainer.max_epochs) for one in optimizers]
+
+
+class Classifier(L.LightningModule):
+    """Has automatic optimization, a scheduler by steps, and one that follows the validation."""
+
+    def __init__(self, lr=0.05):
+        super().__init__()
+        self.lr = lr
+        self.network = nn.Sequential(nn.Linear(4, 16), nn.BatchNorm1d(16), nn.ReLU(), nn.Dropout(0.2), nn.Linear(16, 2))
+        self.accuracy = torchmetrics.Accuracy("multiclass", num_classes=2)
+        scores = [torchmetrics.AUROC("binary"), torchmetrics.F1Score("binary"), torchmetrics.Recall("binary")]
+        self.scores = torchmetrics.MetricCollection(scores, prefix="val/")
+        self.losses = []
+
+    def training_step(self, batch):
+        points, labels = batch
+        logits = self.network(points)
+        loss = F.cross_entropy(logits, labels)
+        self.accuracy(logits, labels)
+        self.log("train_loss", loss, on_epoch=True)
+        self.log("train_accuracy", self.accuracy, on_step=True, on_epoch=True)
+        self.losses.append(loss.detach())
+        return loss
+
+    def on_train_epoch_end(self):
+        self.log("median_loss", self.all_gather(torch.stack(self.losses)).median())
+        self.losses.clear()
+
+    def validation_step(self, batch, batch_idx):
+        points, labels = batch
+        logits = self.network(points)
+        self.scores.update(logits.float().softmax(1)[:, 1], labels)
+        self.log("val/loss", F.cross_entropy(logits, labels), sync_dist=True)
+        self.log_dict(self.scores)
+
+    def configure_optimizers(self):
+        optimizer = torch.optim.AdamW(self.parameters(), self.lr)
+        decay = lr_scheduler.LinearLR(optimizer, 1, 0.1, self.trainer.estimated_stepping_batches)
+        plateau = lr_scheduler.ReduceLROnPlateau(optimizer, factor=0.5, patience=0, threshold=0.5)
+        return [optimizer], [{"scheduler": decay, "interval": "step"}, {"scheduler": plateau, "monitor": "val/loss"}]
+
+
+class Regressor(L.LightningModule):
+    """Creates its layer late, from the data, and logs the order of its hooks."""
+
+    def setup(self, stage):
+        self.width = len(self.trainer.datamodule.train_set[0][0])
+        self.calls = []
+
+    def configure_model(self):
+        self.layer = nn.Linear(self.width, 1)
+        nn.init.constant_(self.layer.weight, 0.1)
+        nn.init.zeros_(self.layer.bias)
+
+    def on_after_batch_transfer(self, batch, dataloader_idx):
+        return {"x": batch[0] * 2, "y": batch[1].to(batch[0].dtype)[:, None]}
+
+    def training_step(self, batch):
+        return {"loss": F.mse_loss(self.layer(batch["x"]), batch["y"])}
+
+    def validation_step(self, batch, batch_idx, dataloader_idx=0):
+        self.log("error", F.l1_loss(self.layer(batch["x"]), batch["y"]), on_step=True, batch_size=len(batch["x"]))
+
+    def configure_optimizers(self):
+        optimizer = torch.optim.SGD(self.parameters(), 0.02, momentum=0.9)
+        return {"optimizer": optimizer, "lr_scheduler": lr_scheduler.StepLR(optimizer, 1, 0.5)}
+
+    def configure_callbacks(self):
+        noted = [name for name in vars(L.Callback) if name.startswith("on_") and "checkpoint" not in name]
+        return L.pytorch.callbacks.LambdaCallback(**{name: _create_noting_hook(name) for name in noted})
+
+
+def _create_noting_hook(name):
+    def note(trainer, module, *_):
+        module.calls.append(f"{name} {trainer.current_epoch} {trainer.global_step} {module.training}")
+
+    return note
+
+
+class TwoValidations(Points):
+    def val_dataloader(self):
+        return [super().val_dataloader(), DataLoader(self.train_set, batch_size=16)]
+
+
+class Average(L.Callback):
+    """Creates its copy at the start of the training, and gives the module its weights at the end."""
+
+    def on_train_start(self, trainer, module):
+        self.copy = copy.deepcopy(module.network)
+
+    @torch.no_grad()
+    def on_train_batch_end(self, trainer, module, *_):
+        for average, weight in zip(self.copy.parameters(), module.network.parameters()):
+            average.lerp_(weight, 0.3)
+
+    def on_train_end(self, trainer, module):
+        module.network.load_state_dict(dict(self.copy.named_parameters()), strict=False)
+
+
+class Killing(L.Callback):
+    """Kills the last shard in the middle of a step, if it can remove a folder."""
+
+    def __init__(self, folder, batch):
+        self.folder = folder
+        self.batch = batch
+
+    def on_before_optimizer_step(self, trainer, module, optimizer):
+        is_due = trainer.fit_loop.total_batch_idx >= self.batch and trainer.global_rank == trainer.world_size - 1
+        if is_due and os.path.isdir(self.folder):
+            os.rmdir(self.folder)
+            os.kill(os.getpid(), signal.SIGKILL)
+
+
+CASES = {
+    "gan": (Gan, None, {}),
+    "classifier": (Classifier, Points(), {}),
+    "accumulating": (Classifier, Points(), {"accumulate_grad_batches": 2, "gradient_clip_val": 0.3}),
+    "bf16": (Classifier, Points(), {"precision": "bf16-mixed", "limit_val_batches": 2, "val_check_interval": 2}),
+    "ema": (Classifier, Points(), {"callbacks": [EMAWeightAveraging(decay=0.7)]}),
+    "own_average": (Classifier, Points(), {"callbacks": [Average()], "num_sanity_val_steps": 0}),
+    "hooks": (Regressor, TwoValidations(), {"precision": "64-true", "check_val_every_n_epoch": 3}),
+}
+"""A module's class, its datamodule and the arguments of its Trainer."""
+
+
+class _Seeding(L.Callback):
+    def on_train_batch_start(self, trainer, module, batch, batch_idx):
+        divco.manual_seed(0, trainer.fit_loop.total_batch_idx, trainer.global_rank)
+
+
+class _Recording(L.pytorch.loggers.Logger):
+    """Keeps all values of each name, except those of single validation batches."""
+
+    name = "recording"
+    version = 0
+
+    def __init__(self):
+        self.trainer = None
+        self.curves = collections.defaultdict(list)
+
+    def log_hyperparams(self, params):
+        pass
+
+    def log_metrics(self, metrics, step=None):
+        for name, value in metrics.items():
+            if name != "epoch" and not (self.trainer.validating and "_step" in name):
+                self.curves[name].append(value)
+
+
+def fit(create, datamodule, keywords, **length):
+    """Returns the module that `Trainer.fit` has trained, and its curves. Within a process group, that's with DDP."""
+    datamodule, keywords = copy.deepcopy((datamodule, keywords))
+    if distributed.is_initialized():
+        keywords |= {"devices": distributed.get_world_size(), "strategy": "ddp_find_unused_parameters_true"}
+    keywords["callbacks"] = [_Seeding(), *keywords.get("callbacks", [])]
+    silent = dict.fromkeys(("enable_checkpointing", "enable_model_summary", "enable_progress_bar"), False)
+    logger = _Recording()
+    logger.trainer = L.Trainer(accelerator="cpu", logger=logger, log_every_n_steps=1, **silent, **keywords, **length)
+    divco.manual_seed(0)
+    module = create()
+    logger.trainer.fit(module, datamodule=datamodule)
+    return module, dict(logger.curves)
