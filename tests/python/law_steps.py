@@ -257,12 +257,6 @@ def create_flow():
     return step, draw_labelled(side=8)
 
 
-def create_lightning():
-    import lightning_gan
-
-    return lightning_gan.Step(), {"point": torch.randn(ROWS, 2)}
-
-
 def create_plane():
     import plane
 
@@ -319,7 +313,6 @@ ITERATIONS = {
 RECIPES = {create.__name__.removeprefix("create_"): create for create in test_recipes.RECIPES}
 EXAMPLES = {
     "flow_matching:create_step": create_flow,
-    "lightning_gan:Step": create_lightning,
     "own-gan:step": create_notebook,
     "plane:Plane": create_plane,
     "two_stages:first_stage": lambda: create_stage("first_stage"),
@@ -350,7 +343,7 @@ class Measured:
 
 
 def is_iteration(case):
-    return case in [*ITERATIONS, "lightning_gan:Step", "readme"]
+    return case in [*ITERATIONS, "readme"]
 
 
 def create(case):

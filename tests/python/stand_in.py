@@ -26,6 +26,9 @@ from torch import Tensor, nn
 ROWS = 4
 """The rows of a shard or a micro-batch."""
 
+STEPS = 10
+"""The length of a trial without epochs, as its step sees it. `train` may go further."""
+
 Create = Callable[..., nn.Module]
 Fields = ParamSpec("Fields")
 Answer = TypeVar("Answer")
@@ -72,6 +75,7 @@ def imitate_bundle(create: Create) -> Any:
         find_early_rank=lambda: None,
         forget_modules=lambda: None,
         data=None,
+        fit=None,
         list_libraries=list,
         list_warnings=list,
         expect=lambda *_: None,
@@ -95,6 +99,7 @@ class Child:
         seed: int = 0,
         threads: int = 1,
         accumulation: int = 1,
+        epochs: int | None = None,
     ):
         self.worker = worker
         bundle = create if isinstance(create, Bundle) else imitate_bundle(create)
@@ -102,6 +107,8 @@ class Child:
             "arguments": arguments or {},
             "numbers": {},
             "seed": seed,
+            "steps": None if epochs else STEPS,
+            "epochs": epochs,
             "shards": shards,
             "accumulation": accumulation,
             "batch_rows": ROWS,
@@ -173,6 +180,7 @@ class Trial:
         seed: int = 0,
         threads: int = 1,
         accumulation: int = 1,
+        epochs: int | None = None,
     ):
         self.shards = shards
         self.accumulation = accumulation
@@ -193,6 +201,7 @@ class Trial:
                 seed,
                 threads,
                 accumulation,
+                epochs,
             )
             for _ in range(workers)
         ]
@@ -202,7 +211,7 @@ class Trial:
         self.settings = self.children[0].settings
         first = [self.plan(update, update["start"]) for update in self.updates]
         self.probed, *_ = (
-            send(child.worker.checks.probe, updates=first, batch=self.find_batch(self.shard), steps=10)
+            send(child.worker.checks.probe, updates=first, batch=self.find_batch(self.shard), steps=STEPS)
             for child in self.children
         )
 

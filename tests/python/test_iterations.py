@@ -343,30 +343,3 @@ class TestProgram:
         assert (replay.difference, replay.skipped) == (None, ["run"])
         assert_mentions(sweep[1].reason, "after step 100", "G.1.running_mean", 'batch["x"]', "can't undo")
         assert not list(pathlib.Path("results", sweep.id, "trials/1").glob("checkpoints/step-*"))
-
-
-@pytest.mark.long
-@pytest.mark.needs("lightning")
-def test_the_lightning_example_has_the_bits_of_its_trainer():
-    import lightning
-    from law_steps import create_lightning
-
-    class Seeding(lightning.Callback):
-        def on_train_batch_start(self, trainer, module, batch, number):
-            divco.manual_seed(0, number)
-
-    batches = list(torch.randn(5, stand_in.ROWS, 2))
-    example, _ = create_lightning()
-
-    class Step(type(example)):
-        def load_data(self):
-            return [{"point": point} for point in torch.cat(batches)]
-
-    trial = Trial(Step).train(5, audits=[0, 2])
-    divco.manual_seed(0)
-    gan = type(example.gan)(example.gan.lr)
-    trainer = lightning.Trainer(accelerator="cpu", max_epochs=1, barebones=True, callbacks=[Seeding()])
-    trainer.fit(gan, torch.utils.data.DataLoader(batches, batch_size=None))
-    assert_same(trial, nn.ModuleDict({"gan": gan}))
-    assert list(trial.records[0]["norms"]) == ["gan.generator", "gan.discriminator"]
-    assert (trial.remark, trial.probed["warnings"]) == (None, [])

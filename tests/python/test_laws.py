@@ -28,7 +28,7 @@ from stand_in import send
 STEPS = 6
 STOP = 3
 KILLED = ["DiffusersAverage", "Pool"]
-PACKAGES = ("diffusers", "lightning", "matplotlib", "PIL")
+PACKAGES = ("diffusers", "matplotlib", "PIL")
 PATIENCE_SECONDS = 900
 
 LOADING = """
@@ -53,7 +53,7 @@ class TestCases:
     def test_every_example_is_one(self):
         files = [file for file in law_steps.EXAMPLE_FOLDER.rglob("*") if file.suffix in (".py", ".ipynb")]
         steps = {f"{file.stem}:{name}" for file in files for name in re.findall(r"\bstep=\W*(\w+)", file.read_text())}
-        assert steps == law_steps.EXAMPLES.keys()
+        assert steps == {*law_steps.EXAMPLES, "lightning_gan:Gan"}  # test_lightning.py has that one
 
 
 def mark(case):

@@ -91,28 +91,3 @@ class TestCarriedState:
         continued = Trial(Step, workers=2).load(3, whole.save())
         assert continued.train(5).measure() == whole.train(5).measure() != Trial(Step).measure()
         assert whole.remark is None
-
-
-class TestLightning:
-    def test_its_clock_and_its_hooks_are_named(self):
-        import lightning
-
-        class Step(Base, lightning.LightningModule):
-            def configure_optimizers(self):
-                return torch.optim.Adam(self.parameters(), 0.01)
-
-            def loss(self, x, y, batch):
-                return min(1, self.global_step / 5) * super().loss(x, y, batch)
-
-        clock, hooks = Trial(Step).probed["warnings"]
-        assert "global_step" in clock
-        assert "configure_optimizers" in hooks
-
-    def test_a_scheduler_without_an_interval_is_named(self):
-        import lightning
-
-        class Step(Base, lightning.LightningModule):
-            def create_optimizers(self):
-                return torch.optim.lr_scheduler.StepLR(torch.optim.Adam(self.parameters()), 1)
-
-        assert any("StepLR" in line and "epoch" in line for line in Trial(Step).probed["warnings"])

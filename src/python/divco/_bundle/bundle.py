@@ -35,6 +35,7 @@ from divco._bundle.sources import BundledSources, hide_modules, is_own, list_own
 from divco._core import messages, switches, torchrun
 from divco._core.arguments import decode_all
 from divco._core.errors import MissingError, StepError
+from divco._lightning.fit import Fit
 
 __all__ = ["Bundle", "is_own", "load"]
 
@@ -69,6 +70,7 @@ class Bundle:
     Attributes:
         name: The name that the user knows, such as train.py:Step.
         data: The Dataset or divco.Data that came with divco.run, or None. Valid after `create`.
+        fit: The datamodule and the Trainer's arguments that came with divco.run, or None. Valid after `create`.
         reads: The files and environment variables that the step has read.
         names_other_gpu: True if the pickle has a string such as "cuda:1".
     """
@@ -81,6 +83,7 @@ class Bundle:
             raise _refuse_version(f"format {description['version']}")
         self.name: str = description["name"]
         self.data: Any = None
+        self.fit: Fit | None = None
         self._contents = _Contents(json.loads(self._archive.read(CONTENTS)))
         self.names_other_gpu: bool = self._contents["names_other_gpu"]
         self._switches: dict[str, Any] = self._contents["switches"]
@@ -122,6 +125,9 @@ class Bundle:
             self._install()
         with self.watch():
             target, self.data = self._unpickle(device)
+            if isinstance(target, Fit):
+                self.fit = target
+                target = target.step
 
             # The caller has imported the pickle's modules too, and may have changed their switches afterwards.
             switches.write(self._switches | {switches.TENSOR_TYPE: "cpu"} if device == "cpu" else self._switches)

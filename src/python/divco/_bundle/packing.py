@@ -38,6 +38,7 @@ from divco._bundle.reads import Reads
 from divco._core import messages, openmp, placement, switches, torchrun
 from divco._core.compiled import unwrap
 from divco._core.errors import StepError, format_names
+from divco._lightning.fit import Fit, check_trainer
 from divco._program import Json
 
 _MAX_BYTES = 4 << 30  # UploadFields.MaxFileBytes
@@ -67,6 +68,7 @@ class Request:
         step: An instance, a class, a function, or a text: the absolute path of a file or a module's name, a colon,
             and a name in it.
         data: The Dataset or divco.Data that goes into the bundle.
+        fit: What a LightningModule gets beside that, without the step.
         is_step: False for a metric or a network for features, which is packed in the same way.
         has_arguments: True if the caller of divco.run has arguments on its command line.
         switches: The switches of the caller of divco.run, as JSON. None for those of this process.
@@ -74,6 +76,7 @@ class Request:
 
     step: Any
     data: Any = None
+    fit: Fit | None = None
     is_step: bool = True
     has_arguments: bool = False
     switches: str | None = None
@@ -108,6 +111,10 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             identity.modules.add(module)
             if not request.is_step:  # no check observes the weights of a metric
                 identity.add("module", bundle.construct(target, {}, name))
+        if request.fit:
+            check_trainer(request.fit.trainer)
+            identity.add("datamodule", request.fit.datamodule)
+            identity.add("trainer", dict(sorted(request.fit.trainer.items())))
         if request.data is not None:
             identity.add_data(request.data)
         own = _find_own_modules(identity, imported_files)
@@ -141,7 +148,8 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
     }
     if imported_files is None:  # otherwise, no code of a caller has run
         contents["variables"] = {"names": sorted(own.names), "values": describe_variables(own.modules, own.names)}
-    objects = (None if module else target, request.data)
+    pickled = None if module else target
+    objects = (dataclasses.replace(request.fit, step=pickled) if request.fit else pickled, request.data)
     code_files = {code.co_filename for code in identity.functions}
     write = functools.partial(_write, description, contents, own, code_files, objects)
 

@@ -62,6 +62,7 @@ from divco._core.errors import (
     summarize,
 )
 from divco._core.placement import Redirection
+from divco._lightning.step import Length
 
 
 @dataclasses.dataclass
@@ -174,6 +175,8 @@ class Worker(messages.Child):
         arguments: dict[str, Any],
         numbers: dict[str, float],
         seed: int,
+        steps: int | None,
+        epochs: int | None,
         shards: int,
         accumulation: int,
         batch_rows: int,
@@ -192,7 +195,7 @@ class Worker(messages.Child):
         redirection = self._create_redirection()
         redirection.is_needed = source.names_other_gpu
         constructor = construction.Constructor(
-            source, arguments, numbers, seed, device, precision, is_exact, switches, redirection
+            source, arguments, numbers, seed, device, precision, is_exact, switches, redirection, Length(steps, epochs)
         )
         self.collectives = Collectives(shards, self._link)
         with self.collectives.connected():
@@ -219,6 +222,8 @@ class Worker(messages.Child):
             described_rows = _describe_rows(rows, fingerprint)
 
         self.device.start(is_exact)
+        with self.collectives.connected():
+            constructor.start(module)
         step = Step(module, device, shards, precision, accumulation)
         if not step.iteration:
             defaults |= construction.read_defaults(module)

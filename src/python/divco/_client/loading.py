@@ -12,14 +12,15 @@ from divco._child.evaluation.sampling import Checkpoint
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.state import found_state
 from divco._child.training.state.state import StoredFile, read_found, read_tree
-from divco._child.training.step import Step
+from divco._child.training.step import Step, is_inside
 from divco._client import comparison
 from divco._client.local_worker import LocalWorker
 from divco._core.errors import StepError, add_note
 from divco._core.placement import Redirection
+from divco._lightning.step import MODULE, LightningStep
 from divco._program import Json
 from divco._state.declared import DeclaredState
-from divco._state.found import StoredValues
+from divco._state.found import ROOT, StoredValues
 
 _ADVICE = (
     "If a value comes from load_data, a clock or an unseeded generator, list it in the step's attribute replicated"
@@ -46,7 +47,8 @@ def load_step(trial: str, loading: Json, device: str | torch.device | None) -> n
         remarks = [f"{remark}. {_GPU_ADVICE}" for remark in remarks]
     for remark in comparison.explain_carried(trial, outline) + remarks:
         warnings.warn(remark, stacklevel=4)
-    return loader.step.module
+    module = loader.step.module
+    return module.release(str(device)) if isinstance(module, LightningStep) else module
 
 
 class _Loader(LocalWorker):
@@ -66,6 +68,8 @@ class _Loader(LocalWorker):
             self.expect(**loading["expect"])
             self.open(**loading["open"] | {"bundle_file": self._open_file(loading["bundle"])})
             module = self.step.module
+            described = {path: one for path, one in outline["attributes"].items() if self._is_returned(path)}
+            outline = outline | {"attributes": described}
             compare = functools.partial(comparison.compare_attributes, trial, {"": module}, outline, _ADVICE)
             is_built_alike = not compare()  # loading may change attributes, or correct them
             remarks = self._load_weights(trial, self._open_tensors(loading["weights"]), outline["frozen"])
@@ -93,7 +97,12 @@ class _Loader(LocalWorker):
         values, left_out = found_state.find_values(self.step, stored, self._device)
         if not values.try_install(stored.nodes, stored.read):
             left_out = list(stored.nodes)
-        return comparison.explain_left_out(trial, self.step.module, left_out)
+        missed = [name for name in left_out if self._is_returned(name.removeprefix(f"{ROOT}."))]
+        return comparison.explain_left_out(trial, self.step.module, missed)
+
+    def _is_returned(self, path: str) -> bool:
+        """Returns False for a part of Lightning's Trainer, which the user doesn't get."""
+        return not isinstance(self.step.module, LightningStep) or is_inside(path, MODULE)
 
     def _load_bundle(self, file: int) -> bundle.Bundle:
         source = super()._load_bundle(file)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from divco._program import InputError, Message, has_arguments, write_remark
@@ -13,14 +14,18 @@ if TYPE_CHECKING:
     from divco._bundle.packing import Request
 
 
-def pack_step(step: Any, data: Any) -> str:
+def pack_step(step: Any, data: Any, trainer: Mapping[str, Any] | None = None) -> str:
     """Returns the value of the field `step`. Packs the step here, unless the program can do it from its file."""
-    if isinstance(step, str) and data is None:
+    if isinstance(step, str) and data is None and not trainer:
         return step
 
     from divco._bundle.packing import Request
+    from divco._lightning.fit import Fit, find_package
 
-    return _pack(Request(_locate_step(step), data, has_arguments=has_arguments()))
+    datamodule = data if find_package(data, "LightningDataModule") else None
+    fit = None if datamodule is None and not trainer else Fit(None, datamodule, trainer or {})
+    rows = data if datamodule is None else None
+    return _pack(Request(_locate_step(step), rows, fit, has_arguments=has_arguments()))
 
 
 def _locate_step(step: Any) -> Any:

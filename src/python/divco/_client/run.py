@@ -56,6 +56,7 @@ def run(
     *,
     step: Module | Callable[..., Module] | str | None = None,
     arguments: Mapping[str, Any] | None = None,
+    trainer: Mapping[str, Any] | None = None,
     metrics: Mapping[str, Module | str] | None = None,
     parameters: Mapping[str, Any] | None = None,
     trials: int | None = None,
@@ -87,6 +88,8 @@ def run(
             For your own generator and discriminator, give one of `divco.recipes`. See docs/networks.md.
         arguments: For the step's class or function: None, booleans, numbers and strings, also in lists, tuples and
             dictionaries. Search them in `parameters`, as "arguments.NAME" or "arguments.NAME.KEY".
+        trainer: If `step` is a LightningModule, the arguments of its Trainer, such as {"gradient_clip_val": 1.0}.
+            `source` is then a LightningDataModule, or DataLoaders, or nothing. See docs/lightning.md.
         metrics: Your own metrics by name.
         parameters: The fields of the trial to search, by path, such as "optimizer.lr".
             Each has a list of values or a range, such as `log_uniform`. To start with a known good value, write
@@ -127,6 +130,8 @@ def run(
         )
     if source is None and step is None:
         raise TypeError("divco.run needs a source, such as a folder of images, or step= with a method load_data")
+    if trainer is not None and step is None:
+        raise TypeError("trainer= only applies to a LightningModule; give one as step=")
     if isinstance(step, (int, float)):
         raise TypeError(f"step: expected a torch.nn.Module or its class, found {step!r}; did you mean steps?")
     if not isinstance(resume, (bool, str, type(None))):
@@ -146,7 +151,7 @@ def run(
     sweep = [_describe_source(described), *to_changes(changes), *to_options(devices=devices, server=server)]
     data = source if has_python_data else None
     if step is not None:
-        sweep += to_changes([("step", pack_step(step, data))])
+        sweep += to_changes([("step", pack_step(step, data, trainer))])
 
     sweep += to_options(trust_code=trust_code)
     named = resume if isinstance(resume, str) else None

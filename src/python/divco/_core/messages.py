@@ -611,6 +611,8 @@ class SetupRole(Protocol):
         arguments: dict[str, Any],
         numbers: dict[str, float],
         seed: int,
+        steps: int | None,
+        epochs: int | None,
         shards: int,
         accumulation: int,
         batch_rows: int,

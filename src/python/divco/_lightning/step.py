@@ -28,14 +28,14 @@ MODULE = "module"
 
 @dataclasses.dataclass(frozen=True)
 class Length:
-    """The length of a trial. Its epochs are None if it only has steps."""
+    """The length of a trial. It has only one of the two numbers."""
 
-    steps: int
+    steps: int | None
     epochs: int | None
 
     def count_steps(self, batches: int) -> int:
         """Returns the trial's steps if an epoch has so many batches."""
-        return self.steps if self.epochs is None else self.epochs * batches
+        return self.steps or (self.epochs or 0) * batches
 
 
 @dataclasses.dataclass
@@ -50,7 +50,7 @@ class _Fetcher:
 
 
 class LightningStep(nn.Module):
-    """A worker calls `load_data` if it has data, and then `start`.
+    """A worker calls `load_data` if it has data, and then `configure` and `start`.
 
     Attributes:
         logged: The sums of `self.log`, for the training and for the validation.
@@ -73,7 +73,7 @@ class LightningStep(nn.Module):
         fit_loop = self.trainer.fit_loop
         fit_loop.setup_data = self._open_training_loader
         fit_loop.max_epochs = length.epochs or -1
-        self._set_max_steps(batches=length.steps)
+        self._set_max_steps(batches=length.steps or 0)  # until the loader is known
         loaders = {"train_dataloaders": self._data.train, "val_dataloaders": self._data.validation}
         connect(lightning, self.trainer, module, datamodule=fit.datamodule, **loaders)
         if self._has_own_logger:
@@ -95,19 +95,24 @@ class LightningStep(nn.Module):
             validation = self._list_validation_loaders()[0]
         return dataclasses.replace(self._data, train=self.trainer.train_dataloader, validation=validation)
 
-    def start(self) -> None:
-        """Does all that `Trainer.fit` does before its first epoch. Each new worker repeats that before it loads a state.
+    def configure(self) -> None:
+        """Completes the module, moves it to its device, and creates its optimizers."""
+        if not self._has_data:
+            self._configure_without_data()
+            return
+        self._lightning.trainer.call._call_configure_model(self.trainer)
+        self.trainer.strategy.setup(self.trainer)
+        self._call_hooks("on_fit_start")
 
-        So what `on_fit_start` and `on_train_start` create, such as an average, counts as constructed.
+    def start(self) -> None:
+        """Runs the sanity check and `on_train_start`. Each new worker repeats them before it loads a state.
+
+        So what that hook creates, such as an average, counts as constructed.
         """
         if not self._has_data:
-            self._start_without_data()
             return
         trainer = self.trainer
-        self._lightning.trainer.call._call_configure_model(trainer)
-        trainer.strategy.setup(trainer)
         with self._running():
-            self._call_hooks("on_fit_start")
             self.module.zero_grad()
             if trainer.enable_validation:
                 self._validation_loop.setup_data()
@@ -149,7 +154,7 @@ class LightningStep(nn.Module):
         if self.validated is not None or batch_idx >= loop.max_batches[0] * self.trainer.world_size:
             return
         with _being_alone():
-            if not self.trainer.validating:
+            if batch_idx == 0:
                 self.trainer.validating = True
                 loop._logged_outputs = []
                 loop._data_fetcher = _Fetcher(batch=None, done=False)
@@ -229,13 +234,13 @@ class LightningStep(nn.Module):
 
     def _set_max_steps(self, batches: int) -> None:
         """Lightning counts the optimizer's steps. An epoch of `batches` always ends with one."""
-        if self._length.epochs is None and batches > 0:
+        if self._length.steps and batches > 0:
             accumulation = self.trainer.accumulate_grad_batches
             epochs, rest = divmod(self._length.steps, batches)
             steps = epochs * math.ceil(batches / accumulation) + rest // accumulation
             self.trainer.fit_loop.epoch_loop.max_steps = steps
 
-    def _start_without_data(self) -> None:
+    def _configure_without_data(self) -> None:
         """Calls the hooks that may create layers. The datamodule only loads its data if the module's `setup` fails."""
         trainer = self.trainer
         call = self._lightning.trainer.call
@@ -353,13 +358,19 @@ class LightningStep(nn.Module):
             trainer.logger.received.clear()
 
 
-def adapt(module: nn.Module, fit: Fit | None, data: object, length: Length, device: str) -> nn.Module:
-    """Returns the step for a module that has no update. That's the module itself unless it's a LightningModule.
+def adapt(module: nn.Module, has_marks: bool, fit: Fit | None, data: object, length: Length, device: str) -> nn.Module:
+    """Returns the step that trains a LightningModule. Returns any other module as it is.
 
     Args:
+        has_marks: True if the module has its own updates or iteration. It then needs no Trainer.
         data: What the caller has given `divco.run`, apart from a datamodule.
     """
-    lightning = find_package(module, "LightningModule")
+    lightning = None if has_marks else find_package(module, "LightningModule")
+    if lightning is None and fit:
+        raise StepError(
+            f"{'trainer=' if fit.trainer else 'a LightningDataModule'} needs a LightningModule without divco's "
+            f"decorators, but the step is a {type(module).__name__}; remove it, or give such a module"
+        )
     if lightning is None:
         return module
     loaders = data if data is None or isinstance(data, Data) else Data(data)

@@ -18,7 +18,6 @@ from divco._core.errors import format_names
 from divco._core.frozen import Frozen
 from divco._state.places import PER_SHARD, REPLICATED
 
-_LIGHTNING_CLOCK = ("global_step", "current_epoch")
 _RULES = {
     FIRST: "take the values of shard 0",
     SUMMED: "add up the changes of all shards",
@@ -79,7 +78,6 @@ class Summary:
             warnings += self._check_weights(training)
         elif summed := [name for name, buffer in training.step.buffers.items() if buffer.rule == SUMMED]:
             warnings.append(f"summed only applies to updates; for {format_names(summed)}, call all_reduce instead")
-        warnings += _check_lightning(training.step)
         warnings += _check_frozen(training)
         warnings += _check_schedulers(training, steps)
         if isinstance(training, Updates) and (unused := training.losses.list_unused_weights()):
@@ -235,14 +233,8 @@ def _names_attribute(method: Callable[..., object], name: str) -> bool:
 
 
 def _check_schedulers(training: Training, steps: int) -> Iterator[str]:
-    has_lightning = any(map(_find_lightning_base, training.step.module.modules()))
     for entry in training.optimizers.entries:
         for scheduler, interval in zip(entry.schedulers, entry.intervals):
-            if has_lightning and interval is None:
-                yield (
-                    f"the {type(scheduler).__name__} of {entry.name} moves in each step, but Lightning would move it "
-                    'in each epoch; return it as {"scheduler": ..., "interval": "epoch"}, or with "step"'
-                )
             if not isinstance(scheduler, OneCycleLR):
                 continue
             needed = steps - entry.start
@@ -253,32 +245,3 @@ def _check_schedulers(training: Training, steps: int) -> Iterator[str]:
                     f"the OneCycleLR of {entry.name} has total_steps={scheduler.total_steps}, "
                     f"and the trial will fail after these; give it total_steps={needed}, or lower steps"
                 )
-
-
-def _find_lightning_base(layer: nn.Module) -> type | None:
-    return next((kind for kind in type(layer).__mro__ if kind.__name__ == "LightningModule"), None)
-
-
-def _check_lightning(step: Step) -> Iterator[str]:
-    module = step.module
-    for layer in module.modules():
-        kinds = type(layer).__mro__
-        base = _find_lightning_base(layer)
-        if base is None:
-            continue
-        own = {name for kind in kinds[: kinds.index(base)] for name in vars(kind)}
-        has_trainer = vars(layer).get("_trainer") is not None
-        if stopped := [name for name in _LIGHTNING_CLOCK if name not in own and not has_trainer]:
-            yield (
-                f"{type(layer).__name__} is a LightningModule without a Trainer, so {' and '.join(stopped)} stay 0; "
-                'use batch["step"]'
-            )
-        hooks = [name for name in sorted(own) if name.startswith(("on_", "configure_")) and hasattr(base, name)]
-        if (step.iteration or hasattr(module, "create_optimizers")) and "configure_optimizers" in hooks:
-            hooks.remove("configure_optimizers")
-        callers = step.iteration or "an update, from a method with @divco.after, or from create_optimizers"
-        if hooks:
-            yield (
-                f"divco doesn't call Lightning's {format_names(hooks)} of {type(layer).__name__}; "
-                f"call them from {callers}"
-            )

@@ -17,7 +17,7 @@ from divco._child.process import remarks
 from divco._child.process.backend_flags import Switches
 from divco._child.training.exchange import process_group
 from divco._child.training.exchange.collectives import Collectives
-from divco._child.training.seeds import seed_construction, seed_data
+from divco._child.training.seeds import Generators, seed_construction, seed_data
 from divco._child.training.state import object_graph
 from divco._child.training.step import has_iteration, may_be_iteration
 from divco._core import messages, switches
@@ -30,6 +30,7 @@ from divco._core.errors import (
     summarize,
 )
 from divco._core.placement import Redirection
+from divco._lightning.step import Length, LightningStep, adapt
 
 
 @dataclasses.dataclass(frozen=True)
@@ -45,6 +46,7 @@ class Constructor:
     is_exact: bool
     switches: Switches
     redirection: Redirection
+    length: Length
 
     def create(self, seed: int) -> nn.Module:
         """Returns another module, without its data."""
@@ -76,6 +78,8 @@ class Constructor:
         seed_construction(seed)
         with self.redirection.applying():
             module = _check_module(self.source.create(self.arguments, self.redirection.device, prepare))
+            has_marks = has_iteration(module) or not may_be_iteration(module)
+            module = adapt(module, has_marks, self.source.fit, self.source.data, self.length, self.device)
         reads.has_asked_for_rank &= process_group.is_installed()  # otherwise, the constructor has found no rank
         if not has_iteration(module):
             process_group.uninstall()
@@ -83,10 +87,20 @@ class Constructor:
 
     def load_data(self, module: nn.Module, needs_data: bool) -> Any:
         """Returns the data that came with the step. Otherwise calls its method, if the trial needs that."""
-        if not needs_data or self.source.data is not None:
+        is_complete = self.source.data is not None and not isinstance(module, LightningStep)
+        if not needs_data or is_complete:
             return self.source.data
         with self.redirection.applying():
             return _load_data(module, self.source)
+
+    def start(self, module: nn.Module) -> None:
+        """Lets Lightning complete its module, once the device has started. Any other step is complete already."""
+        if isinstance(module, LightningStep):
+            Generators(device=self.device).seed(self.seed, "start")
+            with self.redirection.applying(), self.source.watch():
+                module.configure()
+            with self.redirection.applying(), self.source.watch(is_data=True):
+                module.start()
 
     def describe(self) -> list[str]:
         """Returns lines about the switches and the GPUs that the user's code has chosen."""

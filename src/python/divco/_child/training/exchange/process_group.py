@@ -165,7 +165,8 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
     def _reduce(self, name: str, tensor: Tensor, opts: Any) -> Tensor:
         operation = _name_reduction(opts)
         _collectives[self].reduce(f"{name} with {operation}", tensor, _REDUCTIONS[operation])
-        return tensor.data.div_(self.size()) if operation == "AVG" else tensor
+        rounding = None if tensor.is_floating_point() or tensor.is_complex() else "trunc"  # as in NCCL
+        return tensor.data.div_(self.size(), rounding_mode=rounding) if operation == "AVG" else tensor
 
     def _receive(self, name: str, tensor: Tensor, source: int) -> Tensor:
         if source not in range(_collectives[self].shards):

@@ -1,0 +1,310 @@
+"""Compares the training of unchanged LightningModules with `Trainer.fit`. Importing Lightning takes seconds."""
+
+import collections
+import copy
+import os
+import pathlib
+import runpy
+import uuid
+import warnings
+from unittest import mock
+
+import divco
+import pytest
+import stand_in
+import torch
+from assertions import assert_equal, assert_mentions
+from divco._bundle import bundle, digests
+from divco._client.modules import pack_step
+from divco._core.errors import StepError
+from divco._lightning.fit import Fit
+from forked_shards import Shard, run_shards, run_with_gloo
+from stand_in import send
+from torch import nn
+from torch.utils.data import DataLoader
+
+EPOCHS = 3
+BATCHES = {1: 5, 2: 3}
+"""The length of an epoch, by the number of shards."""
+
+EXAMPLE = pathlib.Path(__file__).resolve().parents[2] / "examples/python/lightning_gan.py"
+CASES = ["gan", "classifier", "accumulating", "bf16", "ema", "own_average", "hooks"]
+
+
+def with_lightning(test):
+    marks = [pytest.mark.long, pytest.mark.needs("lightning", "torchmetrics"), pytest.mark.filterwarnings("ignore")]
+    for mark in marks:
+        test = mark(test)
+    return test
+
+
+@pytest.fixture
+def modules():
+    import lightning_modules
+
+    return lightning_modules
+
+
+def open_trial(create, datamodule=None, trainer=None, data=None, seat=None, epochs=EPOCHS):
+    """Returns a trial, or one of its shards. Like a worker, it gets its own copy of all objects."""
+    source = stand_in.imitate_bundle(create)
+    source.data = data
+    source.fit = copy.deepcopy(Fit(None, datamodule, trainer or {}))
+    with mock.patch.object(stand_in, "imitate_bundle", return_value=source):
+        return Shard(seat, create, epochs=epochs) if seat else stand_in.Trial(create, shards=1, epochs=epochs)
+
+
+def list_curves(trial):
+    curves = collections.defaultdict(list)
+    for record in trial.records:
+        for name, value in record["losses"][0]["curves"].items():
+            curves[name].append(value)
+    return dict(curves)
+
+
+def validate(trial, checkpoint):
+    """Returns the metrics of a checkpoint."""
+    worker = trial.worker
+    rows = worker.dataset.rows
+    with stand_in.create_files(2) as files:
+        entries = dict(zip(("weights", "optimizer"), map(stand_in.write_file, files, checkpoint)))
+        stand_in.begin_sampling(worker, *files, entries, step=trial.step)
+        for number, indexes in enumerate(torch.arange(rows.held_out_count).split(rows.validation_batch_size)):
+            batch = {"indexes": indexes.tolist(), "is_held_out": True, "later": [], "parts": []}
+            stand_in.measure_batch(worker, batch, number)
+        metrics = send(worker.sampling.reduce_measures)["numbers"]
+    send(worker.end_sampling)
+    return metrics
+
+
+def describe(module, curves):
+    return {"weights": dict(module.state_dict()), "calls": getattr(module, "calls", None), "curves": curves}
+
+
+def assert_like_lightning(found, expected):
+    """Lightning logs no batch whose gradient it accumulates."""
+    assert_equal(found["weights"], expected["weights"])
+    assert found["calls"] == expected["calls"]
+    assert found["curves"].keys() == {"training_step", *expected["curves"]}
+    for name, values in expected["curves"].items():
+        remaining = iter(found["curves"][name])
+        assert all(value in remaining for value in values), name
+        assert found["curves"][name][-1] == values[-1]
+
+
+class TestArguments:
+    """These need no Lightning."""
+
+    @pytest.mark.parametrize(
+        ("trainer", "words"),
+        [
+            ({"devices": 2, "max_epochs": 3}, ["devices=2", "shards=", "max_epochs=3", "epochs="]),
+            ({"strategy": "fsdp"}, ["strategy='fsdp'", "ddp_find_unused_parameters_true"]),
+            ({"logger": True}, ["logger=True", "callback="]),
+            ({"val_check_interval": "00:01:00:00"}, ["val_check_interval", "batches"]),
+            ({"gradient_clip_value": 1}, ["did you mean gradient_clip_val"]),
+            ({"plugins": []}, ["plugins", "accumulate_grad_batches"]),
+            (object(), ["found a object", "dictionary"]),
+        ],
+    )
+    def test_what_divco_cannot_follow_is_refused_by_name(self, trainer, words):
+        with pytest.raises(divco.InputError) as refusal:
+            divco.run(step=nn.Identity, trainer=trainer)
+        assert_mentions(refusal.value, *words)
+
+    def test_they_travel_with_the_step_and_tell_two_sweeps_apart(self):
+        values = [pack_step(nn.Identity, None, {"gradient_clip_val": limit}) for limit in (1, 2)]
+        opened = [bundle.load((digests.find_store() / f"{one.rpartition(':')[2]}.zip").open("rb")) for one in values]
+        identities = [one._archive.read(bundle.DESCRIPTION) for one in opened]
+        assert identities[0] != identities[1]
+        with opened[0]._file, opened[1]._file:
+            assert type(opened[1].create({})) is nn.Identity
+        assert opened[1].fit.trainer == {"gradient_clip_val": 2}
+
+    def test_another_step_does_not_ignore_them(self):
+        with pytest.raises(StepError, match="trainer= needs a LightningModule"):
+            open_trial(nn.Identity, trainer={"precision": "bf16-mixed"})
+
+
+@with_lightning
+@pytest.mark.usefixtures("unchecked_rows")
+class TestLikeTrainerFit:
+    @pytest.mark.parametrize("case", CASES)
+    def test_on_one_device_and_after_a_restart(self, modules, case):
+        steps = EPOCHS * BATCHES[1]
+        trial = open_trial(*modules.CASES[case]).train(7, audits=[0, 4, 5])
+        checkpoint = trial.save()
+        trial.train(steps, audits=[steps - 1])
+        expected = describe(*modules.fit(*modules.CASES[case], max_epochs=EPOCHS))
+        assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
+        assert (trial.remark, trial.probed["warnings"]) == (None, [])
+        assert open_trial(*modules.CASES[case]).load(7, checkpoint).train(steps).hash() == trial.hash()
+
+    @pytest.mark.parametrize("case", CASES)
+    def test_with_ddp_and_after_a_restart(self, modules, case):
+        steps = EPOCHS * BATCHES[2]
+
+        def train(seat):
+            shard = open_trial(*modules.CASES[case], seat=seat).train(4, audits=[0, 2])
+            checkpoint = shard.save_all()
+            shard.train(steps)
+            assert shard.remark is None
+            return describe(shard.worker.step.module.module, list_curves(shard)), checkpoint, shard.save_all()
+
+        def resume(seat):
+            return open_trial(*modules.CASES[case], seat=seat).load(4, checkpoint).train(steps).save_all()
+
+        (found, checkpoint, last), _ = run_shards(2, train)
+        expected, _ = run_with_gloo(2, lambda: describe(*modules.fit(*modules.CASES[case], max_epochs=EPOCHS)))
+        assert_like_lightning(found, expected)
+        assert_equal(run_shards(2, resume)[0], last)
+
+    def test_steps_become_max_steps_and_may_end_within_an_epoch(self, modules):
+        class FourBatches(modules.Points):
+            def train_dataloader(self):
+                return DataLoader(self.train_set, batch_size=10)
+
+        arguments = (modules.Classifier, FourBatches(), {"accumulate_grad_batches": 2, "callbacks": [modules.Average()]})
+        trial = open_trial(*arguments, epochs=None).train(stand_in.STEPS)
+        expected = describe(*modules.fit(*arguments, max_steps=stand_in.STEPS // 2))
+        assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
+
+    def test_the_example(self, modules):
+        example = runpy.run_path(str(EXAMPLE))
+        points = torch.randn(12, 2)
+
+        class Gan(example["Gan"]):
+            def train_dataloader(self):
+                return DataLoader(points, batch_size=4)
+
+            val_dataloader = train_dataloader
+
+        trial = open_trial(Gan).train(EPOCHS * 3)
+        expected = describe(*modules.fit(Gan, None, {}, max_epochs=EPOCHS))
+        assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
+        assert list(trial.records[0]["norms"]) == ["module.generator", "module.discriminator"]
+
+    def test_pytorch_lightning_with_loaders(self, modules):
+        import pytorch_lightning
+
+        class Old(pytorch_lightning.LightningModule):
+            def __init__(self):
+                super().__init__()
+                self.layer = nn.Linear(4, 1)
+
+            def training_step(self, batch):
+                self.logger.log_metrics({"direct": self.global_step})
+                return self.layer(batch[0]).square().mean()
+
+            def validation_step(self, batch):
+                self.log("size", self.layer(batch[0]).abs().mean())
+
+            def configure_optimizers(self):
+                return torch.optim.Adam(self.parameters())
+
+        loaders = [DataLoader(modules.create_examples(20, seed), batch_size=4) for seed in (1, 2)]
+        trial = open_trial(Old, data=divco.Data(loaders[0], validation=loaders[1])).train(15)
+        divco.manual_seed(0)
+        expected = Old()
+        trainer = pytorch_lightning.Trainer(accelerator="cpu", max_epochs=EPOCHS, enable_checkpointing=False)
+        trainer.fit(expected, *loaders)
+        assert_equal(trial.worker.step.module.module.state_dict(), expected.state_dict())
+        assert validate(trial, trial.save()) == {"size": trainer.callback_metrics["size"].item()}
+        assert list_curves(trial)["direct"] == list(range(15))
+
+
+@with_lightning
+@pytest.mark.usefixtures("unchecked_rows")
+class TestMetricsOfCheckpoints:
+    @pytest.mark.parametrize("case", ["classifier", "ema", "hooks"])
+    def test_between_two_validations_they_are_those_of_trainer_validate(self, modules, case):
+        create, datamodule, keywords = modules.CASES[case]
+        trial = open_trial(create, datamodule, keywords).train(7)
+        before = trial.hash()
+        found = validate(trial, trial.save())
+        assert trial.hash() == before
+
+        step = trial.worker.step.module
+        averages = [one._average_model.module for one in step.trainer.callbacks if hasattr(one, "_average_model")]
+        module = copy.deepcopy([*averages, step.module][0])
+        module.configure_model = lambda: None
+        trainer = modules.L.Trainer(accelerator="cpu", logger=False, precision=keywords.get("precision"))
+        outputs = trainer.validate(module, datamodule=copy.deepcopy(datamodule), verbose=False)
+        assert found == {name: value for output in outputs for name, value in output.items()}
+
+    def test_every_shard_gets_the_same_ones_and_an_epochs_end_has_those_of_ddp(self, modules):
+        def train(seat):
+            shard = open_trial(*modules.CASES["classifier"], seat=seat)
+            return [shard.train(2).save_all(), shard.train(3).save_all()], list_curves(shard)
+
+        def measure(seat):
+            shard = open_trial(*modules.CASES["classifier"], seat=seat)
+            return [validate(shard, checkpoint) for checkpoint in checkpoints]
+
+        (checkpoints, curves), _ = run_shards(2, train)
+        first, second = run_shards(2, measure)
+        assert first == second
+        assert first[1] == {name: values[0] for name, values in curves.items() if name.startswith("val/")}
+        alone = open_trial(*modules.CASES["classifier"])
+        assert first[0] == validate(alone, checkpoints[0])
+
+
+@with_lightning
+@pytest.mark.usefixtures("unchecked_rows")
+class TestRefusals:
+    def refuse(self, modules, *words, steps=0, trainer=None, **members):
+        with pytest.raises(StepError) as refusal:
+            open_trial(type("Changed", (modules.Gan,), members), trainer=trainer).train(steps)
+        assert_mentions(refusal.value, *words)
+
+    def test_callbacks_that_do_a_job_of_divco(self, modules):
+        callbacks = modules.L.pytorch.callbacks
+        given = [callbacks.EarlyStopping("g"), callbacks.LearningRateMonitor()]
+        self.refuse(modules, "EarlyStopping", "patience", "LearningRateMonitor", trainer={"callbacks": given})
+        self.refuse(modules, "ModelCheckpoint", configure_callbacks=lambda _: callbacks.ModelCheckpoint())
+
+    def test_a_logger_for_pictures_unless_it_is_a_dummy(self, modules):
+        def on_train_epoch_end(self):
+            self.logger.experiment.add_image("fake", torch.zeros(3, 2, 2))
+
+        self.refuse(modules, "Changed.on_train_epoch_end", "DummyLogger", on_train_epoch_end=on_train_epoch_end)
+        create = type("Changed", (modules.Gan,), {"on_train_epoch_end": on_train_epoch_end})
+        trial = open_trial(create, trainer={"logger": modules.L.pytorch.loggers.logger.DummyLogger()})
+        assert trial.train(6, audits=[4]).remark is None
+
+    def test_data_that_divco_cannot_read(self, modules):
+        loader = DataLoader(torch.zeros(8, 4))
+        self.refuse(modules, "one DataLoader", "dict", train_dataloader=lambda _: {"a": loader, "b": loader})
+        self.refuse(modules, "dataloader_iter", training_step=lambda self, dataloader_iter: None)
+        with pytest.raises(StepError, match="Classifier has no DataLoader"):
+            open_trial(modules.Classifier)
+        with pytest.raises(StepError, match="TensorDataset; give it DataLoader"):
+            open_trial(modules.Classifier, data=modules.create_examples(8, seed=0))
+
+    def test_a_module_that_ends_its_epoch_or_its_training(self, modules):
+        self.refuse(modules, "returns -1", on_train_batch_start=lambda *_: -1)
+        self.refuse(modules, "should_stop", steps=6, on_train_epoch_end=lambda one: vars(one.trainer).update(should_stop=1))
+
+
+@with_lightning
+class TestProgram:
+    def test_two_shards_with_a_kill_have_the_weights_and_the_metrics_of_ddp(self, modules, server):
+        callbacks = [modules.Average(), modules.Killing(os.path.abspath("kill"), batch=5)]
+        keywords = {"callbacks": callbacks, "gradient_clip_val": 0.3}
+        arguments = (modules.Classifier, modules.Points(), keywords)
+        expected, _ = run_with_gloo(2, lambda: describe(*modules.fit(*arguments, max_epochs=EPOCHS)))
+
+        os.mkdir("kill")
+        settings = {"seed": 0, "shards": {"data": 2}, "checkpoint": {"every": 4}, "goal": {"val/loss": "minimize"}}
+        settings |= {"name": f"lightning-{uuid.uuid4().hex[:8]}", "server": server}
+        trial = divco.run(modules.Points(), step=modules.Classifier, trainer=keywords, epochs=EPOCHS, **settings)[0]
+        assert not os.path.exists("kill")
+        assert not trial.inexact
+        for name in ("val/loss", "val/BinaryAUROC"):
+            assert trial.metrics[name] == expected["curves"][name][-1]
+
+        with warnings.catch_warnings():
+            warnings.filterwarnings("error", module=__name__)
+            module = trial.load(at_step=EPOCHS * BATCHES[2])
+        assert (type(module).__name__, module._trainer) == ("Classifier", None)
+        assert_equal(dict(module.state_dict()), expected["weights"])
