@@ -102,7 +102,7 @@ class Child:
         epochs: int | None = None,
     ):
         self.worker = worker
-        bundle = create if isinstance(create, Bundle) else imitate_bundle(create)
+        bundle = imitate_bundle(create) if callable(create) else create
         self.open_fields: dict[str, Any] = {
             "arguments": arguments or {},
             "numbers": {},

@@ -7,7 +7,6 @@ import pathlib
 import runpy
 import uuid
 import warnings
-from unittest import mock
 
 import divco
 import pytest
@@ -50,8 +49,7 @@ def open_trial(create, datamodule=None, trainer=None, data=None, seat=None, epoc
     source = stand_in.imitate_bundle(create)
     source.data = data
     source.fit = copy.deepcopy(Fit(None, datamodule, trainer or {}))
-    with mock.patch.object(stand_in, "imitate_bundle", return_value=source):
-        return Shard(seat, create, epochs=epochs) if seat else stand_in.Trial(create, shards=1, epochs=epochs)
+    return Shard(seat, source, epochs=epochs) if seat else stand_in.Trial(source, shards=1, epochs=epochs)
 
 
 def list_curves(trial):
@@ -131,11 +129,11 @@ class TestArguments:
 class TestLikeTrainerFit:
     @pytest.mark.parametrize("case", CASES)
     def test_on_one_device_and_after_a_restart(self, modules, case):
+        expected = describe(*modules.fit(*modules.CASES[case], max_epochs=EPOCHS))
         steps = EPOCHS * BATCHES[1]
         trial = open_trial(*modules.CASES[case]).train(7, audits=[0, 4, 5])
         checkpoint = trial.save()
         trial.train(steps, audits=[steps - 1])
-        expected = describe(*modules.fit(*modules.CASES[case], max_epochs=EPOCHS))
         assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
         assert (trial.remark, trial.probed["warnings"]) == (None, [])
         assert open_trial(*modules.CASES[case]).load(7, checkpoint).train(steps).hash() == trial.hash()
@@ -165,8 +163,8 @@ class TestLikeTrainerFit:
                 return DataLoader(self.train_set, batch_size=10)
 
         arguments = (modules.Classifier, FourBatches(), {"accumulate_grad_batches": 2, "callbacks": [modules.Average()]})
-        trial = open_trial(*arguments, epochs=None).train(stand_in.STEPS)
         expected = describe(*modules.fit(*arguments, max_steps=stand_in.STEPS // 2))
+        trial = open_trial(*arguments, epochs=None).train(stand_in.STEPS)
         assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
 
     def test_the_example(self, modules):
@@ -179,8 +177,8 @@ class TestLikeTrainerFit:
 
             val_dataloader = train_dataloader
 
-        trial = open_trial(Gan).train(EPOCHS * 3)
         expected = describe(*modules.fit(Gan, None, {}, max_epochs=EPOCHS))
+        trial = open_trial(Gan).train(EPOCHS * 3)
         assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
         assert list(trial.records[0]["norms"]) == ["module.generator", "module.discriminator"]
 
@@ -203,11 +201,11 @@ class TestLikeTrainerFit:
                 return torch.optim.Adam(self.parameters())
 
         loaders = [DataLoader(modules.create_examples(20, seed), batch_size=4) for seed in (1, 2)]
-        trial = open_trial(Old, data=divco.Data(loaders[0], validation=loaders[1])).train(15)
         divco.manual_seed(0)
         expected = Old()
         trainer = pytorch_lightning.Trainer(accelerator="cpu", max_epochs=EPOCHS, enable_checkpointing=False)
         trainer.fit(expected, *loaders)
+        trial = open_trial(Old, data=divco.Data(loaders[0], validation=loaders[1])).train(15)
         assert_equal(trial.worker.step.module.module.state_dict(), expected.state_dict())
         assert validate(trial, trial.save()) == {"size": trainer.callback_metrics["size"].item()}
         assert list_curves(trial)["direct"] == list(range(15))

@@ -256,6 +256,16 @@ class TestAgainstGloo:
 
 
 class TestOwnRules:
+    def test_the_average_of_whole_numbers_is_truncated(self):
+        """NCCL does so, and Lightning averages its batch sizes. Gloo refuses."""
+
+        def average():
+            count = torch.tensor(5 + 3 * get_rank())
+            distributed.all_reduce(count, ReduceOp.AVG)
+            return count.item()
+
+        assert run_with_our_group(2, average) == [6, 6]
+
     def test_sums_follow_the_tree_and_round_16_bits_once(self):
         parts = torch.randn(4, 100, dtype=torch.float64)
 
