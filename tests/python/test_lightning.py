@@ -67,9 +67,10 @@ def validate(trial, checkpoint):
     with stand_in.create_files(2) as files:
         entries = dict(zip(("weights", "optimizer"), map(stand_in.write_file, files, checkpoint)))
         stand_in.begin_sampling(worker, *files, entries, step=trial.step)
+        batch = {"indexes": [0], "is_held_out": True, "later": [], "parts": []}
+        send(worker.sampling.probe_sample, rows_file=-1, batch=batch, count=1, measures=True)
         for number, indexes in enumerate(torch.arange(rows.held_out_count).split(rows.validation_batch_size)):
-            batch = {"indexes": indexes.tolist(), "is_held_out": True, "later": [], "parts": []}
-            stand_in.measure_batch(worker, batch, number)
+            stand_in.measure_batch(worker, batch | {"indexes": indexes.tolist()}, number)
         metrics = send(worker.sampling.reduce_measures)["numbers"]
     send(worker.end_sampling)
     return metrics

@@ -1,5 +1,6 @@
 """Creates the Trainer of one shard, and connects it as `Trainer.fit` does before it calls a hook."""
 
+import importlib
 import logging
 import os
 from collections.abc import Mapping
@@ -18,9 +19,10 @@ def create_trainer(lightning: Any, keywords: Mapping[str, Any], device: str) -> 
     finds_unused = FINDS_UNUSED_PARAMETERS[keywords.pop("strategy", "auto")]
     shards = distributed.get_world_size()
     if shards > 1:
+        environments = importlib.import_module(f"{lightning.__name__}.plugins.environments")
         keywords["strategy"] = lightning.strategies.DDPStrategy(
             parallel_devices=[torch.device("cuda:0" if device == "cuda" else device)] * shards,
-            cluster_environment=lightning.plugins.environments.TorchElasticEnvironment(),
+            cluster_environment=environments.TorchElasticEnvironment(),
             find_unused_parameters=finds_unused,
             start_method="fork",  # the launcher never runs, but a notebook refuses the default one
         )
