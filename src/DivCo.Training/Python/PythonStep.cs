@@ -144,6 +144,8 @@ internal sealed class PythonStep : IDisposable
             arguments,
             PythonStepSettings.ListNumbers(PythonStepFields.MoveWeightToNumber(config.Spec)), // a step ignores those that it lacks
             config.Seed,
+            config.Spec.HasEpochs ? null : config.Steps,
+            config.Spec.HasEpochs ? config.Spec.Epochs : null,
             config.DataShards,
             config.Accumulation,
             config.MicroBatchRows,

@@ -28,6 +28,8 @@ internal static class SetupRole
     /// <summary>Creates a user's step. With its own Dataset, the child gets the <see cref="DatasetRole"/>.</summary>
     /// <param name="Arguments">The arguments of the step's constructor.</param>
     /// <param name="Numbers">The trial's values for <c>divco.number</c>.</param>
+    /// <param name="Steps">The trial's length, for Lightning's Trainer. Null if it has epochs, whose steps nobody may have counted yet.</param>
+    /// <param name="Epochs">Null if the trial only has steps.</param>
     /// <param name="Accumulation">Number of micro-batches in each shard.</param>
     /// <param name="BatchRows">Number of rows in a micro-batch.</param>
     /// <param name="DataloaderWorkers">Number of processes that read the step's own Dataset. Null to leave it unopened.</param>
@@ -37,6 +39,8 @@ internal static class SetupRole
         IReadOnlyDictionary<string, JsonElement> Arguments,
         IReadOnlyDictionary<string, double> Numbers,
         ulong Seed,
+        int? Steps,
+        int? Epochs,
         int Shards,
         int Accumulation,
         int BatchRows,
