@@ -64,6 +64,11 @@ def test_the_declared_state_imports_only_the_core():
     assert find_uses("_state/**/*.py", "divco", allowed=["divco._state", "divco._core"]) == {}
 
 
+def test_lightning_gets_only_the_core_and_what_a_user_has():
+    allowed = ["divco._lightning", "divco._core", "divco.data", "divco.steps"]
+    assert find_uses("_lightning/**/*.py", "divco", allowed) == {}
+
+
 @pytest.mark.parametrize("part", CHILD_PARTS)
 def test_the_parts_of_the_child_import_only_downwards(part):
     below = CHILD_PARTS[CHILD_PARTS.index(part) :]

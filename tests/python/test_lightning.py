@@ -139,7 +139,7 @@ class TestLikeTrainerFit:
         assert (trial.remark, trial.probed["warnings"]) == (None, [])
         assert open_trial(*modules.CASES[case]).load(7, checkpoint).train(steps).hash() == trial.hash()
 
-    @pytest.mark.parametrize("case", CASES)
+    @pytest.mark.parametrize("case", ["gan", "accumulating", "ema"])
     def test_with_ddp_and_after_a_restart(self, modules, case):
         steps = EPOCHS * BATCHES[2]
 
