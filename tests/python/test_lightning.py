@@ -266,9 +266,9 @@ class TestRefusals:
         def on_train_epoch_end(self):
             self.logger.experiment.add_image("fake", torch.zeros(3, 2, 2))
 
-        self.refuse(modules, "Changed.on_train_epoch_end", "DummyLogger", on_train_epoch_end=on_train_epoch_end)
+        self.refuse(modules, "Changed.on_train_epoch_end", "dummy", on_train_epoch_end=on_train_epoch_end)
         create = type("Changed", (modules.Gan,), {"on_train_epoch_end": on_train_epoch_end})
-        trial = open_trial(create, trainer={"logger": modules.L.pytorch.loggers.logger.DummyLogger()})
+        trial = open_trial(create, trainer={"logger": "dummy"})
         assert trial.train(6, audits=[4]).remark is None
 
     def test_data_that_divco_cannot_read(self, modules):

@@ -63,7 +63,7 @@ from divco._core.errors import (
     summarize,
 )
 from divco._core.placement import Redirection
-from divco._lightning.step import Length
+from divco._lightning.step import Length, LightningStep
 
 
 @dataclasses.dataclass
@@ -306,6 +306,8 @@ class Worker(messages.Child):
         if self._bad_row:
             raise self._bad_row
         step = opened.step
+        if isinstance(step.module, LightningStep):
+            step.module.is_in_trial = True
 
         def count_epochs(steps: int) -> int:
             if steps_per_epoch is None:

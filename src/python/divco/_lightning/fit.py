@@ -34,6 +34,9 @@ FINDS_UNUSED_PARAMETERS = {
 }
 """By the names of the strategies."""
 
+DUMMY_LOGGER = "dummy"
+"""Stands for Lightning's DummyLogger, which can't be pickled."""
+
 _DEVICES = 'choose the devices with divco.run(devices=), and their number in a trial with shards={"data": N}'
 _LENGTH = "give divco.run either epochs= or steps=, which counts batches"
 _REPLACEMENTS = {
@@ -98,7 +101,7 @@ def _is_supported(name: str, value: object) -> bool:
         case "strategy":
             return isinstance(value, str) and value in FINDS_UNUSED_PARAMETERS
         case "logger":
-            return value is False or find_package(value, "DummyLogger") is not None
+            return value is False or value == DUMMY_LOGGER
         case "val_check_interval":  # a duration would make the weights depend on the machine
             return isinstance(value, (int, float, type(None)))
         case "enable_checkpointing" | "enable_model_summary" | "enable_progress_bar":

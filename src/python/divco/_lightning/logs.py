@@ -42,10 +42,15 @@ def list_step_names(results: Any) -> Iterable[str]:
     return [results._forked_name(one, on_step=True)[1] for one in results.values() if one.meta.on_step]
 
 
-def create_logger(lightning: Any, folder: str) -> Any:
-    """Returns the logger that modules and callbacks see. Its attribute `received` has the numbers that they give it."""
+def create_logger(lightning: Any, folder: str, is_dummy: bool) -> Any:
+    """Returns the logger that modules and callbacks see. Its attribute `received` has the numbers that they give it.
 
-    class Logger(lightning.loggers.Logger):  # type: ignore[misc]  # Lightning is optional
+    Args:
+        is_dummy: True to accept any other call, and to do nothing in it.
+    """
+    base: Any = lightning.loggers.logger.DummyLogger if is_dummy else lightning.loggers.Logger
+
+    class Logger(base):  # type: ignore[misc]  # mypy can't follow a chosen base
         name = "divco"
         version = 0
         log_dir = save_dir = folder
@@ -61,6 +66,8 @@ def create_logger(lightning: Any, folder: str) -> Any:
             """The trial has its arguments already."""
 
         def __getattr__(self, name: str) -> object:
+            if is_dummy and not name.startswith("_"):
+                return super().__getattr__(name)
             raise AttributeError(f"the logger has no {name}: {LOGGER_ADVICE}")
 
     return Logger()

@@ -27,8 +27,7 @@ _CALLBACKS = {
 """What to do instead of each callback of Lightning, and of its subclasses."""
 
 LOGGER_ADVICE = (
-    "divco's logger only takes numbers. To train without those calls' output, give divco.run "
-    'trainer={"logger": DummyLogger()}, from Lightning\'s module loggers.logger'
+    'the logger of a trial only takes numbers. To let it drop all else, give divco.run trainer={"logger": "dummy"}'
 )
 _LOGGER_EXTRAS = frozenset({"experiment", "log_audio", "log_image", "log_table", "log_text", "log_video", "watch"})
 

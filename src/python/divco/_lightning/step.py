@@ -55,6 +55,7 @@ class LightningStep(nn.Module):
     Attributes:
         logged: The sums of `self.log`, for the training and for the validation.
         validated: The metrics of the latest step's validation. None if that step had none.
+        is_in_trial: True in a worker that trains. Elsewhere, the user's code or data may have changed since `validated`.
     """
 
     def __init__(self, lightning: Any, module: Any, fit: Fit, data: Data | None, length: Length, device: str):
@@ -64,11 +65,12 @@ class LightningStep(nn.Module):
         self.goal = getattr(module, "goal", None)
         self.logged: tuple[logs.Packed, logs.Packed] = ((), ())
         self.validated: dict[str, Tensor] | None = None
+        self.is_in_trial = False
         self._lightning = lightning
         self._length = length
         self._data = data or Data(None)
         self._has_data = False
-        self._has_own_logger = "logger" not in fit.trainer
+        self._logger = self.trainer.logger
 
         fit_loop = self.trainer.fit_loop
         fit_loop.setup_data = self._open_training_loader
@@ -76,7 +78,7 @@ class LightningStep(nn.Module):
         self._set_max_steps(batches=length.steps or 0)  # until the loader is known
         loaders = {"train_dataloaders": self._data.train, "val_dataloaders": self._data.validation}
         connect(lightning, self.trainer, module, datamodule=fit.datamodule, **loaders)
-        if self._has_own_logger:
+        if "logger" not in fit.trainer:
             refusals.check_logger_calls(lightning, [module, *self.trainer.callbacks])
 
     def load_data(self) -> Data:
@@ -151,7 +153,7 @@ class LightningStep(nn.Module):
     def measure(self, batch: Any, batch_idx: int) -> None:
         """Validates a checkpoint that lies between two of the Trainer's validations. divco undoes that afterwards."""
         loop = self._validation_loop
-        if self.validated is not None or batch_idx >= loop.max_batches[0] * self.trainer.world_size:
+        if self._reusable_metrics is not None or batch_idx >= loop.max_batches[0] * self.trainer.world_size:
             return
         with _being_alone():
             if batch_idx == 0:
@@ -163,8 +165,8 @@ class LightningStep(nn.Module):
 
     def reduce_measures(self, results: list[None]) -> dict[str, Tensor]:
         """Returns the validation's metrics. divco only reads the batches of the first loader."""
-        if self.validated is not None:
-            return self.validated
+        if self._reusable_metrics is not None:
+            return self._reusable_metrics
         loop = self._validation_loop
         with _being_alone():
             loop._store_dataloader_outputs()
@@ -179,6 +181,10 @@ class LightningStep(nn.Module):
         """Returns the user's module, without the Trainer."""
         self.module.trainer = None
         return self.module.to(device)  # only its own method changes its property device
+
+    @property
+    def _reusable_metrics(self) -> dict[str, Tensor] | None:
+        return self.validated if self.is_in_trial else None
 
     @property
     def _validation_loop(self) -> Any:
@@ -353,9 +359,9 @@ class LightningStep(nn.Module):
             yield curves
         hidden = set(logs.list_step_names(self._validation_loop._results))
         curves |= {name: value for name, value in logged.items() if value is not before.get(name) and name not in hidden}
-        if self._has_own_logger:
-            curves |= trainer.logger.received
-            trainer.logger.received.clear()
+        if self._logger is not None:
+            curves |= self._logger.received
+            self._logger.received.clear()
 
 
 def adapt(module: nn.Module, has_marks: bool, fit: Fit | None, data: object, length: Length, device: str) -> nn.Module:

@@ -10,7 +10,7 @@ import torch
 from torch import distributed
 
 from divco._lightning import logs, refusals
-from divco._lightning.fit import FINDS_UNUSED_PARAMETERS
+from divco._lightning.fit import DUMMY_LOGGER, FINDS_UNUSED_PARAMETERS
 
 
 def create_trainer(lightning: Any, keywords: Mapping[str, Any], device: str) -> Any:
@@ -26,8 +26,9 @@ def create_trainer(lightning: Any, keywords: Mapping[str, Any], device: str) -> 
             find_unused_parameters=finds_unused,
             start_method="fork",  # the launcher never runs, but a notebook refuses the default one
         )
-    if "logger" not in keywords:
-        keywords["logger"] = logs.create_logger(lightning, os.fspath(keywords.get("default_root_dir") or "."))
+    if keywords.get("logger") is not False:
+        folder = os.fspath(keywords.get("default_root_dir") or ".")
+        keywords["logger"] = logs.create_logger(lightning, folder, is_dummy=keywords.get("logger") == DUMMY_LOGGER)
     keywords |= dict.fromkeys(("enable_checkpointing", "enable_model_summary", "enable_progress_bar"), False)
 
     # Lightning would list the machine's devices, and advertise its services.
