@@ -5,7 +5,6 @@ import copy
 import os
 import pathlib
 import runpy
-import uuid
 import warnings
 
 import divco
@@ -287,23 +286,21 @@ class TestRefusals:
 
 @with_lightning
 class TestProgram:
-    def test_two_shards_with_a_kill_have_the_weights_and_the_metrics_of_ddp(self, modules, server):
-        callbacks = [modules.Average(), modules.Killing(os.path.abspath("kill"), batch=5)]
+    def test_a_killed_trial_has_the_weights_and_the_metrics_of_trainer_fit(self, modules):
+        callbacks = [modules.Average(), modules.Killing(os.path.abspath("kill"), batch=6)]
         keywords = {"callbacks": callbacks, "gradient_clip_val": 0.3}
-        arguments = (modules.Classifier, modules.Points(), keywords)
-        expected, _ = run_with_gloo(2, lambda: describe(*modules.fit(*arguments, max_epochs=EPOCHS)))
+        expected, curves = modules.fit(modules.Classifier, modules.Points(), keywords, max_epochs=EPOCHS)
 
         os.mkdir("kill")
-        settings = {"seed": 0, "shards": {"data": 2}, "checkpoint": {"every": 4}, "goal": {"val/loss": "minimize"}}
-        settings |= {"name": f"lightning-{uuid.uuid4().hex[:8]}", "server": server}
+        settings = {"seed": 0, "checkpoint": {"every": 3}, "goal": {"val/loss": "minimize"}, "devices": "cpu:1"}
         trial = divco.run(modules.Points(), step=modules.Classifier, trainer=keywords, epochs=EPOCHS, **settings)[0]
         assert not os.path.exists("kill")
         assert not trial.inexact
         for name in ("val/loss", "val/BinaryAUROC"):
-            assert trial.metrics[name] == expected["curves"][name][-1]
+            assert trial.metrics[name] == curves[name][-1]
 
         with warnings.catch_warnings():
             warnings.filterwarnings("error", module=__name__)
-            module = trial.load(at_step=EPOCHS * BATCHES[2])
+            module = trial.load(at_step=EPOCHS * BATCHES[1])
         assert (type(module).__name__, module._trainer) == ("Classifier", None)
-        assert_equal(dict(module.state_dict()), expected["weights"])
+        assert_equal(module.state_dict(), expected.state_dict())
