@@ -5,7 +5,6 @@ import library_steps
 import numpy as np
 import pytest
 import step_peer
-import torch
 from composed_steps import find_line, paste
 from ordinary_steps import Base
 from stand_in import Trial

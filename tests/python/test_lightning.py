@@ -162,7 +162,11 @@ class TestLikeTrainerFit:
             def train_dataloader(self):
                 return DataLoader(self.train_set, batch_size=10)
 
-        arguments = (modules.Classifier, FourBatches(), {"accumulate_grad_batches": 2, "callbacks": [modules.Average()]})
+        arguments = (
+            modules.Classifier,
+            FourBatches(),
+            {"accumulate_grad_batches": 2, "callbacks": [modules.Average()]},
+        )
         expected = describe(*modules.fit(*arguments, max_steps=stand_in.STEPS // 2))
         trial = open_trial(*arguments, epochs=None).train(stand_in.STEPS)
         assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
@@ -281,7 +285,9 @@ class TestRefusals:
 
     def test_a_module_that_ends_its_epoch_or_its_training(self, modules):
         self.refuse(modules, "returns -1", on_train_batch_start=lambda *_: -1)
-        self.refuse(modules, "should_stop", steps=6, on_train_epoch_end=lambda one: vars(one.trainer).update(should_stop=1))
+        self.refuse(
+            modules, "should_stop", steps=6, on_train_epoch_end=lambda one: vars(one.trainer).update(should_stop=1)
+        )
 
 
 @with_lightning

@@ -55,7 +55,7 @@ class LightningStep(nn.Module):
     Attributes:
         logged: The sums of `self.log`, for the training and for the validation.
         validated: The metrics of the latest step's validation. None if that step had none.
-        is_in_trial: True in a worker that trains. Elsewhere, the user's code or data may have changed since `validated`.
+        is_in_trial: True in a worker that trains. Elsewhere, the code or the data may be newer than `validated`.
     """
 
     def __init__(self, lightning: Any, module: Any, fit: Fit, data: Data | None, length: Length, device: str):
@@ -358,7 +358,9 @@ class LightningStep(nn.Module):
         with mock.patch.object(trainer.strategy, "backward", note_loss):
             yield curves
         hidden = set(logs.list_step_names(self._validation_loop._results))
-        curves |= {name: value for name, value in logged.items() if value is not before.get(name) and name not in hidden}
+        curves |= {
+            name: value for name, value in logged.items() if value is not before.get(name) and name not in hidden
+        }
         if self._logger is not None:
             curves |= self._logger.received
             self._logger.received.clear()
@@ -398,4 +400,4 @@ def _merge(outputs: list[Mapping[str, Tensor]]) -> dict[str, Tensor]:
 
 def _being_alone() -> contextlib.AbstractContextManager[Any]:
     """One shard gets all batches, so Lightning and torchmetrics must not add the results of others."""
-    return mock.patch.object(distributed, "is_initialized", lambda: False)
+    return mock.patch.object(distributed, "is_initialized", return_value=False)

@@ -10,7 +10,7 @@ from torch.optim.lr_scheduler import OneCycleLR
 
 from divco._child.training.iterations.iteration import Iteration
 from divco._child.training.results import Outcome
-from divco._child.training.step import CONSTANT, FIRST, SUMMED, Step, find_attribute, is_inside
+from divco._child.training.step import CONSTANT, FIRST, SUMMED, find_attribute, is_inside
 from divco._child.training.training import Training
 from divco._child.training.updates.updates import Updates
 from divco._core.compiled import name_layers
