@@ -2,6 +2,7 @@
 
 import functools
 import warnings
+from collections.abc import Iterable
 from unittest import mock
 
 import torch
@@ -12,12 +13,12 @@ from divco._child.evaluation.sampling import Checkpoint
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.state import found_state
 from divco._child.training.state.state import StoredFile, read_found, read_tree
-from divco._child.training.step import Step, is_inside
+from divco._child.training.step import Step
 from divco._client import comparison
 from divco._client.local_worker import LocalWorker
 from divco._core.errors import StepError, add_note
 from divco._core.placement import Redirection
-from divco._lightning.step import MODULE, LightningStep
+from divco._lightning.step import LightningStep
 from divco._program import Json
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT, StoredValues
@@ -68,8 +69,8 @@ class _Loader(LocalWorker):
             self.expect(**loading["expect"])
             self.open(**loading["open"] | {"bundle_file": self._open_file(loading["bundle"])})
             module = self.step.module
-            described = {path: one for path, one in outline["attributes"].items() if self._is_returned(path)}
-            outline = outline | {"attributes": described}
+            described = outline["attributes"]
+            outline = outline | {"attributes": {path: described[path] for path in self._select_returned(described)}}
             compare = functools.partial(comparison.compare_attributes, trial, {"": module}, outline, _ADVICE)
             is_built_alike = not compare()  # loading may change attributes, or correct them
             remarks = self._load_weights(trial, self._open_tensors(loading["weights"]), outline["frozen"])
@@ -97,12 +98,14 @@ class _Loader(LocalWorker):
         values, left_out = found_state.find_values(self.step, stored, self._device)
         if not values.try_install(stored.nodes, stored.read):
             left_out = list(stored.nodes)
-        missed = [name for name in left_out if self._is_returned(name.removeprefix(f"{ROOT}."))]
+        by_path = {name.removeprefix(f"{ROOT}."): name for name in left_out}
+        missed = [by_path[path] for path in self._select_returned(by_path)]
         return comparison.explain_left_out(trial, self.step.module, missed)
 
-    def _is_returned(self, path: str) -> bool:
-        """Returns False for a part of Lightning's Trainer, which the user doesn't get."""
-        return not isinstance(self.step.module, LightningStep) or is_inside(path, MODULE)
+    def _select_returned(self, paths: Iterable[str]) -> list[str]:
+        """Leaves out the parts of Lightning's Trainer, which the user doesn't get."""
+        module = self.step.module
+        return module.select_released(paths) if isinstance(module, LightningStep) else list(paths)
 
     def _load_bundle(self, file: int) -> bundle.Bundle:
         source = super()._load_bundle(file)

@@ -7,7 +7,7 @@ Lightning's loops call all hooks, optimizers and schedulers, and also run the va
 import contextlib
 import dataclasses
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 from unittest import mock
 
@@ -21,9 +21,6 @@ from divco._lightning.fit import Fit, find_package
 from divco._lightning.trainer import connect, create_trainer
 from divco.data import Data
 from divco.steps import iteration
-
-MODULE = "module"
-"""The attribute that has the user's module, and so the start of its tensors' names."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -182,6 +179,11 @@ class LightningStep(nn.Module):
         self.module.trainer = None
         return self.module.to(device)  # only its own method changes its property device
 
+    def select_released(self, paths: Iterable[str]) -> list[str]:
+        """Returns the paths that matter to the result of `release`. Only a sanity check groups torchmetrics' objects."""
+        metrics = tuple(f"{name}." for name, one in self.named_modules() if one.__module__.startswith("torchmetrics."))
+        return [path for path in paths if path.startswith("module.") and not path.startswith(metrics)]
+
     @property
     def _reusable_metrics(self) -> dict[str, Tensor] | None:
         return self.validated if self.is_in_trial else None
@@ -265,6 +267,7 @@ class LightningStep(nn.Module):
         for hook in ("on_fit_start", "on_train_start"):
             with contextlib.suppress(Exception):
                 self._call_hooks(hook)
+        self.module._current_fx_name = None  # a hook that fails leaves its name there
 
     def _call_hooks(self, name: str) -> None:
         self._lightning.trainer.call._call_callback_hooks(self.trainer, name)
