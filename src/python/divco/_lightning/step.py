@@ -180,7 +180,7 @@ class LightningStep(nn.Module):
         return self.module.to(device)  # only its own method changes its property device
 
     def select_released(self, paths: Iterable[str]) -> list[str]:
-        """Returns the paths that matter to the result of `release`. Only a sanity check groups torchmetrics' objects."""
+        """Returns the paths within the result of `release`, but not within metrics, which a sanity check changes."""
         metrics = tuple(f"{name}." for name, one in self.named_modules() if one.__module__.startswith("torchmetrics."))
         return [path for path in paths if path.startswith("module.") and not path.startswith(metrics)]
 
