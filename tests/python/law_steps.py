@@ -258,12 +258,6 @@ def create_flow():
     return step, draw_labelled(side=8)
 
 
-def create_lightning():
-    import lightning_gan
-
-    return lightning_gan.Step(), {"point": torch.randn(ROWS, 2)}
-
-
 def create_script():
     import own_script
 
@@ -335,7 +329,6 @@ ITERATIONS = {
 RECIPES = {create.__name__.removeprefix("create_"): create for create in test_recipes.RECIPES}
 EXAMPLES = {
     "flow_matching:create_step": create_flow,
-    "lightning_gan:Step": create_lightning,
     "own-gan:step": create_notebook,
     "own_script:main": create_script,
     "pairs:Pairs": create_pairs,
@@ -369,7 +362,7 @@ class Measured:
 
 
 def is_iteration(case):
-    return case in [*ITERATIONS, "lightning_gan:Step", "own_script:main", "pairs:Pairs", "readme"]
+    return case in [*ITERATIONS, "own_script:main", "pairs:Pairs", "readme"]
 
 
 def create(case):

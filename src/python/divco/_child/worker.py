@@ -63,6 +63,7 @@ from divco._core.errors import (
     summarize,
 )
 from divco._core.placement import Redirection
+from divco._lightning.step import Length, LightningStep
 
 
 @dataclasses.dataclass
@@ -175,6 +176,8 @@ class Worker(messages.Child):
         arguments: dict[str, Any],
         numbers: dict[str, float],
         seed: int,
+        steps: int | None,
+        epochs: int | None,
         shards: int,
         accumulation: int,
         batch_rows: int,
@@ -195,7 +198,7 @@ class Worker(messages.Child):
         redirection = self._create_redirection()
         redirection.is_needed = source.names_other_gpu
         constructor = construction.Constructor(
-            source, arguments, numbers, seed, device, precision, is_exact, switches, redirection
+            source, arguments, numbers, seed, device, precision, is_exact, switches, redirection, Length(steps, epochs)
         )
         self.collectives = Collectives(shards, self._link)
         with self.collectives.connected():
@@ -228,6 +231,8 @@ class Worker(messages.Child):
             source.reads.declare(rows.declared_files)
 
         self.device.start(is_exact)
+        with self.collectives.connected():
+            constructor.start(module)
         step = Step(module, device, shards, precision, accumulation)
         if not step.iteration:
             defaults |= construction.read_defaults(module)
@@ -306,6 +311,8 @@ class Worker(messages.Child):
         if self._bad_row:
             raise self._bad_row
         step = opened.step
+        if isinstance(step.module, LightningStep):
+            step.module.is_in_trial = True
 
         def count_epochs(steps: int) -> int:
             if steps_per_epoch is None:

@@ -2,6 +2,7 @@
 
 import functools
 import warnings
+from collections.abc import Iterable
 from unittest import mock
 
 import torch
@@ -17,10 +18,11 @@ from divco._client import comparison
 from divco._client.local_worker import LocalWorker
 from divco._core.errors import StepError, add_note
 from divco._core.placement import Redirection
+from divco._lightning.step import LightningStep
 from divco._program import Json
 from divco._script.loop import Loop
 from divco._state.declared import DeclaredState
-from divco._state.found import StoredValues
+from divco._state.found import ROOT, StoredValues
 
 _ADVICE = (
     "If a value comes from load_data, a clock or an unseeded generator, list it in the step's attribute replicated"
@@ -48,7 +50,8 @@ def load_step(trial: str, loading: Json, device: str | torch.device | None) -> n
         remarks = [f"{remark}. {_GPU_ADVICE}" for remark in remarks]
     for remark in comparison.explain_carried(trial, outline) + remarks:
         warnings.warn(remark, stacklevel=4)
-    return loader.step.module
+    module = loader.step.module
+    return module.release(str(device)) if isinstance(module, LightningStep) else module
 
 
 class _Loader(LocalWorker):
@@ -68,6 +71,8 @@ class _Loader(LocalWorker):
             self.expect(**loading["expect"])
             self.open(**loading["open"] | {"bundle_file": self._open_file(loading["bundle"])})
             module = self.step.module
+            described = outline["attributes"]
+            outline = outline | {"attributes": {path: described[path] for path in self._select_returned(described)}}
             advice = _LOOP_ADVICE if isinstance(module, Loop) else _ADVICE
             compare = functools.partial(comparison.compare_attributes, trial, {"": module}, outline, advice)
             is_built_alike = not compare()  # loading may change attributes, or correct them
@@ -96,7 +101,14 @@ class _Loader(LocalWorker):
         values, left_out = found_state.find_values(self.step, stored, self._device)
         if not values.try_install(stored.nodes, stored.read):
             left_out = list(stored.nodes)
-        return comparison.explain_left_out(trial, self.step.module, left_out)
+        by_path = {name.removeprefix(f"{ROOT}."): name for name in left_out}
+        missed = [by_path[path] for path in self._select_returned(by_path)]
+        return comparison.explain_left_out(trial, self.step.module, missed)
+
+    def _select_returned(self, paths: Iterable[str]) -> list[str]:
+        """Leaves out the parts of Lightning's Trainer, which the user doesn't get."""
+        module = self.step.module
+        return module.select_released(paths) if isinstance(module, LightningStep) else list(paths)
 
     def _load_bundle(self, file: int) -> bundle.Bundle:
         source = super()._load_bundle(file)
