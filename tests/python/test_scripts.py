@@ -13,6 +13,7 @@ import pytest
 import torch
 from assertions import assert_equal, assert_mentions
 from divco._bundle import bundle, packing
+from divco._child.training.state import object_graph
 from divco._core.errors import StepError, suggest_fix
 from divco._core.placement import Redirection
 from divco._script.calls import bind
@@ -158,17 +159,13 @@ class TestState:
         assert lines == (STEPS, None)
 
     def test_the_loader_is_no_state(self):
-        class Cached(TensorDataset):
-            def __getitem__(self, index):
-                self.last = Counting(1, 1)  # no checkpoint could hold it
-                return super().__getitem__(index)
-
-        def main():
-            loader = DataLoader(Cached(X), 4)
-            model = nn.Linear(4, 4)
-            return divco.Loop(lambda batch: model(batch[0]).sum() / len(loader), loader)
-
-        assert Trial(main, shards=1).train(3, audits=[1, 2]).remark is None
+        """Reading a row may change a Dataset in the step's process, as MONAI's transforms do."""
+        loader = DataLoader(POINTS, 4)
+        pool = []
+        loop = divco.Loop(lambda batch: (len(loader), pool), loader)
+        reached = {id(value) for _, value in object_graph.walk({"step": loop})}
+        assert id(pool) in reached
+        assert id(POINTS) not in reached
 
     def test_validation_may_not_read_what_no_checkpoint_holds(self):
         def main():
