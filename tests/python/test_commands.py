@@ -66,7 +66,8 @@ def sweep(folder):
 
 @pytest.fixture
 def trial(sweep):
-    return divco.Trial(sweep, STATUS)
+    """It still trains, so its methods don't ask first whether its id has got another result."""
+    return divco.Trial(sweep, STATUS | {"state": "STATE_RUNNING"})
 
 
 def replace_program(monkeypatch, execute):
