@@ -237,12 +237,13 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
 
         // Whole samples are expensive, so means come from those of the default metric.
         var canShare = sampler.Probe.Measure is { Reduces: false } && !_measures.UsesLoader(sampler.Probe);
-        List<Measures> shared = [];
+        SortedDictionary<int, Measures> shared = [];
         var windows = Whole.Prepare(plan, seed, most, canShare ? shared : null);
         List<MetricSet> measured = [];
         if (shared.Count > 0)
         {
-            measured.Add(_measures.Average(Whole.PlanMeasures(plan, seed, most).Batches, shared, against));
+            var batches = shared.Keys.Select(row => new[] { row }).ToList();
+            measured.Add(_measures.Average(batches, [.. shared.Values], against));
         }
         else if (sampler.Probe.HasMeasure)
         {

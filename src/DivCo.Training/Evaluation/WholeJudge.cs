@@ -110,11 +110,12 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
         DataRow Read(Chosen row) => plan.Read(row.Index, leader, row.Size);
     }
 
-    /// <summary>Returns the rows for <c>measure</c>, each as a batch of its own, and a function that measures the one with a number on this worker.</summary>
+    /// <summary>Returns the rows for <c>measure</c> in their order, each as a batch of its own, and a function that measures the one with a number on this worker.</summary>
     /// <param name="most">The most rows.</param>
     public (List<int[]> Batches, Func<int, Measures> Measure) PlanMeasures(WholePlan plan, ulong seed, int most)
     {
-        var (leader, chosen) = ChooseDirections(plan, most)[0];
+        var (leader, shuffled) = ChooseDirections(plan, most)[0];
+        List<Chosen> chosen = [.. shuffled.OrderBy(row => row.Index)];
         return (chosen.ConvertAll(row => new[] { row.Index }), Measure);
 
         Measures Measure(int number)
@@ -132,9 +133,9 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
 
     /// <summary>Makes samples of each chosen row, and describes their windows.</summary>
     /// <param name="most">The most rows.</param>
-    /// <param name="measured">Gets the results of the batches of <see cref="PlanMeasures"/>, which saves their samples. Null to measure nothing.</param>
+    /// <param name="measured">Gets the results of <c>measure</c> by row, from the same samples. Null to measure nothing.</param>
     /// <returns>A function that computes the default metric. Null if the windows don't suit it, and then nothing is measured.</returns>
-    public Func<MetricSet>? Prepare(WholePlan plan, ulong seed, int most, List<Measures>? measured)
+    public Func<MetricSet>? Prepare(WholePlan plan, ulong seed, int most, SortedDictionary<int, Measures>? measured)
     {
         var directions = ChooseDirections(plan, most);
         var comparison = FindComparison(plan);
@@ -190,7 +191,7 @@ internal sealed class WholeJudge(DataRows rows, DistanceJudge distance, double m
             {
                 if (IsMeasured(direction, number))
                 {
-                    measured!.Add(sample.Measures);
+                    measured!.Add(row.Item.Index, sample.Measures);
                 }
 
                 yield return (row.Item, sample);

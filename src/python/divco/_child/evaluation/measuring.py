@@ -205,7 +205,8 @@ def name_results(step: Step, method: str, results: Any) -> Mapping[str, Any]:
 
 def _list_parameters(step: Step) -> list[str]:
     """Returns the parameters that `measure` has after the batch, and that divco fills."""
-    _, *others = inspect.signature(step.module.measure).parameters.values() or [None]
+    method: Any = step.module.measure
+    others = list(inspect.signature(method).parameters.values())[1:]
     for one in others:
         is_optional = one.default is not one.empty or one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
         if one.name not in _PARAMETERS and not is_optional:
