@@ -100,7 +100,8 @@ class TestRun:
         parameters = inspect.signature(divco.run).parameters.values()
         keywords = {one.name for one in parameters if one.kind == one.KEYWORD_ONLY}
         tested_below = {"results", "devices", "server", "wait", "progress", "callback"}
-        assert keywords - {name for given, _ in ARGUMENTS for name in given} == tested_below
+        packed = {"trainer"}  # it travels in the step's bundle: see test_lightning.py
+        assert keywords - {name for given, _ in ARGUMENTS for name in given} == tested_below | packed
 
     @pytest.mark.parametrize("server", [None, SERVER])
     @pytest.mark.parametrize(("given", "added"), ARGUMENTS, ids=[" ".join(added) for _, added in ARGUMENTS])
@@ -173,6 +174,15 @@ class TestTrial:
     def test_a_method_reads_the_step_that_it_is_given(self, method, at_step, address, trial):
         command, positional = READERS[method]
         assert find_command(getattr(trial, method), *positional, at_step=at_step)[:2] == [command, address]
+
+    def test_a_finished_one_only_reads_the_weights_that_it_reports(self, sweep, monkeypatch):
+        def create(weights):
+            return divco.Trial(sweep, STATUS | {"checkpoint": {"weights_sha256": weights}})
+
+        monkeypatch.setattr(divco.Sweep, "__getitem__", lambda *_: create("new"))
+        assert find_command(create("new").load)[:2] == ["load", "old/3"]
+        with pytest.raises(RuntimeError, match="old-before-1"):
+            create("earlier").load()
 
     @pytest.mark.parametrize("method", ["batch", "replay"])
     @pytest.mark.parametrize("at_step", [0, 7])
