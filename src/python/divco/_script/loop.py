@@ -94,7 +94,8 @@ class Loop(nn.Module):
             super().__setattr__(name, value)
 
     def __dir__(self) -> list[str]:
-        return sorted({*super().__dir__(), *objects.find_cells(self)})
+        inherited: Callable[[], list[str]] = super().__dir__
+        return sorted({*inherited(), *objects.find_cells(self)})
 
     def __reduce_ex__(self, protocol: object) -> NoReturn:
         raise TypeError(

@@ -90,7 +90,7 @@ def choose_workers(source: Any, default: int) -> int:
 
 def draws_all_rows(batch_sampler: Any, count: int) -> bool:
     """Returns True for the samplers of PyTorch in whose batches any of the `count` rows may meet."""
-    sampler = batch_sampler.sampler if type(batch_sampler) is BatchSampler else None
+    sampler: Any = batch_sampler.sampler if type(batch_sampler) is BatchSampler else None
     if type(sampler) is DistributedSampler:
         return isinstance(sampler.dataset, Sized) and len(sampler.dataset) == count
     return isinstance(sampler, (RandomSampler, SequentialSampler)) and len(sampler.data_source) == count
@@ -172,7 +172,7 @@ def _list_drawn(sampler: Any, count: int) -> range | list[int]:
         return range(count)
     if type(sampler) is SubsetRandomSampler:
         return sorted(map(int, sampler.indices))
-    indexes = sorted(map(int, sampler)) if isinstance(sampler, Sized) else None
+    indexes = sorted(map(int, sampler)) if hasattr(sampler, "__len__") else None
     if indexes is None or indexes != sorted(map(int, sampler)):
         raise StepError(
             f"validation: {type(sampler).__name__} is endless or draws other rows each time, but all checkpoints must "

@@ -92,6 +92,12 @@ class UnforkedPages:
         self._enter_epoch = enter_epoch
         self._start()
 
+    def _start(self) -> None:
+        self._pages = self._create()
+        self._number = -1
+        self._states: dict[str, Any] = {}
+        self._unfinished_epoch: int | None = None
+
     def read(self, request: PageRequest) -> Page:
         if request.number < self._number:
             self._start()
@@ -107,12 +113,6 @@ class UnforkedPages:
         self._number = request.number
         self._unfinished_epoch = None if page.ends_epoch else page.epoch
         return page
-
-    def _start(self) -> None:
-        self._pages = self._create()
-        self._number = -1
-        self._states: dict[str, Any] = {}
-        self._unfinished_epoch: int | None = None
 
 
 def copy_sampler(sampler: Any, shared: Iterable[object]) -> Any:

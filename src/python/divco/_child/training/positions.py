@@ -39,8 +39,8 @@ class Positions:
 
 
 def _list_wanted(step: Step, method: str) -> list[str]:
-    _, *parameters = list(inspect.signature(getattr(step.module, method)).parameters.values()) or [None]
-    named = [one for one in parameters if one and one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
+    parameters = list(inspect.signature(getattr(step.module, method)).parameters.values())[1:]
+    named = [one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
     if unknown := [one.name for one in named if one.name not in NAMES and one.default is one.empty]:
         raise StepError(
             f"{step.name}.{method} has the parameter {unknown[0]}, for which divco has no value; after the batch, "
