@@ -151,7 +151,7 @@ class Project:
         items = json.loads(source._archive.read(bundle.DESCRIPTION))["observations"] + worker.observe()["items"]
         values = {item["name"]: item["value"] for item in items}
         values |= {"weights": worker.checksum_tensors(), "proof": trial.probed["proof"]}
-        reads = {read["name"]: read for read in worker.list_reads()}
+        reads = {read["name"]: read for read in worker.list_reads() if read["kind"] != "declared"}  # as ListOfTrial
         return Seen(values, reads, getattr(worker.step.module, "value", None))
 
 
