@@ -189,6 +189,7 @@ CASES = {
 OTHER_FIELDS = {
     "start_from": "has tests of its own",
     "origin": "is a hash",
+    "loader.argument": "names an argument",
 }
 
 NAMINGS = ("relative", "searched", "link", "argument", "absolute", "variable", "data_root", "source")

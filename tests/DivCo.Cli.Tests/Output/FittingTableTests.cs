@@ -105,6 +105,7 @@ public sealed class FittingTableTests
         var trial = sweep.Status.Trials[0];
         trial.State = state;
         trial.Reason = reason;
+        trial.Step = state == State.Succeeded ? trial.Steps : trial.Step;
         trial.Devices.Add("north/cpu0");
         trial.Collapse = new Collapse { Step = 120, Reason = "images of one class are nearly identical" };
         var live = new StringWriter();
