@@ -36,6 +36,7 @@ namespace DivCo.Training.Settings;
 [Setting(
     "loader.argument",
     "Name of the searched argument that becomes the batch size of your DataLoader. divco finds it if its name has batch in it.",
+    RuleFrom = nameof(ArgumentRule),
     DefaultText = Observed,
     When = nameof(FieldConditions.OwnStep)
 )]
@@ -68,6 +69,9 @@ public static class EpochFields
     private const string Observed = "found by the check of your step";
     private const int UsualSteps = 2000;
     private const int UsualBatch = 32;
+
+    internal static FieldRule ArgumentRule =>
+        new FieldRule.Text(@"^[^\x00-\x1f]{1,256}$", "the name of one of the step's arguments");
 
     /// <summary>The fields whose values may have different numbers of rows.</summary>
     private static readonly string[] _choosingRows =
