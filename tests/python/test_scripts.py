@@ -160,12 +160,12 @@ class TestState:
 
     def test_the_loader_is_no_state(self):
         """Reading a row may change a Dataset in the step's process, as MONAI's transforms do."""
-        loader = DataLoader(POINTS, 4)
+        loader = DataLoader(TensorDataset(X), 4)  # the step would reach POINTS as a variable of this module
         pool = []
         loop = divco.Loop(lambda batch: (len(loader), pool), loader)
         reached = {id(value) for _, value in object_graph.walk({"step": loop})}
         assert id(pool) in reached
-        assert id(POINTS) not in reached
+        assert id(loader.dataset) not in reached
 
     def test_validation_may_not_read_what_no_checkpoint_holds(self):
         def main():
