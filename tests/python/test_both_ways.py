@@ -171,7 +171,7 @@ class TestStepWithFolder(Features):
     def test_a_schedule_of_the_step_itself_cannot_continue(self):
         first = self.train(seed=5, steps=2, arguments={"schedule": "linear"})
         status = self.get_status(self.train(seed=5, steps=3, arguments={"schedule": "linear"}))
-        assert re.search(f"step 0.*{first.id}/0.*schedule.*start_from", status["remark"])
+        assert re.search(f"step 0.*{first.id}-before-1/0.*schedule.*start_from", status["remark"])
 
 
 class TestStepWithDataset(Training):
