@@ -13,7 +13,7 @@ openmp.unregister()
 if os.fork():
     os.wait()
 torch.set_num_threads(2)
-print(*glob.glob(f"/dev/shm/*_{os.getpid()}_*"), end="", flush=True)
+print(*glob.glob(f"/dev/shm/*_{os.getpid()}_{os.getuid()}"), end="", flush=True)
 os._exit(0)
 """
 
