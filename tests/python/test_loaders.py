@@ -259,7 +259,7 @@ class TestSources:
             ((Padded(), Padded()), ["tuple of 2", "validation"]),
             (Records(bytes, 3 * 10**9), ["3,000,000,000", "100,000,000"]),
             (Records(bytes, 10**30), ["100,000,000"]),
-            (torch.utils.data.ChainDataset([]), ["IterableDataset", "__getitem__"]),
+            (iter([]), ["list_iterator", "__getitem__", "IterableDataset"]),
         ],
     )
     def test_refusals(self, data, words):

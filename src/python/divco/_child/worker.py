@@ -3,6 +3,7 @@
 Only `apply`, `load` and `start_from` change the state. After an error, the server ends the child.
 """
 
+import contextlib
 import dataclasses
 import os
 import sys
@@ -14,15 +15,17 @@ from torch import Tensor
 from divco._bundle import bundle
 from divco._child.checks import group_users
 from divco._child.checks.rehearsals import Rehearsals
-from divco._child.data import data_loader, rank_samplers
+from divco._child.data import data_loader, rank_samplers, stream_layout, streams
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.observing import describe_rows
 from divco._child.data.rows import Rows
+from divco._child.data.stream_batches import StreamBatches
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
 from divco._child.evaluation.sampling import Checkpoint, Session, copy_buffers
 from divco._child.handlers.checks import Checks
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.handlers.state import StateFiles
+from divco._child.handlers.stream_dataset import StreamDataset
 from divco._child.handlers.training import Batches, Trainer
 from divco._child.process import compilations, forks, remarks
 from divco._child.process.backend_flags import Switches
@@ -95,6 +98,8 @@ class Worker(messages.Child):
     Args:
         announce: Sends the server a collective. None if this child never joins other shards.
     """
+
+    _may_fork_streams = True
 
     def __init__(self, announce: Announce | None = None) -> None:
         self.collectives = Collectives(shards=1)
@@ -219,15 +224,34 @@ class Worker(messages.Child):
             copies = HostCopies(data) if self.device.is_gpu or redirection.is_needed else None
             with forks.leaving_out(construction.list_unused_weights(module, data) if self.device.is_gpu else []):
                 keeps_form = not getattr(module, "named_batches", False)
+                conditions = streams.Conditions(
+                    shards,
+                    accumulation,
+                    batch_rows,
+                    has_iteration(module),
+                    is_exact,
+                    needs_length=epochs is not None,
+                    may_fork=may_fork and self._may_fork_streams,
+                    on_host=copies.reading if copies else contextlib.nullcontext,
+                )
+                indexed, layout = stream_layout.take_apart(data, conditions)
+                if layout:
+                    dataloader_workers = min(dataloader_workers, 1)  # the stream has the workers of its DataLoader
                 rows, fingerprint = self._open_rows(
-                    data, dataloader_workers, may_fork, batch_rows, is_exact, copies, keeps_form
+                    indexed, dataloader_workers, may_fork, batch_rows, is_exact, copies, keeps_form
                 )
                 rows.hide_epochs_from(module)
                 rank_samplers.check_ranks(rows.data.batch_sampler, shards)
-                self._dataset = OwnDataset(rows, seed, self.device, accumulation)
+                if layout:
+                    batches = StreamBatches(layout, seed, self.collectives.shard)
+                    self._dataset = StreamDataset(rows, seed, self.device, batches, keeps_form)
+                else:
+                    self._dataset = OwnDataset(rows, seed, self.device, accumulation)
                 if is_exact and self.device.is_gpu:
                     rows.keep_witness()
             described_rows = _describe_rows(rows, fingerprint)
+            if layout:
+                described_rows = layout.describe(described_rows)
             source.reads.declare(rows.declared_files)
 
         self.device.start(is_exact)
@@ -317,7 +341,7 @@ class Worker(messages.Child):
         def count_epochs(steps: int) -> int:
             if steps_per_epoch is None:
                 batches = steps * self.collectives.shards * step.accumulation
-                return require(self.dataset.sampler, after="open").count_epochs(batches)
+                return self.dataset.count_epochs(batches)
             return steps // steps_per_epoch
 
         opened.optimizers.configure(optimizers, count_epochs)

@@ -51,6 +51,8 @@ class LocalWorker(Worker):
         cleanup: Closing it undoes what the worker has done to the process.
     """
 
+    _may_fork_streams = False
+
     def __init__(self, using: Any = None):
         super().__init__()
         self._using = using

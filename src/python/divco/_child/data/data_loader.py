@@ -10,7 +10,6 @@ from torch.utils.data import (
     BatchSampler,
     DataLoader,
     DistributedSampler,
-    IterableDataset,
     RandomSampler,
     SequentialSampler,
     Subset,
@@ -129,7 +128,7 @@ def _read_options(loader: DataLoader[Any], field: str) -> LoaderOptions:
             f"{field}: {kind.__name__} has its own __iter__, but divco reads the batches by their indexes and wouldn't "
             "call it; give a plain DataLoader, and move what it does to the batches into collate_fn or into the step"
         )
-    if loader.batch_sampler is None and not isinstance(loader.dataset, IterableDataset):
+    if loader.batch_sampler is None:
         raise StepError(
             f"{field}: the DataLoader has batch_size=None, but divco needs the rows of each batch; if a row of your "
             "Dataset is a whole batch, use batch_size=1 and collate_fn=operator.itemgetter(0)"
@@ -150,8 +149,6 @@ def _read_options(loader: DataLoader[Any], field: str) -> LoaderOptions:
 def _select_validation(loader: DataLoader[Any]) -> tuple[Any, int | None]:
     """Returns the rows that a validation loader draws in all its ranks, in a fixed order, and its batch size."""
     dataset: Any = loader.dataset
-    if isinstance(dataset, IterableDataset):
-        return dataset, None  # `Rows` refuses it
     batches: Any = getattr(loader.batch_sampler, "batch_sampler", loader.batch_sampler)  # Accelerate wraps it
     if type(batches) is not BatchSampler:
         raise StepError(

@@ -58,6 +58,13 @@ class PackedBatch:
         description = os.pread(self.file, os.fstat(self.file).st_size - start, start)
         return _Unpickler(io.BytesIO(description), self.file, device).load()
 
+    def open(self, device: Device) -> Any:
+        """Like `unpack`, but raises the error of a `Failure`."""
+        batch = self.unpack(device)
+        if isinstance(batch, Failure):
+            raise batch.error
+        return batch
+
 
 class _Pickler(pickle.Pickler):
     """Writes the values of tensors to a file instead of the pickle."""
@@ -156,6 +163,9 @@ class Loaders:
 
     def get(self, request: Hashable, device: Device) -> Any:
         """Waits for a batch, and returns a copy on the device. Raises StepError if the user's code has failed."""
+        return self.wait(request).open(device)
+
+    def wait(self, request: Hashable) -> PackedBatch:
         self._prefetch_planned()
         self.prefetch(request)
         while (packed := self._batches[request]) is None:
@@ -165,10 +175,7 @@ class Loaders:
                 note_row(None)
                 with _reading(lambda: self._describe_row(request, _current_row), is_forked=False), one_thread():
                     self._batches[request] = _read_safely(self._read, request)
-        batch = packed.unpack(device)
-        if isinstance(batch, Failure):
-            raise batch.error
-        return batch
+        return packed
 
     def forget(self, request: Hashable) -> None:
         self._batches.pop(request, None)

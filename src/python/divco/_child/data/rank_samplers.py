@@ -22,6 +22,13 @@ def count_ranks(sampler: Any) -> int:
     return int(getattr(parts[0], _find_attribute(parts[0], _COUNTS))) if parts else 1
 
 
+def find_rank_attributes(holder: Any) -> tuple[str, str] | None:
+    """Returns the names under which an object keeps the number of ranks, and its rank. None if it lacks one."""
+    count = _find_attribute(holder, _COUNTS)
+    rank = _find_attribute(holder, _RANKS)
+    return (count, rank) if count and rank else None
+
+
 def check_ranks(sampler: Any, shards: int) -> None:
     """Raises StepError if a sampler splits the rows for another number of ranks than the trial has shards."""
     ranks = count_ranks(sampler)

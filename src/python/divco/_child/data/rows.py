@@ -15,7 +15,6 @@ from torch.utils._pytree import tree_map_only
 from torch.utils.data import (
     DataLoader,
     Dataset,
-    IterableDataset,
     Subset,
     TensorDataset,
     default_collate,
@@ -594,11 +593,10 @@ def checksum_batch(value: Any) -> str:
 
 def _check_kind(dataset: Any, field: str) -> None:
     name = type(dataset).__name__
-    if isinstance(dataset, IterableDataset) or not _is_indexed(dataset):
+    if not _is_indexed(dataset):
         raise StepError(
-            f"{field}: {name} can't give a row by its index, but any worker must be able to read any row after a "
-            "failure. Derive it from Dataset instead of IterableDataset, with __len__ and __getitem__. For an endless "
-            "random stream, return a length such as 100000, and let __getitem__ draw a row and ignore its index"
+            f"{field}: expected a Dataset or a DataLoader, found a {name}. Give it __len__ and __getitem__, or derive "
+            "it from IterableDataset, with an __iter__ that starts anew each time"
         )
     if _has_several(dataset):
         raise StepError(

@@ -171,7 +171,9 @@ class Passes:
             undo.enter_context(web_datasets.replacing_clocks())
             undo.enter_context(torchrun.setting_variables(self._rank, self._ranks))
             for holder, count, rank in self._rank_holders:
-                undo.enter_context(mock.patch.dict(vars(holder), {count: self._ranks, rank: self._rank}))
+                attributes = vars(holder)
+                undo.callback(attributes.update, {count: attributes[count], rank: attributes[rank]})
+                attributes.update({count: self._ranks, rank: self._rank})
             if self._group is not None:
                 world = distributed.distributed_c10d._world
                 undo.callback(setattr, world, "default_pg", world.default_pg)

@@ -3,6 +3,7 @@
 import dataclasses
 import math
 import time
+from collections.abc import Iterable
 from typing import Any
 
 import torch
@@ -13,7 +14,7 @@ from divco._child.data.rows import Request, Rows
 from divco._child.evaluation.sampling import Row, split_rows, write_rows
 from divco._child.process.device import Device
 from divco._core import messages
-from divco._core.errors import CollateError
+from divco._core.errors import CollateError, require
 
 
 @dataclasses.dataclass
@@ -60,6 +61,19 @@ class OwnDataset(messages.DatasetRole):
     def read(self, batch: messages.DatasetBatch) -> dict[str, Any]:
         """Waits for a batch, and returns a copy on the device."""
         return self.rows.loaders.get(self.to_request(batch), self.device)
+
+    def plan(self, batches: Iterable[messages.DatasetBatch]) -> None:
+        self.rows.loaders.plan([self.to_request(batch) for batch in batches])
+
+    def audit(self, batch: messages.DatasetBatch) -> None:
+        self.rows.audit(self.to_request(batch))
+
+    def forget(self, batch: messages.DatasetBatch) -> None:
+        self.rows.loaders.forget(self.to_request(batch))
+
+    def count_epochs(self, batches: int) -> int:
+        """Returns the number of the sampler's epochs that are complete after so many batches."""
+        return require(self.sampler, after="open").count_epochs(batches)
 
     def to_request(self, batch: messages.DatasetBatch) -> Request:
         indexes = batch["indexes"]

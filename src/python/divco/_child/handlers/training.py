@@ -60,17 +60,16 @@ class Batches:
     def plan(self, batches: Iterable[messages.TrainingBatch]) -> None:
         """Lets the Dataset's loaders read these batches in this order, and forget all others."""
         if self.dataset:
-            requests = [self.dataset.to_request(batch) for batch in batches if "tensors" not in batch]
-            self.dataset.rows.loaders.plan(requests)
+            self.dataset.plan([batch for batch in batches if "tensors" not in batch])
 
     def audit(self, batch: messages.TrainingBatch) -> None:
         """Raises StepError if another process reads other values for a batch of the Dataset."""
         if self.dataset and "tensors" not in batch:
-            self.dataset.rows.audit(self.dataset.to_request(batch))
+            self.dataset.audit(batch)
 
     def forget(self, batch: messages.TrainingBatch) -> None:
         if self.dataset and "tensors" not in batch:
-            self.dataset.rows.loaders.forget(self.dataset.to_request(batch))
+            self.dataset.forget(batch)
 
 
 @dataclasses.dataclass

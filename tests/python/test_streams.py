@@ -1,0 +1,417 @@
+"""A step gets the batches of an IterableDataset, wherever it starts. PyTorch's DataLoader is the reference."""
+
+import contextlib
+import gc
+import io
+import itertools
+import os
+import random
+import signal
+import tarfile
+import threading
+
+import divco
+import pytest
+import stand_in
+import torch
+from assertions import assert_equal, assert_mentions
+from divco._child.data import stream_batches, stream_layout
+from divco._child.data.rows import Request, Rows
+from divco._child.data.stream_batches import StreamBatches
+from divco._child.data.streams import Conditions
+from divco._child.handlers.stream_dataset import StreamDataset
+from divco._child.process import remarks
+from divco._child.process.device import Device
+from divco._core import progress
+from divco._core.batch import create_batch
+from divco._core.errors import RowError, StepError
+from forked_shards import Shard, run_shards
+from torch import distributed, nn
+from torch.utils.data import DataLoader, IterableDataset, default_collate, get_worker_info
+
+HOST = Device("cpu")
+
+pytestmark = pytest.mark.filterwarnings("ignore:This DataLoader will create", "ignore:.*multi-threaded.*fork")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def frozen_imports():
+    """As in a child. Otherwise, each loader would search all of PyTorch's objects for pools."""
+    gc.freeze()
+    yield
+    gc.unfreeze()
+
+
+@pytest.fixture(autouse=True)
+def few_kept_examples(monkeypatch):
+    monkeypatch.setattr(stream_layout, "_TRAINING_ROWS", 16)
+    monkeypatch.setattr(stream_layout, "_COMPARED_ROWS", 4)
+    yield
+    remarks.take()
+
+
+class Generated(IterableDataset):
+    """Yields what a function does with the stream."""
+
+    epoch = 0
+
+    def __init__(self, generate, **attributes):
+        self.generate = generate
+        vars(self).update(attributes)
+
+    def set_epoch(self, epoch):
+        self.epoch = epoch
+
+    def __iter__(self):
+        return iter(self.generate(self))
+
+
+def split_by_worker(values):
+    info = get_worker_info()
+    return values[info.id :: info.num_workers] if info else values
+
+
+def read_files(stream):
+    """The files differ in their lengths, so one worker ends before the other."""
+    files = random.Random(stream.epoch).sample(range(1, 6), 5)
+    return (100 * file + row for file in split_by_worker(files) for row in range(file))
+
+
+def draw(_):
+    return (random.getrandbits(30) + torch.randint(9, ()).item() for _ in itertools.count())
+
+
+@contextlib.contextmanager
+def open_stream(source, seed=0, may_fork=False, **conditions):
+    indexed, layout = stream_layout.take_apart(source, Conditions(may_fork=may_fork, **conditions))
+    dataset = StreamDataset(Rows(indexed, 0, may_fork=False), seed, HOST, StreamBatches(layout, seed))
+    try:
+        yield dataset
+    finally:
+        dataset.batches.close()
+
+
+def read(dataset, numbers):
+    return [create_batch(dataset.read(dataset.list_batches(first=number, count=1)[0]), 0) for number in numbers]
+
+
+def read_lists(source, numbers, **conditions):
+    with open_stream(source, **conditions) as dataset:
+        return [batch.tolist() for batch in read(dataset, numbers)]
+
+
+def refuse(source, **conditions):
+    with pytest.raises(StepError) as refusal:
+        read_lists(source, range(3), **conditions)
+    return str(refusal.value)
+
+
+class TestOrder:
+    @pytest.mark.parametrize(("workers", "may_fork"), [(0, False), (2, True)])
+    def test_batches_and_epochs_are_those_of_the_loader(self, workers, may_fork):
+        loader = DataLoader(Generated(read_files), 2, num_workers=workers)
+        with open_stream(loader, may_fork=may_fork) as dataset:
+            found = [(dataset.count_epochs(number), read(dataset, [number])[0].tolist()) for number in range(18)]
+        expected = []
+        for epoch in range(3):
+            loader.dataset.set_epoch(epoch)
+            expected += [(epoch, batch.tolist()) for batch in loader]
+        assert found == expected[:18]
+
+    @pytest.mark.parametrize("restart", [None, 3])
+    def test_a_batch_depends_only_on_the_seed_and_its_number(self, restart, monkeypatch):
+        monkeypatch.setattr(stream_batches, "_RECENT_BATCHES", 1)
+        data = divco.Data(Generated(draw), restart=restart)
+        in_order = read_lists(data, range(8), batch_rows=2)
+        assert len({row for batch in in_order for row in batch}) == 16
+        numbers = [7, 1, 4, 3]
+        assert read_lists(data, numbers, batch_rows=2, may_fork=True) == [in_order[number] for number in numbers]
+        assert read_lists(data, [7], batch_rows=2, seed=1) != in_order[7:]
+
+    def test_a_stream_keeps_its_memory_from_pass_to_pass(self):
+        def count_passes(stream):
+            stream.passes += 1
+            return [stream.passes] * 2
+
+        stream = Generated(count_passes, passes=0)
+        assert read_lists(stream, [5, 0, 2]) == [[3], [1], [2]]
+        assert stream.passes == 0
+
+    def test_a_stream_without_a_copy_is_read_in_a_fork(self):
+        stream = Generated(lambda own: own.rest, rest=(number for number in itertools.count()), lock=threading.Lock())
+        assert read_lists(stream, [3, 1]) == [[3], [1]]
+
+    def test_a_long_way_to_a_batch_counts_as_progress(self, monkeypatch):
+        signs = []
+        monkeypatch.setattr(progress, "listener", lambda: signs.append(None))
+        assert read_lists(Generated(lambda _: itertools.count()), [200]) == [[200]]
+        assert len(signs) == 200 // 32
+
+    def test_the_length_of_an_epoch_is_counted_if_the_trial_needs_it(self):
+        def find_length(generate):
+            loader = DataLoader(Generated(generate), 1000)
+            return stream_layout.take_apart(loader, Conditions(needs_length=True, may_fork=False))[1].length
+
+        assert find_length(lambda _: range(2500)) == 3
+        assert find_length(lambda _: itertools.count()) is None
+
+
+class TestRestarts:
+    def test_a_restart_reads_no_earlier_batch_and_begins_an_epoch(self):
+        data = divco.Data(Generated(lambda own: itertools.count(1000 * own.epoch)), restart=2)
+        with open_stream(data, shards=2) as dataset:
+            assert [batch.item() for batch in read(dataset, [3, 4, 4 * 10**6 + 1])] == [3, 1000, 10**9 + 1]
+            assert [dataset.count_epochs(batches) for batches in (2, 4, 6)] == [0, 1, 1]
+
+    @pytest.mark.parametrize(
+        "generate",
+        [
+            lambda _: ({"x": number} for number in itertools.count()),
+            lambda _: ({"x": number, "noise": random.random(), "id": f"{number}"} for number in itertools.count()),
+        ],
+    )
+    def test_a_stream_that_would_repeat_its_beginning_reads_on(self, generate):
+        with open_stream(divco.Data(Generated(generate), restart=2)) as dataset:
+            assert [batch["x"].item() for batch in read(dataset, range(5))] == list(range(5))
+        assert_mentions(remarks.take()[-1], "2 steps", "same examples", "restart")
+
+
+class TestRanks:
+    @pytest.mark.parametrize(
+        "stream",
+        [
+            Generated(lambda own: range(own.rank, 99, own.world_size), rank=1, world_size=2),
+            Generated(lambda _: range(int(os.environ["RANK"]), 99, int(os.environ["WORLD_SIZE"]))),
+        ],
+    )
+    def test_each_shard_gets_the_batches_of_its_rank(self, stream):
+        found = read_lists(DataLoader(stream, 2), range(8), shards=2, accumulation=2)
+        assert found == [[0, 2], [4, 6], [1, 3], [5, 7], [8, 10], [12, 14], [9, 11], [13, 15]]
+
+    def test_ranks_that_shuffle_with_a_global_generator_share_no_example(self):
+        stream = Generated(lambda own: random.sample(range(12), 12)[own.rank :: own.world_size], rank=0, world_size=2)
+        assert sorted(itertools.chain(*read_lists(stream, range(4), shards=2, batch_rows=3))) == list(range(12))
+
+    def test_ranks_get_their_own_random_transforms(self):
+        stream = Generated(lambda own: (own.rank + random.random() for _ in range(9)), rank=0, world_size=2)
+        [first], [second] = read_lists(DataLoader(stream, num_workers=1), range(2), shards=2)
+        assert abs(first + 1 - second) > 1e-6
+
+    def test_a_stream_that_ignores_the_rank_is_dealt_out(self):
+        assert read_lists(Generated(lambda _: range(5)), range(6), shards=2) == [[0], [1], [2], [3], [4], [0]]
+
+
+def batch_pairs(_):
+    for first, count in [(0, 3), (3, 3), (6, 1)]:
+        values = torch.arange(first, first + count)
+        yield {"x": values, "__key__": [f"cat/{value}" for value in values.tolist()], "size": 5}
+
+
+class TestRows:
+    def test_rows_of_a_whole_batch_can_be_named_and_chosen(self):
+        with open_stream(DataLoader(Generated(batch_pairs), batch_size=None)) as dataset:
+            second, third = dataset.list_batches(first=1, count=2)
+            assert dataset.name_rows(batches=[second], seconds=60)[2] == "row 2 of batch 1 (cat/5)"
+            assert dataset.read(third)["x"].tolist() == [6]
+            mixed = dataset.read(second | {"indexes": [5, 3, 5]})
+        assert (mixed["x"].tolist(), mixed["__key__"], mixed["size"]) == ([5, 3, 5], ["cat/5", "cat/3", "cat/5"], 5)
+
+    @pytest.mark.parametrize(
+        "validation",
+        [
+            DataLoader(Generated(batch_pairs), batch_size=None),
+            DataLoader(Generated(lambda _: ({"x": x} for x in split_by_worker(range(7)))), 3, num_workers=1),
+            Generated(lambda own: ({"x": x} for x in range(own.rank, 7, own.world_size)), rank=1, world_size=2),
+        ],
+    )
+    def test_a_validation_stream_gives_each_example_once(self, validation):
+        indexed, layout = stream_layout.take_apart(divco.Data(range(4), validation), Conditions(shards=2))
+        rows = Rows(indexed, 0)
+        assert (layout, rows.held_out_count) == (None, 7)
+        named = rows.loaders.get(Request(((6, 0), (1, 0)), is_held_out=True), HOST)
+        assert named["x"].tolist() == [6, 1]
+
+    def test_an_endless_validation_stream_is_cut_with_a_remark(self, monkeypatch):
+        monkeypatch.setattr(stream_layout, "_VALIDATION_ROWS", 5)
+        indexed, _ = stream_layout.take_apart(divco.Data(range(4), Generated(draw)), Conditions(may_fork=False))
+        assert len(indexed.validation) == 5
+        assert_mentions(remarks.take()[-1], "first 5", "validation")
+
+
+def drift(_):
+    """Only its later examples come from a generator without a seed."""
+    yield from range(40)
+    yield from (random.Random().getrandbits(30) for _ in itertools.count())
+
+
+class TestRefusals:
+    @pytest.mark.parametrize(
+        ("source", "words"),
+        [
+            (Generated(lambda _: [random.Random().random()]), ["Generated", "seed", "exact: false"]),
+            (DataLoader(Generated(lambda _: range(9)), num_workers=2), ["2 workers", "get_worker_info"]),
+            (Generated(lambda _: []), ["Generated", "no batch"]),
+            (Generated(lambda own: own.rest, rest=iter([1, 2])), ["no batch", "epoch 1", "anew"]),
+            (divco.Data(Generated(draw), restart=0), ["restart", "0"]),
+            (divco.Data(range(4), restart=5), ["restart", "5", "IterableDataset"]),
+            (divco.Data(Generated(draw), batch_sampler=[[0]]), ["batch_sampler"]),
+        ],
+    )
+    def test_what_would_train_wrongly_is_refused(self, source, words):
+        assert_mentions(refuse(source), *words)
+
+    def test_an_audit_finds_later_examples_without_a_seed(self):
+        with open_stream(Generated(drift)) as dataset, pytest.raises(StepError, match="batch 64"):
+            dataset.audit(dataset.list_batches(first=64, count=1)[0])
+
+    def test_an_error_waits_for_its_batch(self):
+        with open_stream(Generated(lambda _: (1 // (30 - number) for number in range(99)))) as dataset:
+            read(dataset, [29])
+            with pytest.raises(RowError) as failure:
+                read(dataset, [30])
+        assert_mentions(str(failure.value), "batch 30", "ZeroDivisionError")
+
+
+def read_points(stream):
+    rank, ranks = distributed.get_rank(), distributed.get_world_size()
+    numbers = random.Random(stream.epoch).sample(range(16), 16)[rank::ranks]
+    for number in split_by_worker(numbers):
+        yield {"x": torch.sin(torch.arange(1.0, 5) * number) + torch.rand(4) / 100, "name": f"point {number}"}
+
+
+class Step(nn.Module):
+    """Dies once in step 5 if a folder says so. Gets a NaN for the example `bad` in its second epoch."""
+
+    goal = {"error": "minimize"}
+
+    def __init__(self, workers=0, marker="", bad=""):
+        super().__init__()
+        self.model = nn.Linear(4, 4)
+        self.optimizer = torch.optim.SGD(self.model.parameters(), 0.1)
+        self.settings = (workers, marker, bad)
+
+    def load_data(self):
+        train = DataLoader(Generated(read_points), 2, num_workers=self.settings[0])
+        return divco.Data(train, validation=DataLoader(Generated(lambda _: [{"x": x} for x in torch.eye(4)]), 3))
+
+    @divco.iteration
+    def run(self, batch, step, epoch, is_last_batch):
+        _, marker, bad = self.settings
+        if step == 5 and marker:
+            with contextlib.suppress(OSError):
+                os.rmdir(marker)
+                os.kill(os.getpid(), signal.SIGKILL)
+        factors = torch.tensor([[torch.inf if name == bad and epoch == 1 else 1.0] for name in batch["name"]])
+        loss = self.measure({"x": batch["x"] * factors})["error"]
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        return {"loss": loss, "at": 10 * epoch + is_last_batch}
+
+    def measure(self, batch):
+        return {"error": (self.model(batch["x"]) - batch["x"]).square().mean()}
+
+
+class TestSteps:
+    def test_a_new_worker_continues_in_the_middle_of_an_epoch(self):
+        whole = stand_in.Trial(Step, shards=1).train(10, audits=[2])
+        checkpoint = whole.save()
+        resumed = stand_in.Trial(Step, shards=1)
+        resumed.load(10, checkpoint)
+        assert_equal(resumed.train(12).save(), whole.train(12).save())
+
+    def test_shards_are_ranks_with_their_own_epochs(self):
+        def train(seat):
+            shard = Shard(seat, Step).train(5)
+            names = shard.worker.dataset.read(shard.find_micro_batch(1))["name"]
+            return [record["losses"][0]["curves"]["at"] for record in shard.records], names
+
+        numbers = random.Random(1).sample(range(16), 16)[1::2][2:4]
+        assert run_shards(2, train) == [([0, 0, 0, 1, 10], [f"point {number}" for number in numbers])] * 2
+
+
+def write_tars(files, rows):
+    for file in range(files):
+        with tarfile.open(f"{file}.tar", "w") as archive:
+            for row in range(file * rows, (file + 1) * rows):
+                member = tarfile.TarInfo(f"{row}.cls")
+                member.size = len(str(row))
+                archive.addfile(member, io.BytesIO(str(row).encode()))
+    return [os.path.abspath(f"{file}.tar") for file in range(files)]
+
+
+def decode(sample):
+    return int(sample["cls"])
+
+
+@pytest.mark.long
+class TestLibraries:
+    @pytest.mark.needs("webdataset")
+    @pytest.mark.parametrize(("batches", "restart"), [(None, 2 * 25_000), (3, 6)])
+    def test_resampled_tar_files_restart_by_themselves(self, batches, restart):
+        import webdataset as wds
+
+        stages = [wds.tarfile_to_samples(), wds.shuffle(30), wds.map(decode), wds.batched(4, default_collate)]
+        pipeline = wds.DataPipeline(wds.ResampledShards(write_tars(8, 40)), *stages)
+        loader = wds.WebLoader(pipeline.with_epoch(batches) if batches else pipeline, batch_size=None, num_workers=2)
+        numbers = [0, 1, 2, 3, 2 * restart, 2 * restart + 1]
+        with open_stream(loader, shards=2, may_fork=True) as dataset:
+            layout = dataset.batches.layout
+            found = [batch.tolist() for batch in read(dataset, numbers)]
+        assert (layout.batch_rows, layout.ranks, layout.restart) == (4, 2, restart)
+        assert layout.epoch_batches == (restart if batches else None)
+        assert len(set(map(tuple, found))) == len(numbers)
+        assert read_lists(loader, numbers[::-1], shards=2) == found[::-1]
+
+    @pytest.mark.needs("webdataset")
+    @pytest.mark.parametrize("splits", [False, True])
+    def test_listed_tar_files_give_each_example_once(self, splits):
+        import webdataset as wds
+
+        options = {"nodesplitter": wds.split_by_node} if splits else {}
+        stream = wds.WebDataset(write_tars(4, 6), shardshuffle=4, **options).shuffle(5).map(decode)
+        found = read_lists(DataLoader(stream, 3, num_workers=2), range(8), shards=2, may_fork=True)
+        assert sorted(itertools.chain(*found)) == list(range(24))
+
+    @pytest.mark.needs("datasets")
+    def test_a_shuffled_stream_of_hugging_face_gives_each_rank_its_batches(self):
+        import datasets
+        from datasets.distributed import split_dataset_by_node
+
+        def create(rank):
+            stream = datasets.Dataset.from_dict({"x": range(24)}).to_iterable_dataset(4).shuffle(seed=0, buffer_size=5)
+            return DataLoader(split_dataset_by_node(stream, rank, 2), 3)
+
+        expected = [[], []]
+        for rank, batches in enumerate(expected):
+            loader = create(rank)
+            for epoch in range(2):
+                loader.dataset.set_epoch(epoch)
+                batches += [batch["x"].tolist() for batch in loader]
+        with open_stream(create(rank=1), shards=2, may_fork=True) as dataset:
+            found = [batch["x"].tolist() for batch in read(dataset, range(16))]
+        assert [found[::2], found[1::2]] == expected
+
+
+@pytest.mark.long
+@pytest.mark.needs("pandas")
+class TestRuns:
+    def test_a_stream_survives_a_kill_and_its_bad_example_is_found(self):
+        os.mkdir("marker")
+        bad = f"point {random.Random(1).sample(range(16), 16)[1::2][5]}"
+        arguments = {"workers": 2, "marker": os.path.abspath("marker"), "bad": bad}
+        settings = {"step": Step, "arguments": arguments, "epochs": 2, "seed": 0, "shards": {"data": 2}}
+        settings |= {"checkpoint": {"every": 3}, "progress": False}
+        killed = divco.run(devices="cpu:2", resources={"workers": 2}, **settings)[0]
+        assert not os.path.exists("marker")
+        assert killed.step == 8
+        assert list(killed.skips().bad_rows) == [[f"row 0 of batch 15 ({bad})"]]
+        assert killed.batch(8).names[2] == f"row 0 of batch 15 ({bad})"
+
+        replay = killed.replay(8, shard=1)
+        assert replay.skipped
+        torch.testing.assert_close(replay.module.state_dict(), killed.load(at_step=8).state_dict())
+        error = killed.load(at_step=8).measure({"x": torch.eye(4)})["error"]
+        assert killed.history()["error"].dropna().iloc[-1] == pytest.approx(error.item())
+        calm = divco.run(devices="cpu:1", results="calm", resources={"dataloader_workers": 0}, **settings)[0]
+        assert calm.weights_sha256 == killed.weights_sha256
