@@ -9,7 +9,7 @@ import divco
 import lightning as L
 import torch
 import torchmetrics
-from lightning.pytorch.callbacks import EMAWeightAveraging
+from lightning.pytorch.callbacks import EMAWeightAveraging, GradientAccumulationScheduler
 from torch import distributed, nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler
@@ -26,7 +26,7 @@ class Points(L.LightningDataModule):
 
     def setup(self, stage):
         self.train_set = create_examples(38, seed=1)
-        self.val_set = create_examples(22, seed=2)
+        self.val_set = create_examples(23, seed=2)  # DistributedSampler repeats one
 
     def train_dataloader(self):
         return DataLoader(self.train_set, batch_size=8)
@@ -64,6 +64,8 @@ class Gan(L.LightningModule):
         optimizer_d.zero_grad()
         self.manual_backward(loss_d * min(1, self.global_step / 8))
         optimizer_d.step()
+        self.log("d", loss_d)
+        self.logger.log_metrics({"third": (self.global_rank + 1) / 3})
         self.log("worst_d", loss_d, on_step=False, on_epoch=True, reduce_fx="max")
 
     def on_train_epoch_end(self):
@@ -106,6 +108,7 @@ class Classifier(L.LightningModule):
         logits = self.network(points)
         self.scores.update(logits.float().softmax(1)[:, 1], labels)
         self.log("val/loss", F.cross_entropy(logits, labels), sync_dist=True)
+        self.log("val/largest", logits.max().float())
         self.log_dict(self.scores)
 
     def configure_optimizers(self):
@@ -193,6 +196,7 @@ CASES = {
     "bf16": (Classifier, Points(), {"precision": "bf16-mixed", "limit_val_batches": 2, "val_check_interval": 2}),
     "ema": (Classifier, Points(), {"callbacks": [EMAWeightAveraging(decay=0.7)]}),
     "own_average": (Classifier, Points(), {"callbacks": [Average()], "num_sanity_val_steps": 0}),
+    "growing": (Classifier, Points(), {"callbacks": [GradientAccumulationScheduler({1: 2, 2: 3})]}),
     "hooks": (Regressor, TwoValidations(), {"precision": "64-true", "check_val_every_n_epoch": 3}),
 }
 """A module's class, its datamodule and the arguments of its Trainer."""

@@ -2,6 +2,7 @@
 
 import collections
 import copy
+import itertools
 import os
 import pathlib
 import runpy
@@ -14,19 +15,21 @@ import torch
 from assertions import assert_equal, assert_mentions
 from divco._bundle import bundle, digests
 from divco._client.modules import pack_step
+from divco._core import progress
 from divco._core.errors import StepError
 from divco._lightning.fit import Fit
+from divco._lightning.fixed_data import FixedData
 from forked_shards import Shard, run_shards, run_with_gloo
 from stand_in import send
 from torch import nn
-from torch.utils.data import DataLoader
+from torch.utils.data import DataLoader, Dataset, DistributedSampler, Subset, WeightedRandomSampler
 
 EPOCHS = 3
 BATCHES = {1: 5, 2: 3}
 """The length of an epoch, by the number of shards."""
 
 EXAMPLE = pathlib.Path(__file__).resolve().parents[2] / "examples/python/lightning_gan.py"
-CASES = ["gan", "classifier", "accumulating", "bf16", "ema", "own_average", "hooks"]
+CASES = ["gan", "classifier", "accumulating", "bf16", "ema", "own_average", "growing", "hooks"]
 
 
 def with_lightning(test):
@@ -124,6 +127,44 @@ class TestArguments:
             open_trial(nn.Identity, trainer={"precision": "bf16-mixed"})
 
 
+class Augmented(Dataset):
+    def __init__(self):
+        self.transforms = [nn.Dropout(0.1)]
+        self.size = 4
+        self.file = None
+
+    def __len__(self):
+        return 8
+
+    def __getitem__(self, index):
+        self.file = self.file or object()
+        return self.transforms[0](torch.ones(self.size))
+
+
+class TestFixedData:
+    """These need no Lightning."""
+
+    @pytest.mark.parametrize("name", ["Augmented.size", "Dropout.p", "WeightedRandomSampler.num_samples"])
+    def test_an_assignment_within_the_loader_is_named(self, name):
+        dataset = Augmented()
+        loader = DataLoader(Subset(dataset, range(4)), sampler=WeightedRandomSampler([1] * 4, 4))
+        kind, attribute = name.split(".")
+        [part] = [one for one in (dataset, dataset.transforms[0], loader.sampler) if type(one).__name__ == kind]
+        with pytest.raises(StepError) as refusal, FixedData(loader).checking("on_train_start"):
+            setattr(part, attribute, 1)
+        assert_mentions(refusal.value, "on_train_start", name, "set_epoch")
+
+    def test_a_hook_may_read_examples_and_call_set_epoch(self):
+        class Growing(Augmented):
+            def set_epoch(self, epoch):
+                self.size = epoch
+
+        loader = DataLoader(Augmented() + Growing())
+        with FixedData(loader).checking("on_train_start"):
+            list(loader)
+            loader.dataset.datasets[1].set_epoch(2)
+
+
 @with_lightning
 @pytest.mark.usefixtures("unchecked_rows")
 class TestLikeTrainerFit:
@@ -152,9 +193,10 @@ class TestLikeTrainerFit:
         def resume(seat):
             return open_trial(*modules.CASES[case], seat=seat).load(4, checkpoint).train(steps).save_all()
 
-        (found, checkpoint, last), _ = run_shards(2, train)
+        (found, checkpoint, last), (other, *_) = run_shards(2, train)
         expected, _ = run_with_gloo(2, lambda: describe(*modules.fit(*modules.CASES[case], max_epochs=EPOCHS)))
         assert_like_lightning(found, expected)
+        assert list(other["curves"]) == ["training_step"]  # the server would average any other one
         assert_equal(run_shards(2, resume)[0], last)
 
     def test_steps_become_max_steps_and_may_end_within_an_epoch(self, modules):
@@ -253,6 +295,46 @@ class TestMetricsOfCheckpoints:
 
 @with_lightning
 @pytest.mark.usefixtures("unchecked_rows")
+class TestValidation:
+    @pytest.mark.parametrize(
+        ("trainer", "steps"),
+        [
+            ({}, 5),
+            ({"check_val_every_n_epoch": 2}, 10),
+            ({"val_check_interval": 1}, 1),
+            ({"val_check_interval": 2}, 5),
+            ({"val_check_interval": 7, "check_val_every_n_epoch": None}, 7),
+            ({"val_check_interval": 7, "limit_val_batches": 0}, None),
+        ],
+    )
+    def test_the_server_learns_its_period(self, modules, trainer, steps):
+        trial = open_trial(modules.Classifier, modules.Points(), trainer)
+        assert trial.children[0].opened["validation_every"] == steps
+
+    def test_each_batch_is_progress_also_if_the_shards_have_other_numbers(self, modules):
+        class Uneven(modules.Points):
+            def train_dataloader(self):
+                return DataLoader(self.train_set, batch_size=8, sampler=DistributedSampler(self.train_set))
+
+            def val_dataloader(self):
+                return DataLoader(Subset(self.val_set, range(12 + 8 * self.trainer.global_rank)), batch_size=4)
+
+        def train(seat):
+            events = []
+            announce = seat.announce
+            seat.announce = lambda call: (events.append(call["name"].split()[0]), announce(call))
+            shard = open_trial(modules.Classifier, Uneven(), {"use_distributed_sampler": False}, seat=seat)
+            progress.listener = lambda: events.append("progress")  # only in this fork
+            shard.train(BATCHES[2])
+            return events.count("progress"), list(itertools.pairwise(events)).count(("progress", "barrier"))
+
+        first, second = run_shards(2, train)
+        assert (first[0], second[0]) == (3, 5)
+        assert first[1] == 3
+
+
+@with_lightning
+@pytest.mark.usefixtures("unchecked_rows")
 class TestRefusals:
     def refuse(self, modules, *words, steps=0, trainer=None, **members):
         with pytest.raises(StepError) as refusal:
@@ -283,6 +365,33 @@ class TestRefusals:
         with pytest.raises(StepError, match="TensorDataset; give it DataLoader"):
             open_trial(modules.Classifier, data=modules.create_examples(8, seed=0))
 
+    def test_a_hook_that_chooses_other_batches(self, modules):
+        def reload(self, stage):
+            self.trainer.reload_dataloaders_every_n_epochs = 1
+
+        def shorten(self):
+            self.trainer.fit_loop.max_epochs = 1
+
+        def forget_loader(self):
+            self.trainer.fit_loop._combined_loader = None
+
+        def double(self):
+            dataset = self.trainer.train_dataloader.dataset
+            dataset.tensors = tuple(2 * tensor for tensor in dataset.tensors)
+
+        self.refuse(modules, "reload_dataloaders_every_n_epochs", "set_epoch", setup=reload)
+        self.refuse(modules, "max_epochs", "epochs=", on_fit_start=shorten)
+        self.refuse(modules, "new train_dataloader", steps=6, on_train_epoch_end=forget_loader)
+        for hook in ("on_fit_start", "on_train_start", "on_train_epoch_start", "on_train_epoch_end"):
+            self.refuse(modules, hook, "TensorDataset.tensors", steps=5, **{hook: double})
+
+    def test_callbacks_get_the_exception_of_a_step(self, modules, capsys):
+        callback = modules.L.pytorch.callbacks.LambdaCallback(on_exception=lambda *given: print(repr(given[-1])))
+        create = type("Changed", (modules.Gan,), {"on_train_epoch_end": lambda _: 1 / 0})
+        with pytest.raises(ZeroDivisionError):
+            open_trial(create, trainer={"callbacks": [callback]}).train(5)
+        assert capsys.readouterr().out.count("ZeroDivisionError") == 1
+
     def test_a_module_that_ends_its_epoch_or_its_training(self, modules):
         self.refuse(modules, "returns -1", on_train_batch_start=lambda *_: -1)
         self.refuse(
@@ -291,22 +400,29 @@ class TestRefusals:
 
 
 @with_lightning
+@pytest.mark.needs("pandas")
 class TestProgram:
-    def test_a_killed_trial_has_the_weights_and_the_metrics_of_trainer_fit(self, modules):
-        callbacks = [modules.Average(), modules.Killing(os.path.abspath("kill"), batch=6)]
+    def test_a_killed_trial_has_the_weights_and_the_metrics_of_ddp(self, modules):
+        callbacks = [modules.Average(), modules.Killing(os.path.abspath("kill"), batch=4)]
         keywords = {"callbacks": callbacks, "gradient_clip_val": 0.3}
-        expected, curves = modules.fit(modules.Classifier, modules.Points(), keywords, max_epochs=EPOCHS)
+        expected, _ = run_with_gloo(
+            2, lambda: describe(*modules.fit(modules.Classifier, modules.Points(), keywords, max_epochs=EPOCHS))
+        )
 
         os.mkdir("kill")
-        settings = {"seed": 0, "checkpoint": {"every": 3}, "goal": {"val/loss": "minimize"}, "devices": "cpu:1"}
-        trial = divco.run(modules.Points(), step=modules.Classifier, trainer=keywords, epochs=EPOCHS, **settings)[0]
+        settings = {"seed": 0, "shards": {"data": 2}, "report_every": 1, "goal": {"val/loss": "minimize"}}
+        trial = divco.run(
+            modules.Points(), step=modules.Classifier, trainer=keywords, epochs=EPOCHS, devices="cpu:1", **settings
+        )[0]
         assert not os.path.exists("kill")
         assert not trial.inexact
-        for name in ("val/loss", "val/BinaryAUROC"):
-            assert trial.metrics[name] == curves[name][-1]
+        history = trial.history().query("step > 0")
+        assert history["loss_train_loss_step"].tolist() == expected["curves"]["train_loss_step"]
+        for name in ("val/loss", "val/largest", "val/BinaryAUROC"):
+            assert history[name].dropna().tolist() == expected["curves"][name]  # a checkpoint after each epoch
 
         with warnings.catch_warnings():
             warnings.filterwarnings("error", module=__name__)
-            module = trial.load(at_step=EPOCHS * BATCHES[1])
+            module = trial.load(at_step=EPOCHS * BATCHES[2])
         assert (type(module).__name__, module._trainer) == ("Classifier", None)
-        assert_equal(module.state_dict(), expected.state_dict())
+        assert_equal(dict(module.state_dict()), expected["weights"])

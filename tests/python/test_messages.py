@@ -39,6 +39,17 @@ def test_a_new_child_names_the_message_that_creates_a_role(name, needed):
     assert_needs(ask(Worker(), name), needed)
 
 
+def test_a_sign_of_progress_is_no_answer_and_waits_for_the_server():
+    server, child = socket.socketpair()
+    with server, child, server.makefile() as replies:
+        server.sendall(b"\n")
+        server.shutdown(socket.SHUT_WR)
+        channel.report_progress(child)
+        assert json.loads(replies.readline())["is_progress"]
+        assert child.recv(1) == b""
+    assert not ask(Worker(), "name_row")["is_progress"]
+
+
 def test_a_role_names_the_message_that_must_come_first():
     worker = Trial(ordinary_steps.Logs).worker
     assert_needs(ask(worker, "apply", unreached=[], rates={}, decays=None, shares=False, changes=[]), "compute")

@@ -32,6 +32,9 @@ internal sealed record SweepFile(
     /// <summary>The most passes through its networks that a sample of one of the sweep's steps takes. Null until a child has counted them.</summary>
     public int? SamplePasses { get; init; }
 
+    /// <summary>Steps between two validations that are part of the first trial's training. Null if it has none, and until a child has opened it.</summary>
+    public int? ValidationEvery { get; init; }
+
     /// <summary>A sample of the own Dataset of the sweep's step. Null if it has none, and until a child has read it.</summary>
     public DataSurvey? DatasetSurvey { get; init; }
 

@@ -8,6 +8,9 @@ public sealed class ChildMonitor
     private readonly ConcurrentDictionary<ForkedProcess, ChildRequest> _unanswered = [];
     private readonly ConcurrentDictionary<ForkedProcess, int> _ids = [];
 
+    /// <summary>Called when a child reports progress within a request, as after a batch of a validation.</summary>
+    public Action Progressed { get; init; } = () => { };
+
     /// <summary>Each child leads a session, which has its loaders.</summary>
     public IEnumerable<int> ProcessIds => _ids.Values;
 

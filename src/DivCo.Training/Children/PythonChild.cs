@@ -137,12 +137,7 @@ internal sealed class PythonChild : IDisposable
         try
         {
             Send(request);
-            while (waiting is not null && !_process.Channel.Poll(_pollPeriod))
-            {
-                waiting();
-            }
-
-            answer = UntrustedJson.Parse<Reply<T>>(_process.Channel.Receive(), ChildRequest.Json);
+            answer = Receive<T>(waiting);
         }
         catch (InvalidDataException e)
         {
@@ -200,11 +195,37 @@ internal sealed class PythonChild : IDisposable
             ? answer.Result
             : throw Reject($"it calls a collective in {request.MessageName}");
 
+    /// <summary>Returns the next reply that is more than a sign of progress.</summary>
+    private Reply<T> Receive<T>(Action? waiting)
+        where T : class
+    {
+        while (true)
+        {
+            while (waiting is not null && !_process.Channel.Poll(_pollPeriod))
+            {
+                waiting();
+            }
+
+            var reply = UntrustedJson.Parse<Reply<T>>(_process.Channel.Receive(), ChildRequest.Json);
+            if (!reply.IsProgress)
+            {
+                return reply;
+            }
+
+            ComputeCounter.Add();
+            _monitor?.Progressed();
+            waiting?.Invoke();
+            Resume();
+        }
+    }
+
+    private void Resume() => _process.Channel.Send("\n"u8, []);
+
     private void Send(ChildRequest request)
     {
         if (_isInCollective)
         {
-            _process.Channel.Send("\n"u8, []);
+            Resume();
             return;
         }
 

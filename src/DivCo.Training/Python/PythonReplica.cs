@@ -68,6 +68,9 @@ public sealed class PythonReplica : Replica
     /// <inheritdoc cref="PythonStepData.Loader"/>
     public LoaderSpec? Loader => PythonStepLoader.Describe(Config.Spec, _state.Definition.Rows);
 
+    /// <inheritdoc cref="PythonStepDefinition.ValidationEvery"/>
+    public int? ValidationEvery => _state.Definition.ValidationEvery;
+
     public override long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
 
     /// <remarks>Each run creates the untrained state of an iteration's shards anew.</remarks>

@@ -39,7 +39,8 @@ public static class PythonStepInputs
         {
             var survey = PythonStepData.CheckRows(step, config, limit);
             var loader = PythonStepLoader.Describe(config.Spec, step.Definition.Rows);
-            checkedData(new(survey, PythonStepData.CheckRanges(step, dataset: null), loader));
+            var warnings = PythonStepData.CheckRanges(step, dataset: null);
+            checkedData(new(survey, warnings, loader) { ValidationEvery = step.Definition.ValidationEvery });
         }
 
         return Observe(step, config, ListOfTrial(step, withWeights: false));

@@ -64,6 +64,21 @@ public sealed class CheckpointStepsTests
     }
 
     [Theory]
+    [InlineData(7, 7)]
+    [InlineData(30_000, 200)]
+    public void Each_validation_of_a_training_gets_a_checkpoint_unless_trials_are_compared_earlier(int every, int compared)
+    {
+        var spec = new SweepSpec { Trial = new() { Steps = 2000 } };
+        Assert.Equal(every, CheckpointSteps.Choose(spec, validationEvery: every));
+
+        spec.EarlyTerminate = new() { Patience = 3 };
+        Assert.Equal(every, CheckpointSteps.Choose(spec, validationEvery: every));
+
+        spec.EarlyTerminate = new();
+        Assert.Equal(compared, CheckpointSteps.Choose(spec, validationEvery: every));
+    }
+
+    [Theory]
     [InlineData(2000, 200)]
     [InlineData(100_000, 1000)]
     public void Early_stopping_gets_its_first_comparison_in_time(int steps, int expected) =>

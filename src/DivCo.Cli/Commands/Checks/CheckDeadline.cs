@@ -14,7 +14,7 @@ internal sealed class CheckDeadline : IDisposable
     private static readonly TimeSpan _grace = TimeSpan.FromSeconds(5);
 
     private readonly TimeSpan _limit;
-    private readonly CancellationTokenSource _expiry;
+    private readonly CancellationTokenSource _expiry = new();
     private readonly CancellationTokenSource _kill;
 
     /// <param name="kill">Kills the child earlier.</param>
@@ -22,13 +22,13 @@ internal sealed class CheckDeadline : IDisposable
     {
         var minutes = StallFactor * ServerCommand.Configure([]).Settings.StallMinutes;
         _limit = TimeSpan.FromMinutes(Math.Max(LeastMinutes, minutes));
-        _expiry = new(_limit);
+        Monitor = new() { Progressed = Restart };
         _expiry.Token.Register(Monitor.Interrupt);
         _kill = CancellationTokenSource.CreateLinkedTokenSource(kill);
-        _kill.CancelAfter(_limit + _grace);
+        Restart();
     }
 
-    public ChildMonitor Monitor { get; } = new();
+    public ChildMonitor Monitor { get; }
 
     public CancellationToken Kill => _kill.Token;
 
@@ -43,5 +43,11 @@ internal sealed class CheckDeadline : IDisposable
     {
         _expiry.Dispose();
         _kill.Dispose();
+    }
+
+    private void Restart()
+    {
+        _expiry.CancelAfter(_limit);
+        _kill.CancelAfter(_limit + _grace);
     }
 }

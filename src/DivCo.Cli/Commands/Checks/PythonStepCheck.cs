@@ -174,6 +174,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             file = LoaderCheck.Apply(file, trial, data.Loader);
             file = file with { DatasetSurvey = file.DatasetSurvey ?? data.Survey };
+            file = file with { ValidationEvery = file.ValidationEvery ?? data.ValidationEvery };
             file = file.With([], data.Warnings.Select(warning => new Violation(field, warning)));
         }
     }
@@ -316,6 +317,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
             file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
             file = file with { SamplePasses = Math.Max(file.SamplePasses ?? 0, rehearsal.Passes) };
+            file = file with { ValidationEvery = file.ValidationEvery ?? rehearsal.ValidationEvery };
             file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal, isUnnamed);
             return file.With(
                 CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics)
@@ -398,6 +400,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             [.. samples.Metrics, .. losses],
             survey,
             samples.Passes ?? CheckpointSteps.AssumedPasses,
+            replica.ValidationEvery,
             replica.HasSampler,
             replica.Loader,
             observations,
@@ -431,6 +434,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         IReadOnlyList<string> Metrics,
         DataSurvey? Survey,
         int Passes,
+        int? ValidationEvery,
         bool HasSampler,
         LoaderSpec? Loader,
         StepObservations Observations,

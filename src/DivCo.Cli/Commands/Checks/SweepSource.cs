@@ -119,6 +119,7 @@ internal sealed record SweepSource(
     )
     {
         var passes = file.SamplePasses;
+        var validationEvery = file.ValidationEvery;
 
         // GPUs differ too much in speed for an estimate.
         if (trainsHere && Proposal is { HasGpus: true } && file.Suggestions.ContainsKey("steps"))
@@ -131,7 +132,7 @@ internal sealed record SweepSource(
         var chosen = file.Suggestions.Select(field => $"{field.Key}={field.Value}").ToList();
         if (CheckpointSteps.DependOnStep(spec))
         {
-            spec = CheckpointSteps.Fill(spec, CheckpointSteps.Choose(spec, passes));
+            spec = CheckpointSteps.Fill(spec, CheckpointSteps.Choose(spec, passes, validationEvery));
             chosen.Add($"{CheckpointSteps.Path}={spec.Trial.Checkpoint.Every}");
         }
 
@@ -172,10 +173,10 @@ internal sealed record SweepSource(
 
         var keepsPeriod =
             old.Call.LeavesOpen($"trial.{CheckpointSteps.Path}") && spec.Trial?.Evaluation is not { HasEvery: true };
-        return CheckpointSteps.Fill(
-            spec,
-            keepsPeriod ? earlier.Trial.Checkpoint?.Every : CheckpointSteps.Choose(spec, file.SamplePasses)
-        );
+        var every = keepsPeriod
+            ? earlier.Trial.Checkpoint?.Every
+            : CheckpointSteps.Choose(spec, file.SamplePasses, file.ValidationEvery);
+        return CheckpointSteps.Fill(spec, every);
     }
 
     private static SweepDraft ReadDraft(string source, ParseResult arguments) =>

@@ -16,7 +16,11 @@ internal sealed record Reply<TAnswer>(
     CollectiveCall? Collective,
     IReadOnlyList<string> Remarks
 )
-    where TAnswer : class;
+    where TAnswer : class
+{
+    /// <summary>True if the line only shows that a long request advances. The child then waits for one byte, and replies again.</summary>
+    public bool IsProgress { get; init; }
+}
 
 /// <summary>The fields of a <see cref="ChildException"/>, as a child reports them.</summary>
 internal sealed record ChildError(ChildFault Kind, string Message, bool IsMissing, bool IsBadRow, bool NeedsShards);

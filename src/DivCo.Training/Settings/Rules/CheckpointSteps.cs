@@ -60,21 +60,23 @@ public static class CheckpointSteps
     /// <summary>Returns the steps between two checkpoints for all trials of a sweep.</summary>
     /// <param name="given">A spec in which <c>checkpoint.every</c> has no value yet.</param>
     /// <param name="passes">How often one sample passes through the networks. Null if that wasn't counted.</param>
-    public static int Choose(SweepSpec given, int? passes = null)
+    /// <param name="validationEvery">Steps between the validations that are part of the training. Each then gets a checkpoint.</param>
+    public static int Choose(SweepSpec given, int? passes = null, int? validationEvery = null)
     {
         passes ??= TrainingWay.Of(given).PassesPerSample;
         var space = new FieldValues(new(given) { Trial = given.Trial ?? new() });
         var cost = space.Corners.Max(trial => EstimateCost(trial, passes.Value));
-        var every = (int)Math.Clamp(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding, Most);
+        var affordable = Math.Max(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding);
+        var every = (int)Math.Clamp(validationEvery ?? affordable, 1, Most);
 
         // Stopping bad trials saves more time than their samples take.
         if (StoppingRules.ComparesTrials(given))
         {
             var rung = Curves.GetMinSteps(given.EarlyTerminate, space.Corners.Min(trial => trial.Steps));
-            every = Math.Clamp(rung / RungRounding * RungRounding, RungRounding, every);
+            every = Math.Min(every, Math.Max(rung / RungRounding * RungRounding, RungRounding));
         }
 
-        if (given.EarlyTerminate is { HasPatience: true })
+        if (given.EarlyTerminate is { HasPatience: true } && validationEvery is null)
         {
             var usual = every;
             every = Math.Clamp(space.Corners.Min(trial => ChooseForPatience(trial, usual)), 1, Most);

@@ -77,9 +77,11 @@ def run_child(socket: int) -> None:
             "or name another Python with DIVCO_PYTHON or divco serve --python",
         )
     else:
+        from divco._core import progress
         from divco._core.placement import ignore_gpu_numbers, keep_visible_gpus
 
         ignore_gpu_numbers()
+        progress.listener = functools.partial(channel.report_progress, connection)
         worker = create_worker(functools.partial(channel.announce, connection))
         with keep_visible_gpus(report_ignored_gpus):
             channel.serve(connection, worker, worker.explain)

@@ -275,6 +275,7 @@ class Worker(messages.Child):
             "rows": described_rows,
             "ranges": construction.read_ranges(module),
             "dataloader_workers": dataloader_workers or 0,
+            "validation_every": module.validation_every if isinstance(module, LightningStep) else None,
             "versions": versions,
             "libraries": construction.list_libraries(versions, source.list_libraries()),
         }

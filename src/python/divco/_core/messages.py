@@ -104,6 +104,7 @@ class Reply(TypedDict):
     error: ChildError | None
     collective: CollectiveCall | None
     remarks: list[str]
+    is_progress: bool
 
 
 class RecordedMessage(TypedDict):
@@ -581,6 +582,7 @@ class PythonStepDefinition(TypedDict):
     libraries: dict[str, str]
     ranges: dict[str, list[float]]
     dataloader_workers: int
+    validation_every: int | None
 
 
 class SetupRole(Protocol):

@@ -39,7 +39,7 @@ DUMMY_LOGGER = "dummy"
 
 _DEVICES = 'choose the devices with divco.run(devices=), and their number in a trial with shards={"data": N}'
 _LENGTH = "give divco.run either epochs= or steps=, which counts batches"
-_REPLACEMENTS = {
+REPLACEMENTS = {
     "accelerator": _DEVICES,
     "benchmark": "divco chooses kernels that give equal bits, unless you set exact=False",
     "detect_anomaly": "divco looks for the cause of a NaN by itself",
@@ -60,6 +60,7 @@ _REPLACEMENTS = {
     "reload_dataloaders_every_n_epochs": "give the Dataset or its sampler a method set_epoch",
     "strategy": f"each shard has the whole model, so use one of {', '.join(FINDS_UNUSED_PARAMETERS)}",
 }
+"""What to do instead of each argument of the Trainer that divco refuses."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -114,8 +115,8 @@ def _refuse(name: str, value: object) -> str:
     start = f"trainer: divco can't follow {name}={value!r:.60}"
     if name == "val_check_interval":
         return f"{start}; give a number of batches, or a share of an epoch"
-    if name in _REPLACEMENTS:
-        return f"{start}; remove it: {_REPLACEMENTS[name]}"
+    if name in REPLACEMENTS:
+        return f"{start}; remove it: {REPLACEMENTS[name]}"
     if similar := difflib.get_close_matches(str(name), _PASSED_ON, n=1, cutoff=0.85):
         return f"{start}; did you mean {similar[0]}?"
     return f"{start}; remove it, and use only {', '.join(_PASSED_ON)}"

@@ -3,10 +3,13 @@
 Lightning creates an object for each logged name when it first sees that name. A checkpoint can only hold data.
 """
 
+import contextlib
 import dataclasses
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
+from unittest import mock
 
+import torch
 from torch import Tensor
 
 from divco._core.errors import StepError
@@ -37,9 +40,44 @@ def unpack(lightning: Any, packed: Packed, results: Any, trainer: Any) -> None:
         vars(result).update(entry["state"])
 
 
-def list_step_names(results: Any) -> Iterable[str]:
-    """Returns the names under which a collection logs the values of single batches."""
-    return [results._forked_name(one, on_step=True)[1] for one in results.values() if one.meta.on_step]
+@contextlib.contextmanager
+def collecting_curves(trainer: Any, logger: Any) -> Iterator[dict[str, Any]]:
+    """Yields a dictionary that has a block's curves afterwards. Each training batch logs, and no validation batch does.
+
+    The server averages a curve over the shards that have it. Lightning's loggers only listen to rank 0, so the other
+    shards only have their loss.
+
+    Args:
+        logger: The result of `create_logger`, or None.
+    """
+    curves: dict[str, Any] = {}
+    logged: dict[str, Any] = {}
+    connector = trainer._logger_connector
+    backward = trainer.strategy.backward
+
+    def note_loss(loss: Tensor, *arguments: Any, **keywords: Any) -> Tensor:
+        if "training_step" not in curves:
+            curves["training_step"] = loss.detach() * trainer.accumulate_grad_batches
+        return backward(loss, *arguments, **keywords)
+
+    def note_metrics(metrics: Mapping[str, Tensor], step: int | None = None) -> None:
+        if step is None:  # only validation batches have a counter of their own
+            logged.update(metrics)
+
+    def note_batch() -> None:
+        logged.update(connector.metrics["log"])
+
+    with (
+        mock.patch.object(trainer.strategy, "backward", note_loss),
+        mock.patch.object(connector, "log_metrics", note_metrics),
+        mock.patch.object(connector, "update_train_step_metrics", note_batch),
+    ):
+        yield curves
+    if logger is not None:
+        logged |= {name: _keep_digits(value) for name, value in logger.received.items()}
+        logger.received.clear()
+    if trainer.is_global_zero:
+        curves |= logged
 
 
 def create_logger(lightning: Any, folder: str, is_dummy: bool) -> Any:
@@ -87,6 +125,11 @@ def _pack_result(key: str, result: Any) -> dict[str, Any]:
         "sync": {"_should": sync.should, "rank_zero_only": sync.rank_zero_only, "_op": sync.op},
         "state": {name: _detach(value) for name, value in state.items()},
     }
+
+
+def _keep_digits(value: object) -> object:
+    """An iteration's plain numbers are rounded to float32."""
+    return torch.tensor(value, dtype=torch.float64, device="cpu") if isinstance(value, (int, float)) else value
 
 
 def _detach(value: object) -> object:

@@ -7,6 +7,7 @@ from typing import Any
 from torch.utils.data import DataLoader, RandomSampler, SequentialSampler
 
 from divco._core.errors import StepError
+from divco._lightning.fit import REPLACEMENTS
 
 _SEARCH = "search that value with divco.run(parameters=)"
 _CALLBACKS = {
@@ -30,6 +31,25 @@ LOGGER_ADVICE = (
     'the logger of a trial only takes numbers. To let it drop all else, give divco.run trainer={"logger": "dummy"}'
 )
 _LOGGER_EXTRAS = frozenset({"experiment", "log_audio", "log_image", "log_table", "log_text", "log_video", "watch"})
+_LIMITS = (
+    "limit_train_batches",
+    "max_epochs",
+    "max_steps",
+    "overfit_batches",
+    "reload_dataloaders_every_n_epochs",
+)
+
+
+def read_limits(trainer: Any) -> dict[str, object]:
+    """Returns the Trainer's attributes that choose the batches. divco does that instead of Lightning's loops."""
+    return {name: getattr(trainer, name) for name in _LIMITS}
+
+
+def check_limits(trainer: Any, before: dict[str, object]) -> None:
+    """Raises StepError if a hook has changed one of `read_limits`."""
+    for name, value in read_limits(trainer).items():
+        if repr(value) != repr(before[name]):  # 1 is one batch, and 1.0 all
+            raise StepError(f"a hook sets trainer.{name} to {value!r:.60}; remove that: {REPLACEMENTS[name]}")
 
 
 def check_module(lightning: Any, module: Any) -> None:

@@ -6,18 +6,22 @@ Lightning's loops call all hooks, optimizers and schedulers, and also run the va
 
 import contextlib
 import dataclasses
+import itertools
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 from unittest import mock
 
+import torch
 from torch import Tensor, distributed, nn
 from torch.utils.data import DataLoader
 
+from divco._core import progress
 from divco._core.batch import Batch
 from divco._core.errors import StepError
 from divco._lightning import logs, refusals
 from divco._lightning.fit import Fit, find_package
+from divco._lightning.fixed_data import SET_EPOCH_ADVICE, FixedData
 from divco._lightning.trainer import connect, create_trainer
 from divco.data import Data
 from divco.steps import iteration
@@ -53,6 +57,7 @@ class LightningStep(nn.Module):
         logged: The sums of `self.log`, for the training and for the validation.
         validated: The metrics of the latest step's validation. None if that step had none.
         is_in_trial: True in a worker that trains. Elsewhere, the code or the data may be newer than `validated`.
+        validation_every: The steps between two validations. None if there are none, and until `start`.
     """
 
     def __init__(self, lightning: Any, module: Any, fit: Fit, data: Data | None, length: Length, device: str):
@@ -63,11 +68,14 @@ class LightningStep(nn.Module):
         self.logged: tuple[logs.Packed, logs.Packed] = ((), ())
         self.validated: dict[str, Tensor] | None = None
         self.is_in_trial = False
+        self.validation_every: int | None = None
         self._lightning = lightning
         self._length = length
         self._data = data or Data(None)
         self._has_data = False
         self._logger = self.trainer.logger
+        self._fixed_data = FixedData(loader=None)
+        self._common_batches: list[int] = []
 
         fit_loop = self.trainer.fit_loop
         fit_loop.setup_data = self._open_training_loader
@@ -86,6 +94,7 @@ class LightningStep(nn.Module):
         self._lightning.trainer.call._call_setup_hook(self.trainer)
         self._open_training_loader()
         self._has_data = True
+        self._fixed_data = FixedData(self.trainer.train_dataloader)
 
         validation = None
         if self.trainer.enable_validation:
@@ -99,9 +108,13 @@ class LightningStep(nn.Module):
         if not self._has_data:
             self._configure_without_data()
             return
-        self._lightning.trainer.call._call_configure_model(self.trainer)
-        self.trainer.strategy.setup(self.trainer)
-        self._call_hooks("on_fit_start")
+        # Lightning would only ask the datamodule for its loaders after these hooks.
+        with self._fixed_data.checking(
+            "configure_model, configure_optimizers or on_fit_start", self.trainer.datamodule
+        ):
+            self._lightning.trainer.call._call_configure_model(self.trainer)
+            self.trainer.strategy.setup(self.trainer)
+            self._call_hooks("on_fit_start")
 
     def start(self) -> None:
         """Runs the sanity check and `on_train_start`. Each new worker repeats them before it loads a state.
@@ -115,27 +128,34 @@ class LightningStep(nn.Module):
             self.module.zero_grad()
             if trainer.enable_validation:
                 self._validation_loop.setup_data()
+                self._common_batches = self._count_common_batches()
+                self.validation_every = self._count_steps_between_validations()
             trainer._run_sanity_check()
             trainer.fit_loop.reset()
-            trainer.fit_loop.on_run_start()
+            with self._fixed_data.checking("on_train_start"):
+                trainer.fit_loop.on_run_start()
         if not trainer.enable_validation:
             vars(self)["measure"] = None
 
     @iteration
     def training_step(self, batch: Any, step: int, epoch: int, batch_idx: int, is_last_batch: bool) -> dict[str, Any]:
-        """Returns the loss of the first backward pass, and all that the step has logged."""
+        """Returns the loss of the first backward pass. Shard 0 adds all that Lightning's logger would get."""
         self._check_position(batch_idx, is_last_batch)
         trainer = self.trainer
         fit_loop = trainer.fit_loop
         remaining = self._length.count_steps(trainer.num_training_batches) - step - 1
-        with self._running(), self._collecting_curves() as curves:
+        is_past_end = remaining < 0  # only a check goes there, and expects errors
+        errors = contextlib.nullcontext() if is_past_end else self._calling_on_exception()
+        with errors, self._running(), logs.collecting_curves(trainer, self._logger) as curves:
             self._move_to(epoch, batch_idx)
             if batch_idx == 0:
-                fit_loop.on_advance_start()
+                with self._fixed_data.checking("on_train_epoch_start"):
+                    fit_loop.on_advance_start()
                 fit_loop.epoch_loop.reset()
             self._train_batch(_Fetcher(self._convert_batch(batch), is_last_batch))
             if is_last_batch or remaining == 0:
-                fit_loop.on_advance_end()
+                with self._fixed_data.checking("on_train_epoch_end"):
+                    fit_loop.on_advance_end()
             if remaining == 0:
                 fit_loop.on_run_end()
                 self._call_hooks("on_fit_end")
@@ -150,7 +170,7 @@ class LightningStep(nn.Module):
     def measure(self, batch: Any, batch_idx: int) -> None:
         """Validates a checkpoint that lies between two of the Trainer's validations. divco undoes that afterwards."""
         loop = self._validation_loop
-        if self._reusable_metrics is not None or batch_idx >= loop.max_batches[0] * self.trainer.world_size:
+        if batch_idx >= loop.max_batches[0] * self.trainer.world_size:
             return
         with _being_alone():
             if batch_idx == 0:
@@ -162,15 +182,16 @@ class LightningStep(nn.Module):
 
     def reduce_measures(self, results: list[None]) -> dict[str, Tensor]:
         """Returns the validation's metrics. divco only reads the batches of the first loader."""
-        if self._reusable_metrics is not None:
-            return self._reusable_metrics
+        if self.reusable_metrics is not None:
+            return self.reusable_metrics
         loop = self._validation_loop
         with _being_alone():
             loop._store_dataloader_outputs()
             for number, loader in list(enumerate(self._list_validation_loaders()))[1:]:
                 limit = loop.max_batches[number] * self.trainer.world_size
-                for batch_idx, batch in zip(range(limit), loader):
+                for batch_idx, batch in enumerate(itertools.islice(loader, None if math.isinf(limit) else limit)):
                     loop._evaluation_step(batch, batch_idx, number, None)
+                    progress.report()
                 loop._store_dataloader_outputs()
             return _merge(loop.on_run_end())
 
@@ -185,7 +206,8 @@ class LightningStep(nn.Module):
         return [path for path in paths if path.startswith("module.") and not path.startswith(metrics)]
 
     @property
-    def _reusable_metrics(self) -> dict[str, Tensor] | None:
+    def reusable_metrics(self) -> dict[str, Tensor] | None:
+        """The metrics of the present weights, if the Trainer has just validated those. Otherwise None."""
         return self.validated if self.is_in_trial else None
 
     @property
@@ -206,6 +228,23 @@ class LightningStep(nn.Module):
             )
         return loaders
 
+    def _count_common_batches(self) -> list[int]:
+        """Returns the number of batches that all shards have in each validation loader. 0 if that's unknown."""
+        own = [0 if math.isinf(batches) else batches for batches in self._validation_loop.max_batches]
+        counts = torch.tensor(own, device=self.trainer.strategy.root_device)
+        distributed.all_reduce(counts, distributed.ReduceOp.MIN)
+        return counts.tolist()
+
+    def _count_steps_between_validations(self) -> int:
+        """Returns an epoch's steps if the validations within an epoch aren't evenly spaced."""
+        trainer = self.trainer
+        interval: int = trainer.val_check_batch
+        batches: int = trainer.num_training_batches
+        epochs: int | None = trainer.check_val_every_n_epoch
+        if epochs is None or (epochs == 1 and batches % interval == 0):
+            return interval
+        return epochs * batches
+
     def _prepare_data(self) -> None:
         """Each shard may run on another machine, so each calls the hook. They take turns, as they may share a disk."""
         call = self._lightning.trainer.call
@@ -221,8 +260,13 @@ class LightningStep(nn.Module):
         """Replaces the fit loop's `setup_data`, which would begin to read batches."""
         trainer = self.trainer
         fit_loop = trainer.fit_loop
+        refusals.check_limits(trainer, self._limits)
         if fit_loop._combined_loader is not None:
             return
+        if self._has_data:
+            raise StepError(
+                f"a hook asks for a new train_dataloader, but divco keeps the first one; {SET_EPOCH_ADVICE}"
+            )
         connector = self._lightning.trainer.connectors.data_connector
         stage = self._lightning.trainer.states.RunningStage.TRAINING
         given = connector._request_dataloader(fit_loop._data_source)
@@ -234,7 +278,8 @@ class LightningStep(nn.Module):
 
         interval = trainer.val_check_interval
         trainer.val_check_batch = interval if isinstance(interval, int) else max(1, int(batches * interval))
-        if trainer.val_check_batch > batches > 0 and trainer.check_val_every_n_epoch is not None:
+        is_never_due = trainer.val_check_batch > batches > 0 and trainer.check_val_every_n_epoch is not None
+        if is_never_due and trainer.limit_val_batches > 0:
             raise StepError(
                 f"trainer: val_check_interval is {interval}, but an epoch has {batches} batches; "
                 "lower it, or set check_val_every_n_epoch to None"
@@ -247,6 +292,7 @@ class LightningStep(nn.Module):
             epochs, rest = divmod(self._length.steps, batches)
             steps = epochs * math.ceil(batches / accumulation) + rest // accumulation
             self.trainer.fit_loop.epoch_loop.max_steps = steps
+        self._limits = refusals.read_limits(self.trainer)
 
     def _configure_without_data(self) -> None:
         """Calls the hooks that may create layers. The datamodule only loads its data if the module's `setup` fails."""
@@ -312,20 +358,22 @@ class LightningStep(nn.Module):
     def _train_batch(self, fetcher: _Fetcher) -> None:
         """Trains, and then validates if that's due."""
         epoch_loop = self.trainer.fit_loop.epoch_loop
-        run_validation = epoch_loop.val_loop.run
+        end_validation = epoch_loop.val_loop.on_run_end
 
-        def validate() -> None:
-            self.validated = _merge(run_validation())
+        def keep_metrics() -> None:
+            with self._fixed_data.checking("on_validation_epoch_end or on_validation_end"):
+                self.validated = _merge(end_validation())
 
         self.validated = None
         try:
-            epoch_loop.advance(fetcher)
+            with self._fixed_data.checking("training_step or a hook around it"):
+                epoch_loop.advance(fetcher)
         except StopIteration as error:
             raise StepError(
                 "on_train_batch_start returns -1, or the step raises StopIteration, but divco can't skip the rest of "
                 "an epoch; return None, and give the DataLoader a shorter sampler"
             ) from error
-        with mock.patch.object(epoch_loop.val_loop, "run", validate):
+        with mock.patch.object(epoch_loop.val_loop, "on_run_end", keep_metrics):
             epoch_loop.on_advance_end(fetcher)
 
     @contextlib.contextmanager
@@ -336,7 +384,9 @@ class LightningStep(nn.Module):
         collections = (trainer.fit_loop.epoch_loop._results, validation._results)
         for packed, results in zip(self.logged, collections):
             logs.unpack(self._lightning, packed, results, trainer)
-        yield
+        with self._reporting_progress():
+            yield
+        refusals.check_limits(trainer, self._limits)
         self.logged = (logs.pack(collections[0]), logs.pack(collections[1]))
         self.module._metric_attributes = None  # its keys are addresses
         trainer._last_val_time = 0.0
@@ -344,29 +394,31 @@ class LightningStep(nn.Module):
             validation._data_fetcher.teardown()
             validation._data_fetcher = None
 
+    def _reporting_progress(self) -> contextlib.AbstractContextManager[Any]:
+        """A validation is part of one step, but each of its batches counts as progress.
+
+        The shards also meet after each batch. Otherwise a fast worker would wait so long that it seems to hang.
+        """
+        validate_batch = self._validation_loop._evaluation_step
+
+        def validate_and_report(batch: Any, batch_idx: int, dataloader_idx: int, dataloader_iter: None) -> None:
+            validate_batch(batch, batch_idx, dataloader_idx, dataloader_iter)
+            progress.report()
+            if batch_idx < self._common_batches[dataloader_idx]:
+                self.trainer.strategy.barrier()
+
+        return mock.patch.object(self._validation_loop, "_evaluation_step", validate_and_report)
+
     @contextlib.contextmanager
-    def _collecting_curves(self) -> Iterator[dict[str, Any]]:
-        """Yields a dictionary that has a block's curves afterwards. Single validation batches have none."""
-        trainer = self.trainer
-        curves: dict[str, Any] = {}
-        logged = trainer._logger_connector._logged_metrics
-        before = dict(logged)
-        backward = trainer.strategy.backward
-
-        def note_loss(loss: Tensor, *arguments: Any, **keywords: Any) -> Tensor:
-            if "training_step" not in curves:
-                curves["training_step"] = loss.detach() * trainer.accumulate_grad_batches
-            return backward(loss, *arguments, **keywords)
-
-        with mock.patch.object(trainer.strategy, "backward", note_loss):
-            yield curves
-        hidden = set(logs.list_step_names(self._validation_loop._results))
-        curves |= {
-            name: value for name, value in logged.items() if value is not before.get(name) and name not in hidden
-        }
-        if self._logger is not None:
-            curves |= self._logger.received
-            self._logger.received.clear()
+    def _calling_on_exception(self) -> Iterator[None]:
+        call = self._lightning.trainer.call
+        try:
+            yield
+        except Exception as error:
+            call._call_callback_hooks(self.trainer, "on_exception", error)
+            if hasattr(self.trainer.datamodule, "on_exception"):
+                call._call_lightning_datamodule_hook(self.trainer, "on_exception", error)
+            raise
 
 
 def adapt(module: nn.Module, has_marks: bool, fit: Fit | None, data: object, length: Length, device: str) -> nn.Module:

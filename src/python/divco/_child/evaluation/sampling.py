@@ -36,6 +36,7 @@ from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, switches, tensors
 from divco._core.batch import FORM, Batch, Form, create_batch, create_number
 from divco._core.errors import ChangedError, CollateError, StepError, format_names, require
+from divco._lightning.step import LightningStep
 
 _PROBED_ROWS = 2
 _LONGEST_STRING = 10_000  # RowString.MaxLength
@@ -244,6 +245,9 @@ class Session(messages.SamplingRole):
     def measure_batch(
         self, *, rows_file: int, batch: messages.SampledRows, seed: int, number: int
     ) -> messages.Measures:
+        module = self._step.module
+        if isinstance(module, LightningStep) and module.reusable_metrics is not None:
+            return {"numbers": {}, "bad_places": {}}  # its Trainer has read these batches already
         with self._device.checking():
             parts = []
             for place, (part, size) in enumerate(self._read_measured(rows_file, batch)):

@@ -12,6 +12,7 @@ from divco._core.errors import AloneError, MissingError, RowError, StepError
 
 _MOST_FILES = 8
 _PIECE = 1 << 16
+_EMPTY: messages.Reply = {"result": None, "error": None, "collective": None, "remarks": [], "is_progress": False}
 
 
 def adopt(number: int) -> socket.socket:
@@ -36,7 +37,7 @@ def serve(connection: socket.socket, child: messages.Child, explain: Callable[[B
         request, files = received
         try:
             result = call(child, request["name"], request["fields"], dict(zip(request["files"], files)))
-            answer: messages.Reply = {"result": result, "error": None, "collective": None, "remarks": remarks.take()}
+            answer: messages.Reply = {**_EMPTY, "result": result, "remarks": remarks.take()}
         except BaseException as error:  # a step may call sys.exit
             answer = _describe(explain(error))
         finally:
@@ -47,9 +48,12 @@ def serve(connection: socket.socket, child: messages.Child, explain: Callable[[B
 
 def announce(connection: socket.socket, collective: messages.CollectiveCall) -> None:
     """Interrupts the answer to a request, until the server has run a collective."""
-    _send(connection, {"result": None, "error": None, "collective": collective, "remarks": []})
-    if not connection.recv(1):
-        raise SystemExit("the server has ended")
+    _send_and_wait(connection, {**_EMPTY, "collective": collective})
+
+
+def report_progress(connection: socket.socket) -> None:
+    """Interrupts the answer to a request, so that the server doesn't take it for a hang."""
+    _send_and_wait(connection, {**_EMPTY, "is_progress": True})
 
 
 def refuse(connection: socket.socket, reason: str) -> None:
@@ -60,7 +64,7 @@ def refuse(connection: socket.socket, reason: str) -> None:
 
 def _describe(error: StepError) -> messages.Reply:
     return {
-        "result": None,
+        **_EMPTY,
         "error": {
             "kind": error.kind,
             "message": str(error),
@@ -68,7 +72,6 @@ def _describe(error: StepError) -> messages.Reply:
             "is_bad_row": isinstance(error, RowError),
             "needs_shards": isinstance(error, AloneError),
         },
-        "collective": None,
         "remarks": remarks.take(),
     }
 
@@ -83,6 +86,12 @@ def _receive(connection: socket.socket) -> tuple[messages.Envelope, list[int]] |
         line += piece
         files += received
     return json.loads(line), files
+
+
+def _send_and_wait(connection: socket.socket, answer: messages.Reply) -> None:
+    _send(connection, answer)
+    if not connection.recv(1):
+        raise SystemExit("the server has ended")
 
 
 def _send(connection: socket.socket, answer: messages.Reply) -> None:
