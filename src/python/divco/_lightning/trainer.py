@@ -3,6 +3,7 @@
 import importlib
 import logging
 import os
+import warnings
 from collections.abc import Mapping
 from typing import Any
 
@@ -26,6 +27,8 @@ def create_trainer(lightning: Any, keywords: Mapping[str, Any], device: str) -> 
             find_unused_parameters=finds_unused,
             start_method="fork",  # the launcher never runs, but a notebook refuses the default one
         )
+    else:  # Lightning takes any process group for a sign of several ranks
+        warnings.filterwarnings("ignore", r"It is recommended to use `self\.log\(.*sync_dist=True")
     if keywords.get("logger") is not False:
         folder = os.fspath(keywords.get("default_root_dir") or ".")
         keywords["logger"] = logs.create_logger(lightning, folder, is_dummy=keywords.get("logger") == DUMMY_LOGGER)
