@@ -88,6 +88,7 @@ class Classifier(L.LightningModule):
         scores = [torchmetrics.AUROC("binary"), torchmetrics.F1Score("binary"), torchmetrics.Recall("binary")]
         self.scores = torchmetrics.MetricCollection(scores, prefix="val/")
         self.losses = []
+        self.batches = 0
 
     def training_step(self, batch):
         points, labels = batch
@@ -97,6 +98,7 @@ class Classifier(L.LightningModule):
         self.log("train_loss", loss, on_epoch=True)
         self.log("train_accuracy", self.accuracy, on_step=True, on_epoch=True)
         self.losses.append(loss.detach())
+        self.batches += 1
         return loss
 
     def on_train_epoch_end(self):

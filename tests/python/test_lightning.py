@@ -425,4 +425,5 @@ class TestProgram:
             warnings.filterwarnings("error", module=__name__)
             module = trial.load(at_step=EPOCHS * BATCHES[2])
         assert (type(module).__name__, module._trainer) == ("Classifier", None)
+        assert module.batches == EPOCHS * BATCHES[2]
         assert_equal(dict(module.state_dict()), expected["weights"])

@@ -2,6 +2,7 @@
 
 import contextlib
 import inspect
+import weakref
 from collections.abc import Iterator
 from typing import Any
 
@@ -22,12 +23,14 @@ class FixedData:
     """
 
     def __init__(self, loader: DataLoader[Any] | None):
-        self._parts = [] if loader is None else _list_parts(loader)
+        # A plain list would count as the step's state once a sampler within it changes.
+        self._parts = [] if loader is None else list(map(weakref.ref, _list_parts(loader)))
 
     @contextlib.contextmanager
     def checking(self, hooks: str, datamodule: object = None) -> Iterator[None]:
         """Raises StepError if a block assigns one of these attributes, or one of the datamodule."""
-        parts = self._parts if datamodule is None else [*self._parts, datamodule]
+        alive = [reference() for reference in self._parts]
+        parts = [part for part in [*alive, datamodule] if part is not None]
         copies = [dict(vars(part)) for part in parts]
         yield
         for part, before in zip(parts, copies):
@@ -62,4 +65,5 @@ def _is_part(value: object) -> bool:
     if not (is_transform or isinstance(value, (Dataset, Sampler))):
         return False
     is_lightning_module = hasattr(type(value), "training_step")
-    return hasattr(value, "__dict__") and not hasattr(value, "set_epoch") and not is_lightning_module
+    is_watchable = hasattr(value, "__dict__") and hasattr(value, "__weakref__")
+    return is_watchable and not hasattr(value, "set_epoch") and not is_lightning_module
