@@ -69,6 +69,19 @@ class Strided(Sampler):
         return iter(torch.randperm(self.count)[self.rank :: self.world_size].tolist())
 
 
+class Offset(Sampler):
+    """Keeps its rank in a way that divco doesn't know."""
+
+    def __init__(self, count, rank, world_size):
+        self.indexes = range(rank, count, world_size)
+
+    def __len__(self):
+        return len(self.indexes)
+
+    def __iter__(self):
+        return iter(self.indexes)
+
+
 class Step(nn.Module):
     def __init__(self, data):
         super().__init__()
@@ -188,6 +201,18 @@ class TestRanks:
         with open_data(DataLoader(range(12), 3, sampler=Strided(12, rank=0, world_size=2))) as dataset:
             assert sorted(torch.cat(read(dataset, 4)).tolist()) == list(range(12))
 
+    @pytest.mark.parametrize(
+        ("create", "is_known"),
+        [
+            (lambda rank: DataLoader(range(8), sampler=Strided(8, rank, 2)), True),
+            (lambda rank: DataLoader(range(8), sampler=Offset(8, rank, 2)), False),
+            (lambda rank: divco.Data(range(8), DataLoader(range(8), sampler=Offset(8, rank, 2))), False),
+        ],
+    )
+    def test_the_server_can_tell_if_a_sampler_hides_its_rank(self, create, is_known):
+        first, second = (Rows(create(rank), loaders=0, may_fork=False).checksum_drawn() for rank in range(2))
+        assert (first == second) == is_known
+
     def test_ranks_with_unequal_numbers_of_batches_are_refused(self):
         with pytest.raises(StepError) as refusal:
             Rows(DataLoader(range(7), 3, sampler=Strided(7, rank=0, world_size=2)), loaders=0)
@@ -254,6 +279,20 @@ class TestOptions:
         assert data_loader.describe(loader.batch_sampler, 2) == expected
         assert data_loader.describe([[0, 1, 2], [3]], 3)["epoch_rows"] == 6
         assert data_loader.describe(iter([[0]]), 1)["epoch_rows"] is None
+
+    @pytest.mark.parametrize(
+        ("source", "count", "may_fork", "expected"),
+        [
+            (DataLoader(X), 3, None, (0, False)),
+            (divco.Data(DataLoader(X, num_workers=1)), 3, None, (1, True)),
+            (DataLoader(X, num_workers=1), 0, None, (0, True)),
+            (DataLoader(X, num_workers=1), 1, False, (0, False)),
+            (DataLoader(X), 3, True, (3, True)),
+            (X, 3, None, (3, True)),
+        ],
+    )
+    def test_num_workers_decides_about_forks_unless_the_sweep_does(self, source, count, may_fork, expected):
+        assert data_loader.choose_workers(source, count, may_fork) == expected
 
     def test_checks_cover_all_rows_of_a_plain_loader(self):
         rows = Rows(DataLoader(range(1000)), loaders=0)

@@ -1,14 +1,19 @@
 """A script keeps its main(). The reference is that script with its own two loops, which no checkpoint interrupts."""
 
 import argparse
+import contextlib
 import copy
 import dataclasses
 import functools
 import logging
+import os
+import pathlib
+import signal
 import types
 
 import divco
 import forked_shards
+import numpy
 import pytest
 import torch
 from assertions import assert_equal, assert_mentions
@@ -24,6 +29,7 @@ from torch.utils.data import DataLoader, DistributedSampler, TensorDataset
 
 X = torch.linspace(-2, 2, 48).view(12, 4)
 POINTS = TensorDataset(X, X.sin())
+HELD_OUT = TensorDataset(X[:7] / 2, X[:7].cos())
 STEPS = 6
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
@@ -44,15 +50,22 @@ class Solver(nn.Module):
         super().__init__()
         self.net = nn.Sequential(nn.Linear(4, 4), nn.Dropout())
 
-    def train(self, loaders):
-        raise AssertionError("this is the training loop")
+    def train(self, verbose=False):
+        """This is a script's main, although it has the signature of the method that sets the mode."""
+        return divco.Loop(lambda batch: self)
 
 
-def script(lr=0.1, is_distributed=False, create=divco.Loop):
+def die_if_asked():
+    with contextlib.suppress(FileNotFoundError):
+        os.remove("kill")
+        os.kill(os.getpid(), signal.SIGKILL)
+
+
+def script(lr=0.1, n=2, is_distributed=False, create=divco.Loop):
     """Has each kind of variable. All of them change the weights of `model`."""
     if is_distributed and not distributed.is_initialized():
         distributed.init_process_group("gloo")
-    loader = DataLoader(POINTS, 2, sampler=DistributedSampler(POINTS)) if is_distributed else DataLoader(POINTS, 4)
+    loader = DataLoader(POINTS, n, sampler=DistributedSampler(POINTS)) if is_distributed else DataLoader(POINTS, 4)
     model = nn.Sequential(nn.Linear(4, 4), nn.Dropout(0.2))
     wrapped = DistributedDataParallel(model) if is_distributed else model
     teachers = {"all": [Counting(4, 4).requires_grad_(False)]}
@@ -80,6 +93,8 @@ def script(lr=0.1, is_distributed=False, create=divco.Loop):
         optimizer.zero_grad()
         loss.backward()
         optimizer.step()
+        if step == 3:
+            die_if_asked()
         follow()
         last = loss.item() / 100
         trainer.losses.append(last)
@@ -91,10 +106,15 @@ def script(lr=0.1, is_distributed=False, create=divco.Loop):
         return loss
 
     def validate(batch):
-        return {"updates": parameters, "weight": trainer.ema[0].weight.sum()}
+        x, y = batch
+        return {"updates": parameters, "weight": trainer.ema[0].weight.sum(), "error": (model(x) - y).abs().mean()}
+
+    def sample(batch):
+        x, _ = batch
+        return {"target": model(x)}
 
     if create is divco.Loop:
-        return divco.Loop(train, loader, validate=validate)
+        return divco.Loop(train, loader, validate=validate, validation_data=DataLoader(HELD_OUT, 4), sample=sample)
     create(train, loader)
     return [model[0].weight.detach(), trainer.ema[0].weight, offset.detach(), parameters, best, trainer.losses]
 
@@ -167,6 +187,28 @@ class TestState:
         assert id(pool) in reached
         assert id(loader.dataset) not in reached
 
+    def test_a_known_cache_is_no_state_in_a_step_that_does_not_use_it(self):
+        def main():
+            model = nn.Linear(4, 4)
+            optimizer = torch.optim.SGD(model.parameters(), 0.1)
+            cache = {}
+
+            def train_step(batch, step):
+                if step < 2:
+                    cache.setdefault(numpy.dtype("float32"), torch.ones(4))  # no checkpoint can hold this key
+                elif step == 3:
+                    cache["late"] = torch.zeros(4)
+                loss = model(batch[0]).mean()
+                loss.backward()
+                optimizer.step()
+                return loss
+
+            return divco.Loop(train_step, POINTS)
+
+        trial = Trial(main, shards=1).train(3, audits=[1, 2])
+        assert trial.remark is None
+        assert "step.cache" in trial.train(5, audits=[4]).remark
+
     def test_validation_may_not_read_what_no_checkpoint_holds(self):
         def main():
             model = nn.Linear(4, 4)
@@ -215,16 +257,26 @@ class TestVariables:
         head = nn.Linear(1, 1)
         assert divco.Loop(lambda batch, scale=1, network=head: None).network is head
 
-    def test_eval_does_not_call_a_training_loop(self):
+    def test_eval_does_not_call_the_method_that_has_created_the_loop(self):
         class Merging(nn.Module):
-            def train(self, mode=True):
-                self.is_merged = not mode
+            def train(self, is_on):
+                self.is_merged = not is_on
 
-        solver, adapter = Solver(), Merging()
-        divco.Loop(lambda batch: (solver, adapter)).eval()
+        solver = Solver()
+        solver.adapter = Merging()
+        solver.train().eval()
         assert not solver.net[1].training
-        assert adapter.is_merged
-        assert "train" not in vars(solver)
+        assert solver.adapter.is_merged
+
+    def test_another_method_train_must_take_the_mode(self):
+        class Fitting(nn.Module):
+            def train(self, batch):
+                return batch[0]
+
+        model = Fitting()
+        with pytest.raises(StepError) as refusal:
+            divco.Loop(lambda batch: model.train(batch)).eval()
+        assert_mentions(refusal.value, "train(False)", "rename", "batch[0]")
 
     def test_the_result_of_main_is_no_step(self):
         with pytest.raises(StepError, match="the function main"):
@@ -297,17 +349,43 @@ class TestArguments:
 def main(args):
     logging.getLogger().addHandler(logging.NullHandler())
     torch.autograd.set_detect_anomaly(True)
-    return script(args.lr, is_distributed=True)
+    return script(args.lr, args.n, is_distributed=True)
 
 
 @pytest.mark.long
-def test_a_sweep_searches_a_namespace_and_gives_the_trained_variables():
-    settings = {"epochs": 2, "shards": {"data": 2}, "seed": 0, "goal": {"weight": "minimize"}, "progress": False}
-    sweep = divco.run(step=main, arguments=argparse.Namespace(lr=1.0), parameters={"lr": [0.05]}, **settings)
-    handlers = list(logging.getLogger().handlers)
-    trained = sweep.best.load(at_step=STEPS)
-    assert (logging.getLogger().handlers, torch.is_anomaly_enabled()) == (handlers, False)
+@pytest.mark.needs("onnx", "onnxruntime", "onnxscript")
+def test_a_killed_sweep_over_a_namespace_equals_ddp_and_all_its_results_take_pairs():
+    import onnxruntime
+    from divco import onnx
 
-    # This process has other kernels than the trial, unless its variables were set before it imported PyTorch.
+    search = {"parameters": {"lr": [0.05], "n": [2, 3]}, "method": "grid", "limits": {"max_trials": 1}}
+    settings = {"epochs": 2, "shards": {"data": 2}, "seed": 0, "checkpoint": {"every": 2}, "devices": "cpu:1"}
+    pathlib.Path("kill").touch()
+    arguments = argparse.Namespace(lr=1.0, n=1)
+    sweep = divco.run(step=main, arguments=arguments, goal={"error": "minimize"}, **search, **settings)
+    assert not os.path.exists("kill")
+
+    trial = sweep[0]
+    handlers = list(logging.getLogger().handlers)
+    trained = trial.load()
+    assert (logging.getLogger().handlers, torch.is_anomaly_enabled()) == (handlers, False)
     expected, _ = forked_shards.run_with_gloo(2, lambda: train_plainly(lr=0.05, is_distributed=True))
-    torch.testing.assert_close(read(trained), expected, rtol=1e-5, atol=1e-6)
+    assert_equal(read(trained), expected)
+
+    x, y = HELD_OUT.tensors
+    sampled = trained.model(x).detach()
+    assert trial.metrics["error"] == pytest.approx((sampled - y).abs().mean().item(), rel=1e-5)
+    loaders = [DataLoader(POINTS, 2, sampler=DistributedSampler(POINTS, 2, rank)) for rank in range(2)]
+    assert_equal(trial.batch(1).shards, [next(iter(loader)) for loader in loaders])
+
+    trial.generate("generated")
+    first = numpy.load(min(pathlib.Path("generated").rglob("*.npy")))
+    torch.testing.assert_close(torch.tensor(first), sampled[0])
+
+    trial.export("exported")
+    [file] = onnx.export("exported", trained)
+    [converted] = onnxruntime.InferenceSession(file).run(None, {"input": x.numpy()})
+    torch.testing.assert_close(torch.tensor(converted), sampled)
+
+    larger = sweep.extend(1)[1]
+    assert (larger.state, larger.parameters["n"], larger.step) == ("succeeded", 3, 4)

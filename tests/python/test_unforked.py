@@ -235,7 +235,7 @@ class Decoding(torch.nn.Module):
         self.optimizer = torch.optim.SGD(self.parameters(), 0.1)
 
     def load_data(self):
-        return DataLoader(Frames(), 4, shuffle=True)
+        return DataLoader(Frames(), 4, shuffle=True, num_workers=0)
 
     @divco.iteration
     def fit(self, batch, step):
@@ -254,7 +254,7 @@ class Decoding(torch.nn.Module):
 @pytest.mark.long
 class TestTheProgram:
     def test_a_decoder_with_a_thread_trains_and_a_breakpoint_stops_in_the_replay(self, capfd, monkeypatch):
-        trial = divco.run(step=Decoding, steps=7, devices="cpu:1", resources={"dataloader_workers": 0})[0]
+        trial = divco.run(step=Decoding, steps=7, devices="cpu:1")[0]
         assert "trial.replay(3)" in capfd.readouterr().err
         trial.generate()
 

@@ -25,11 +25,11 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Number of processes that read the step's own Dataset.</summary>
     public int DataloaderWorkers { get; init; } = 1;
 
-    /// <summary>False if the Dataset may not survive a fork, so that even checks and its sampler must run in the child.</summary>
-    public bool MayFork { get; init; } = true;
-
-    /// <summary>True if that number is only a default, so that the <c>num_workers</c> of a DataLoader comes first.</summary>
-    public bool PrefersNumWorkers { get; init; }
+    /// <summary>
+    /// False if the Dataset may not survive a fork, so that even checks and its sampler must run in the child. Null if the <c>num_workers</c> of a
+    /// DataLoader decides that, and replaces a positive <see cref="DataloaderWorkers"/>.
+    /// </summary>
+    public bool? MayFork { get; init; }
 
     /// <summary>The results folder, near which a step without a sweep finds its moved project. Null if there is none.</summary>
     public string? Results { get; init; }
@@ -74,9 +74,9 @@ public sealed record ChildHost(string HardwareClass)
 
     internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
 
-    /// <summary>Returns the value of <see cref="MayFork"/>: false if <c>resources.dataloader_workers</c> is 0.</summary>
-    public static bool AllowsForks(Resources? resources) =>
-        resources is not { HasDataloaderWorkers: true, DataloaderWorkers: 0 };
+    /// <summary>Returns the value of <see cref="MayFork"/>: false if <c>resources.dataloader_workers</c> is 0, and null if it isn't set.</summary>
+    public static bool? AllowsForks(Resources? resources) =>
+        resources is { HasDataloaderWorkers: true } ? resources.DataloaderWorkers > 0 : null;
 
     /// <summary>Returns <c>resources.dataloader_workers</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>
     /// <param name="devices">Number of devices that share this machine's cores.</param>

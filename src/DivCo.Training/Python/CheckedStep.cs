@@ -131,7 +131,7 @@ internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> 
                 optimizer.ClearLr();
             }
 
-            var loaders = $"{host.DataloaderWorkers} {host.PrefersNumWorkers}";
+            var loaders = $"{host.DataloaderWorkers} {host.MayFork}";
             return new($"{host.HardwareClass} {loaders} {dataset?.Sha256} {Format(trial)}", rehearsal);
         }
 

@@ -97,10 +97,7 @@ internal sealed class PythonStep : IDisposable
             group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
             group.Join();
             int? loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.DataloaderWorkers : null;
-            var request = CreateRequest(config, bundle.Handle, host.Device, loaders, host.MayFork) with
-            {
-                PrefersNumWorkers = host.PrefersNumWorkers,
-            };
+            var request = CreateRequest(config, bundle.Handle, host.Device, loaders, host.MayFork);
             var definitions = group.CallAll(_ => request);
             var definition = definitions[0];
             new PythonStepFit(definition).CheckShards(definitions, config.Step.IsExact);
@@ -133,7 +130,7 @@ internal sealed class PythonStep : IDisposable
         SafeFileHandle bundle,
         ChildDevice device,
         int? loaders,
-        bool mayFork
+        bool? mayFork
     )
     {
         var arguments = config.Step!.Arguments.ToDictionary(

@@ -69,10 +69,18 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
     {
         foreach (var (shard, other) in shards.Index())
         {
+            if (other.Rows?.Count == step.Rows?.Count && other.Rows?.Drawn != step.Rows?.Drawn)
+            {
+                throw new TrainingConfigException(
+                    $"trial.step: a sampler draws other rows in shard {shard} than in shard 0, but each worker must know the rows of all shards. "
+                        + "Use DistributedSampler, or do as it does: keep the attributes rank and num_replicas, and only use rank in __iter__."
+                );
+            }
+
             if (isExact ? other.Rows != step.Rows : other.Rows?.Count != step.Rows?.Count)
             {
                 throw new TrainingConfigException(
-                    $"trial.step: shard {shard} has other rows than shard 0. Give all shards the whole Dataset, and a sampler that is the same apart from its attribute rank, such as DistributedSampler."
+                    $"trial.step: shard {shard} has other rows than shard 0. Give all shards the whole Dataset, and let a DistributedSampler split it."
                 );
             }
 

@@ -45,6 +45,14 @@ public static class PythonStepInputs
         return Observe(step, config, ListOfTrial(step, withWeights: false));
     }
 
+    /// <summary>Returns the batch size of a trial's DataLoader, from a new child. Null if it has none.</summary>
+    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
+    public static int? ObserveBatchSize(TrainingConfig config, ChildHost host, CancellationToken cancel)
+    {
+        using var step = PythonStep.Open(config, host, loadsData: true, cancel);
+        return step.Definition.Rows?.Loader?.BatchSize;
+    }
+
     /// <summary>Returns the files and variables that any trial of a sweep has read, and that differ now. Runs none of the user's code.</summary>
     /// <exception cref="ChildException">The child has failed, or the sweep's record is damaged.</exception>
     public static IReadOnlyList<Observation> ListChanged(SweepFolder sweep, string bundleFile, CancellationToken cancel)

@@ -78,7 +78,7 @@ internal static class PythonStepLoader
             : throw new TrainingConfigException(
                 $"trial.{EpochFields.Path}: {trial.Epochs} epochs of this trial's data have {trial.Steps} steps, but the sweep has planned {config.Spec.Steps}. "
                     + "Either the data have changed, or a searched argument changes the length of an epoch. "
-                    + "If that argument is the DataLoader's batch size, name it batch_size; otherwise use steps."
+                    + "Give that argument to the DataLoader as its batch size, without changing it, or use steps."
             );
     }
 }

@@ -92,7 +92,7 @@ def update(
 
     `batch` has the rows of one shard or micro-batch on the step's device, in the form that a DataLoader would give.
     Further parameters get their values by name: `step` (completed steps), `epoch`, `batch_idx` (steps within the epoch)
-    and `is_last_batch`. A dictionary also answers `batch["step"]`, with a float32 scalar on the host.
+    and `is_last_batch`.
     The method returns its loss, or a dictionary of terms of any shape. The loss is then the weighted sum of their
     means. It may also call `backward()` itself.
 

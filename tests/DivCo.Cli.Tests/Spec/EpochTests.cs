@@ -36,13 +36,23 @@ public sealed class EpochTests
     }
 
     [Fact]
-    public void A_searched_argument_can_be_the_batch_size_of_a_loader()
+    public void The_searched_argument_that_a_loader_follows_is_its_batch_size()
     {
-        var file = Resolve("epochs: 2, parameters: {arguments.width: [10, 20], arguments.batch_size: [10, 30]}");
-        var first = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First();
-        file = LoaderCheck.Apply(file, first, new() { Rows = 100, BatchSize = 10 });
+        var file = Resolve("epochs: 2, parameters: {arguments.batch_norm: [10, 20], arguments.n: [10, 999, 30]}");
+        file = ApplyLoader(file, ObserveBatchSize);
         Assert.Empty(SweepSpecRules.Check(file.Spec));
-        Assert.Equal([20, 8], ListSteps(file, "arguments.batch_size", 10, 30));
+        Assert.Equal([20, 8], ListSteps(file, "arguments.n", 10, 30));
+
+        // The step fails with more than its 100 rows.
+        static int? ObserveBatchSize(TrialSpec trial) =>
+            ArgumentValue.ToNumber(trial.Arguments["n"]) is double size and <= 100 ? (int)size : null;
+    }
+
+    [Fact]
+    public void An_argument_that_only_starts_at_the_batch_size_changes_no_steps()
+    {
+        var file = ApplyLoader(Resolve("epochs: 2, parameters: {arguments.batch_size: [10, 20]}"), _ => 10);
+        Assert.Equal([20, 20], ListSteps(file, "arguments.batch_size", 10, 20));
     }
 
     [Theory]
@@ -50,7 +60,7 @@ public sealed class EpochTests
     [InlineData("parameters: {batch_size: [8, 16]}", "parameters.batch_size")]
     public void A_batch_size_beside_a_loader_is_refused(string fields, string refused)
     {
-        var file = LoaderCheck.Apply(Resolve(fields), new TrialSpec(), new() { BatchSize = 8 });
+        var file = LoaderCheck.Apply(Resolve(fields), new TrialSpec(), new() { BatchSize = 8 }, _ => null);
         Assert.Equal(refused, Assert.Single(file.Errors).Field);
     }
 
@@ -84,6 +94,12 @@ public sealed class EpochTests
 
     private static SweepFile Resolve(string fields) =>
         SweepDraft.Empty.Change(FieldChanges.ParseMapping($"{{{_step}, limits.max_trials: 2, {fields}}}")).Resolve();
+
+    private static SweepFile ApplyLoader(SweepFile file, Func<TrialSpec, int?> observe)
+    {
+        var first = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First();
+        return LoaderCheck.Apply(file, first, new() { Rows = 100, BatchSize = 10 }, observe);
+    }
 
     private static IEnumerable<int> ListSteps(SweepFile file, string path, params int[] values) =>
         from value in values

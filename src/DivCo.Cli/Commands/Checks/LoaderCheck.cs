@@ -43,7 +43,8 @@ internal static class LoaderCheck
     /// <summary>Adds what a child has found out about a step's own data, and refuses a batch size that nothing would use.</summary>
     /// <param name="trial">The trial that the child has constructed.</param>
     /// <param name="found">Null if there is nothing to add.</param>
-    public static SweepFile Apply(SweepFile file, TrialSpec trial, LoaderSpec? found)
+    /// <param name="observe">Constructs another trial, and returns the batch size of its DataLoader. Null if that fails.</param>
+    public static SweepFile Apply(SweepFile file, TrialSpec trial, LoaderSpec? found, Func<TrialSpec, int?> observe)
     {
         var given = file.Spec.Trial?.Loader;
         if (found is not { HasBatchSize: true } && file.BareNames.Contains(BatchSize))
@@ -63,7 +64,8 @@ internal static class LoaderCheck
         }
 
         var loader = found.Clone();
-        if (found.HasBatchSize && FindArgument(file.Spec, trial, found.BatchSize) is { } argument)
+        var complete = SweepDefaults.Apply(file.Spec);
+        if (found.HasBatchSize && FindArgument(complete, trial, found.BatchSize, observe) is { } argument)
         {
             loader.Argument = argument;
         }
@@ -90,16 +92,26 @@ internal static class LoaderCheck
             : null;
     }
 
-    /// <summary>Returns the name of the searched argument that a DataLoader has got as its batch size. Each trial with epochs verifies that.</summary>
-    private static string? FindArgument(SweepSpec spec, TrialSpec trial, int batchSize) =>
-        (
-            from argument in trial.Arguments
-            where spec.Parameters.ContainsKey($"{ArgumentValue.Group}.{argument.Key}")
-            where argument.Key.Contains("batch", StringComparison.OrdinalIgnoreCase) || argument.Key == "bs"
-            where ArgumentValue.ToNumber(argument.Value) == batchSize
-            orderby argument.Key != BatchSize, argument.Key.Length
-            select argument.Key
-        ).FirstOrDefault();
+    /// <summary>Returns the name of the searched argument that a DataLoader gets as its batch size. Each trial with epochs verifies that.</summary>
+    private static string? FindArgument(SweepSpec spec, TrialSpec trial, int batchSize, Func<TrialSpec, int?> observe)
+    {
+        return trial
+            .Arguments.Where(argument => ArgumentValue.ToNumber(argument.Value) == batchSize)
+            .Select(argument => argument.Key)
+            .FirstOrDefault(name => IsFollowed($"{ArgumentValue.Group}.{name}"));
+
+        // An equal value may be a coincidence, so the loader must follow a second one.
+        bool IsFollowed(string path) =>
+            spec.Parameters.TryGetValue(path, out var search)
+            && (
+                from value in CheckedTrials.ListValues(path, search)
+                let number = ArgumentValue.ToNumber(value)
+                where number is not null && number != batchSize
+                let observed = observe(ParameterPath.With(trial, [new(path, value)]))
+                where observed is not null
+                select observed == number
+            ).FirstOrDefault();
+    }
 
     private static SweepFile SetLoader(SweepFile file, LoaderSpec loader)
     {

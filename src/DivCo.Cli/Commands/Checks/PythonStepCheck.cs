@@ -172,9 +172,29 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
         void AddData(PythonStepData data)
         {
-            file = LoaderCheck.Apply(file, trial, data.Loader);
+            file = CheckLoader(file, trial, data.Loader, cancel);
             file = file with { DatasetSurvey = file.DatasetSurvey ?? data.Survey };
             file = file.With([], data.Warnings.Select(warning => new Violation(field, warning)));
+        }
+    }
+
+    private static SweepFile CheckLoader(SweepFile file, TrialSpec trial, LoaderSpec? found, CancellationToken cancel)
+    {
+        return LoaderCheck.Apply(file, trial, found, ObserveBatchSize);
+
+        int? ObserveBatchSize(TrialSpec other)
+        {
+            using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+            deadline.CancelAfter(_datasetDeadline);
+            var host = CreateHost(gpu: null, CpuInstructions.Wanted, file.Spec.Resources) with { Kill = deadline.Token };
+            try
+            {
+                return PythonStepInputs.ObserveBatchSize(Parse(other), host, cancel);
+            }
+            catch (Exception e) when (e is ChildException or TrainingConfigException)
+            {
+                return null; // that trial will report its error
+            }
         }
     }
 
@@ -296,7 +316,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 Remarked = remark => file = file.With([], [new(field, remark)]),
                 Alerted = alert => Warn(terminal, alert),
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, deviceCount),
-                PrefersNumWorkers = !resources.HasDataloaderWorkers,
                 Results = Results is null ? null : Path.GetFullPath(Results),
                 Kill = deadline.Kill,
                 Monitor = deadline.Monitor,
@@ -310,7 +329,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
             var isUnnamed =
                 file.WithoutStepGoals is { Metric: null, Metrics.Count: 0 } && rehearsal.Goals.Directions.Count == 0;
-            file = LoaderCheck.Apply(file, trial, rehearsal.Loader);
+            file = CheckLoader(file, trial, rehearsal.Loader, cancel);
             file = AddObservations(file, rehearsal.Observations, rehearsal.Goals);
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");

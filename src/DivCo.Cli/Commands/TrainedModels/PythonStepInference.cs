@@ -54,7 +54,7 @@ internal sealed class PythonStepInference : IDisposable
         var host = FindHostAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
         using var inference = new PythonStepInference(
             located,
-            ChildHost.AllowsForks(checkpoint.Resources) ? host : host with { DataloaderWorkers = 0, MayFork = false },
+            host with { MayFork = ChildHost.AllowsForks(checkpoint.Resources) },
             loadsData: !arguments.IsGiven(GenerateCommand.Input),
             terminal
         );

@@ -49,7 +49,6 @@ internal sealed class LocalPython : LocalRuntime
                 Gpu = gpu?.Id,
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, devices: 1),
                 MayFork = ChildHost.AllowsForks(resources),
-                PrefersNumWorkers = !resources.HasDataloaderWorkers,
                 Recording = recording,
                 Shards = shards,
                 Kill = cancel,

@@ -126,7 +126,6 @@ internal sealed class PythonTrial(
                 Options.Devices.Count
             ),
             MayFork = ChildHost.AllowsForks(Resources),
-            PrefersNumWorkers = !Resources.HasDataloaderWorkers,
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
             Alerted = remark => Deliver(Grain.ReportRemark(remark)),
             FoundCarriedState = remark => Deliver(Grain.ReportCarriedState(remark)),

@@ -33,8 +33,7 @@ internal static class SetupRole
     /// <param name="Accumulation">Number of micro-batches in each shard.</param>
     /// <param name="BatchRows">Number of rows in a micro-batch.</param>
     /// <param name="DataloaderWorkers">Number of processes that read the step's own Dataset. Null to leave it unopened.</param>
-    /// <param name="MayFork">False to read that Dataset only in the child itself, also for checks.</param>
-    /// <param name="PrefersNumWorkers">True if a DataLoader's <c>num_workers</c> takes the place of that number.</param>
+    /// <param name="MayFork">False to read that Dataset only in the child itself, also for checks. Null if a DataLoader's <c>num_workers</c> decides both.</param>
     public sealed record Open(
         SafeFileHandle BundleFile,
         IReadOnlyDictionary<string, JsonElement> Arguments,
@@ -50,9 +49,8 @@ internal static class SetupRole
         bool IsExact,
         ChildDevice Device,
         int? DataloaderWorkers,
-        bool MayFork,
-        int? CudnnWorkspaceMib,
-        bool PrefersNumWorkers = false
+        bool? MayFork,
+        int? CudnnWorkspaceMib
     ) : ChildRequest<PythonStepDefinition>, IReplayed;
 
     /// <summary>Returns the files and environment variables that the step has read so far.</summary>

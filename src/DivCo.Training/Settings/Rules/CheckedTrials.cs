@@ -36,7 +36,8 @@ public static class CheckedTrials
         return others.Prepend(first).Select(choice => SweepDefaults.Resolve(sweep, choice));
     }
 
-    private static Value[] ListValues(string path, ParameterSpec drawn)
+    /// <summary>Returns the values of a searched field, or the ends of its range.</summary>
+    public static Value[] ListValues(string path, ParameterSpec drawn)
     {
         var dimension = new Dimension(path, drawn);
         return drawn.Values.Count > 0

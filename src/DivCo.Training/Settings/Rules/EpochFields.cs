@@ -35,7 +35,7 @@ namespace DivCo.Training.Settings;
 )]
 [Setting(
     "loader.argument",
-    "Name of the searched argument that becomes the batch size of your DataLoader. divco finds it if its name has batch in it.",
+    "Name of the searched argument that becomes the batch size of your DataLoader. divco finds it by trying a second value.",
     RuleFrom = nameof(ArgumentRule),
     DefaultText = Observed,
     When = nameof(FieldConditions.OwnStep)

@@ -186,9 +186,8 @@ class Worker(messages.Child):
         is_exact: bool,
         device: messages.ChildDevice,
         dataloader_workers: int | None,
-        may_fork: bool,
+        may_fork: bool | None,
         cudnn_workspace_mib: int | None,
-        prefers_num_workers: bool = False,
     ) -> messages.PythonStepDefinition:
         self.device = self._create_device(device)
         limit_workspace(cudnn_workspace_mib)
@@ -214,8 +213,7 @@ class Worker(messages.Child):
         # Fork the loaders before CUDA starts.
         described_rows = None
         if dataloader_workers is not None:
-            if prefers_num_workers:
-                dataloader_workers = data_loader.choose_workers(data, dataloader_workers)
+            dataloader_workers, may_fork = data_loader.choose_workers(data, dataloader_workers, may_fork)
             copies = HostCopies(data) if self.device.is_gpu or redirection.is_needed else None
             with forks.leaving_out(construction.list_unused_weights(module, data) if self.device.is_gpu else []):
                 keeps_form = not getattr(module, "named_batches", False)
@@ -501,6 +499,7 @@ def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
         "held_out": rows.held_out_count,
         "has_sampler": rows.has_sampler,
         "fingerprint": fingerprint,
+        "drawn": rows.checksum_drawn(),
         "loader": data_loader.describe(rows.data.batch_sampler, rows.batch_size) if rows.loader else None,
     }
 

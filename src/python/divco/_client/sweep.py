@@ -413,7 +413,7 @@ class Trial:
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:
         """Returns the rows of a step, with the random crops and transforms that they had, and with their names.
 
-        Steps count from 1, so your update saw 232 in `batch["step"]` during step 233. Nothing is recomputed.
+        Steps count from 1, so your update got `step=232` during step 233. Nothing is recomputed.
 
         Raises LookupError if the trial hasn't trained the step, and RuntimeError if the data have changed.
         """

@@ -567,6 +567,7 @@ class RowsDefinition(TypedDict):
     held_out: int
     has_sampler: bool
     fingerprint: str
+    drawn: str
     loader: LoaderDefinition | None
 
 
@@ -639,9 +640,8 @@ class SetupRole(Protocol):
         is_exact: bool,
         device: ChildDevice,
         dataloader_workers: int | None,
-        may_fork: bool,
+        may_fork: bool | None,
         cudnn_workspace_mib: int | None,
-        prefers_num_workers: bool,
     ) -> PythonStepDefinition: ...
 
     def open_features(

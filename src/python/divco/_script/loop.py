@@ -2,6 +2,8 @@
 
 import functools
 import inspect
+import sys
+import traceback
 import types
 from collections.abc import Callable, Sequence
 from typing import Any, NoReturn
@@ -10,6 +12,7 @@ from torch import nn
 from torch.utils.data import DataLoader
 
 from divco import steps
+from divco._core.errors import StepError, format_traceback, summarize
 from divco._core.keywords import suggest
 from divco._script.variables import find_variables
 from divco._state import objects
@@ -72,6 +75,7 @@ class Loop(nn.Module):
         iteration = self._find_free_name(_name_function(train_step))
         own[iteration] = steps.iteration(functools.partial(train_step))  # leaves the user's function unmarked
         self._add_variables(list(functions.values()))
+        self._replace_running_trains()
 
     def __getattr__(self, name: str) -> Any:
         cells = objects.find_cells(self)
@@ -104,15 +108,21 @@ class Loop(nn.Module):
         )
 
     def train(self, mode: bool = True) -> "Loop":
-        """Sets the mode of all networks. It never calls a method `train` that is somebody's training loop."""
-        trainers = [layer for layer in self.modules() if not _sets_mode(layer.train)]
-        for trainer in trainers:
-            vars(trainer)["train"] = types.MethodType(nn.Module.train, trainer)
+        """Sets the mode of all networks. Raises StepError if the method `train` of one can't take a flag."""
         try:
             return super().train(mode)
-        finally:
-            for trainer in trainers:
-                del vars(trainer)["train"]
+        except (TypeError, AttributeError) as error:
+            raise StepError(
+                f"train({mode}) of one of the loop's networks has failed with {summarize(error)}. PyTorch calls that "
+                f"method to set the mode; if yours does something else, rename it\n{format_traceback(error)}"
+            ) from error
+
+    def _replace_running_trains(self) -> None:
+        """A method `train` that is creating this loop is a script's main. `eval()` must not run it again."""
+        running = {frame.f_code for frame, _ in traceback.walk_stack(sys._getframe())}
+        for layer in self.modules():
+            if getattr(inspect.unwrap(type(layer).train), "__code__", None) in running:
+                vars(layer)["train"] = types.MethodType(nn.Module.train, layer)
 
     def _add_variables(self, functions: list[Callable[..., Any]]) -> None:
         """The variables stay in their cells, where the user's code reads and writes them."""
@@ -164,13 +174,3 @@ def _name_function(function: Callable[..., Any]) -> str:
     """Returns the name of the iteration, which a single returned loss gets too."""
     name = getattr(function, "__name__", "")
     return name if name.isidentifier() and name.isascii() else "train_step"
-
-
-def _sets_mode(method: Callable[..., Any]) -> bool:
-    """Returns True for a method with the signature of `nn.Module.train`, or for one that only its instance has."""
-    if not inspect.ismethod(method) or method.__func__ is nn.Module.train or "train" in vars(method.__self__):
-        return True
-    for first in inspect.signature(method).parameters.values():
-        is_flag = isinstance(first.default, bool) or first.annotation in (bool, "bool")
-        return is_flag or first.name == "mode" or first.kind is first.VAR_POSITIONAL
-    return False

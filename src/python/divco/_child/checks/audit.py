@@ -86,6 +86,7 @@ class Audit:
             with contextlib.ExitStack() as undo:
                 undo.callback(self._savepoint.restore)
                 old = self._run_step(self._checking, watched=suspects)
+                self._carried.caches |= _find_refilled(old, new) if new else {}
                 if old.proof and (_are_alike(old, new) if new else old.proof == expected and not old.saved):
                     self._carried.name(self._carried.list_irreversible())
                     result = self._conclude(old.proof, [one.describe() for one in download_records(old.records)])
@@ -101,6 +102,7 @@ class Audit:
             raise old.error
         new = new or self._rehearse(self._plan, kept=[], watched=suspects)
         carried.name(carried.list_irreversible())
+        carried.caches |= _find_refilled(old, new)
         assert old.proof is not None
         missing: list[Attribute] = []
         compared = new
@@ -122,7 +124,10 @@ class Audit:
             missing += self._find_logged(old, new, missing)
         if self._found.add(missing) or self._found.drop(_list_drifting(old, compared)):
             return self._judge_again(suspects)
-        carried.name(missing)
+
+        # An unused cache looks like state. Only this child knows its caches, so they must not change a checkpoint.
+        unused = _list_unused(carried.caches, old, new)
+        carried.name([one for one in missing if one not in unused])
         return self._conclude(old.proof, records=None)
 
     def _judge_again(self, suspects: list[Attribute]) -> messages.AuditResult:
@@ -309,7 +314,7 @@ class Audit:
             guilty = self._changes.find_attributes(memos if is_repeatable else []) or carried.list_irreversible()
             cause = "something without a name, such as the time, an iterator, or a generator without a seed"
 
-        advice = 'Keep what changes in an attribute of the step, or compute it from batch["step"]'
+        advice = "Keep what changes in an attribute of the step, or compute it from the parameter step"
         if guilty:
             cause = f"{format_names(carried.name(guilty))}, which a checkpoint doesn't hold"
             advice = carried.advise()
@@ -358,6 +363,22 @@ def _are_alike(old: _Result, new: _Result) -> bool:
     return (
         old.proof == new.proof and old.curves == new.curves and old.saved == new.saved and not _list_unequal(old, new)
     )
+
+
+def _find_refilled(old: _Result, new: _Result) -> dict[Attribute, Content]:
+    """Returns the dictionaries that this child has left alone, and that a new child has filled with the same items."""
+    return {
+        one: own[0]
+        for one, own in old.contents.items()
+        if isinstance(own[0][()].value, dict) and own[0] == own[-1] == new.contents[one][-1] != new.contents[one][0]
+    }
+
+
+def _list_unused(caches: Mapping[Attribute, Content], old: _Result, new: _Result) -> list[Attribute]:
+    """Returns the caches that still have their known content, if a new child gets the same results without them."""
+    if (old.proof, old.curves) != (new.proof, new.curves):
+        return []
+    return [one for one, own in old.contents.items() if own[0] == own[-1] == caches.get(one)]
 
 
 def _list_drifting(old: _Result, new: _Result) -> list[Attribute]:

@@ -1,7 +1,7 @@
 """Takes a DataLoader apart. divco never iterates over one, because any worker must be able to read any batch."""
 
 import dataclasses
-from collections.abc import Callable, Sized
+from collections.abc import Callable, Sequence, Sized
 from typing import Any
 from unittest import mock
 
@@ -38,12 +38,14 @@ class LoaderOptions:
         collate_fn: None for PyTorch's own.
         batch_size: None if a `batch_sampler` of the user decides.
         worker_init_fn: None if the DataLoader wouldn't call it.
+        drawn: The rows of a validation loader. None if it draws all.
     """
 
     dataset: Any
     collate_fn: Callable[[list[Any]], Any] | None
     batch_size: int | None
     worker_init_fn: Callable[[int], object] | None
+    drawn: Sequence[int] | None = None
 
     def prepare_process(self) -> None:
         """Calls `worker_init_fn`. Any process may read any row, so each is the first and only worker."""
@@ -76,16 +78,24 @@ def take_apart(source: Any) -> tuple[Data, LoaderOptions | None, LoaderOptions |
         )
     if isinstance(data.validation, DataLoader):
         validation = _read_options(data.validation, "validation")
-        rows, batch_size = _select_validation(data.validation)
-        validation = dataclasses.replace(validation, batch_size=batch_size)
+        drawn, batch_size = _select_validation(data.validation)
+        validation = dataclasses.replace(validation, batch_size=batch_size, drawn=drawn)
+        rows = validation.dataset if drawn is None else Subset(validation.dataset, drawn)
         data = dataclasses.replace(data, validation=rows)
     return data, training, validation
 
 
-def choose_workers(source: Any, default: int) -> int:
-    """Returns the `num_workers` of the DataLoader for the training, or `default` if there is none."""
+def choose_workers(source: Any, count: int, may_fork: bool | None) -> tuple[int, bool]:
+    """Returns the number of loader processes, and whether anything may fork.
+
+    Args:
+        count: The server's number. 0 stays 0, because a check that reads few rows needs no loaders.
+        may_fork: None if the `num_workers` of the DataLoader for the training decides both.
+    """
     train = source.train if isinstance(source, Data) else source
-    return min(train.num_workers, _MOST_WORKERS) if isinstance(train, DataLoader) else default
+    if may_fork is None and isinstance(train, DataLoader):
+        return min(train.num_workers, _MOST_WORKERS) if count else 0, train.num_workers > 0
+    return (0, False) if may_fork is False else (count, True)
 
 
 def draws_all_rows(batch_sampler: Any, count: int) -> bool:
@@ -147,11 +157,11 @@ def _read_options(loader: DataLoader[Any], field: str) -> LoaderOptions:
     )
 
 
-def _select_validation(loader: DataLoader[Any]) -> tuple[Any, int | None]:
-    """Returns the rows that a validation loader draws in all its ranks, in a fixed order, and its batch size."""
+def _select_validation(loader: DataLoader[Any]) -> tuple[Sequence[int] | None, int | None]:
+    """Returns the sorted rows that a validation loader draws in all its ranks, or None for all, and its batch size."""
     dataset: Any = loader.dataset
     if isinstance(dataset, IterableDataset):
-        return dataset, None  # `Rows` refuses it
+        return None, None  # `Rows` refuses it
     batches: Any = getattr(loader.batch_sampler, "batch_sampler", loader.batch_sampler)  # Accelerate wraps it
     if type(batches) is not BatchSampler:
         raise StepError(
@@ -162,8 +172,7 @@ def _select_validation(loader: DataLoader[Any]) -> tuple[Any, int | None]:
     indexes = _list_drawn(batches.sampler, len(dataset))
     if batches.drop_last:
         indexes = indexes[: len(indexes) - len(indexes) % batches.batch_size]
-    rows = dataset if indexes == range(len(dataset)) else Subset(dataset, indexes)
-    return rows, batches.batch_size
+    return None if indexes == range(len(dataset)) else indexes, batches.batch_size
 
 
 def _list_drawn(sampler: Any, count: int) -> range | list[int]:

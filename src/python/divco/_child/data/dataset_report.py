@@ -1,7 +1,7 @@
 """Reads a sample of a Dataset's rows for the report on the data. The server decides what the facts mean.
 
 A forked process reads the rows. So the Dataset stays as it is, and a row that crashes or hangs ends only that process.
-With `dataloader_workers: 0`, the child reads them itself.
+If it may not fork, the child reads them itself.
 """
 
 import collections

@@ -1,6 +1,7 @@
 """Runs a sampler that knows its rank, such as DistributedSampler, for all ranks.
 
 So each process knows the batches of all shards. It needs those for updates, for NaNs and for `trial.batch`.
+A sampler may keep its rank in some other way. Its shards then list different batches, which PythonStepFit.cs refuses.
 """
 
 import copy
@@ -10,8 +11,9 @@ from typing import Any
 
 from divco._core.errors import StepError
 
-_RANKS = ("rank", "_rank", "process_index", "global_rank")
-_COUNTS = ("num_replicas", "_num_replicas", "world_size", "_world_size", "num_processes")
+_CONVENTIONS = {"num_replicas": "rank", "world_size": "rank", "num_processes": "process_index"}
+"""The names for the number of ranks, and for a rank: in DistributedSampler, init_process_group and Accelerate."""
+
 _WRAPPED = ("sampler", "batch_sampler")
 _END = object()
 
@@ -19,7 +21,7 @@ _END = object()
 def count_ranks(sampler: Any) -> int:
     """Returns the number of ranks among which a sampler, or one within it, splits the rows. 1 if it knows none."""
     parts = _list_ranked(sampler)
-    return int(getattr(parts[0], _find_attribute(parts[0], _COUNTS))) if parts else 1
+    return int(vars(parts[0])[_find_count(parts[0])]) if parts else 1
 
 
 def check_ranks(sampler: Any, shards: int) -> None:
@@ -41,7 +43,7 @@ def copy_for_ranks(sampler: Any, shared: Iterable[Any]) -> list[Any]:
     copies = [copy.deepcopy(sampler, dict(kept)) for _ in range(ranks)]
     for rank, one in enumerate(copies):
         for part in _list_ranked(one):
-            setattr(part, _find_attribute(part, _RANKS), rank)
+            setattr(part, _CONVENTIONS[_find_count(part)], rank)
     return copies
 
 
@@ -84,14 +86,14 @@ def _list_ranked(sampler: Any) -> list[Any]:
     if not hasattr(sampler, "__dict__"):
         return []
     inner = [part for name in _WRAPPED for part in _list_ranked(vars(sampler).get(name))]
-    count = _find_attribute(sampler, _COUNTS)
-    is_ranked = count and _find_attribute(sampler, _RANKS) and getattr(sampler, count) > 1
-    return [sampler, *inner] if is_ranked else inner
+    count = _find_count(sampler)
+    return [sampler, *inner] if count and vars(sampler)[count] > 1 else inner
 
 
-def _find_attribute(sampler: Any, names: tuple[str, ...]) -> str:
-    """Returns the first of the names under which a sampler has a whole number. Empty if there is none."""
-    return next((name for name in names if isinstance(vars(sampler).get(name), int)), "")
+def _find_count(sampler: Any) -> str:
+    """Returns the attribute with a sampler's number of ranks. Empty if it follows none of the conventions."""
+    numbers = {name for name, value in vars(sampler).items() if isinstance(value, int)}
+    return next((count for count, rank in _CONVENTIONS.items() if {count, rank} <= numbers), "")
 
 
 def _name(sampler: Any) -> str:

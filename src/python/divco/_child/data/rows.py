@@ -213,6 +213,11 @@ class Rows:
         counts = f"{self.count} {self.held_out_count} {self.first_batches or ''}"
         return tensors.combine([counts, *found, *self.declared.values()])
 
+    def checksum_drawn(self) -> str:
+        """Returns a checksum of the indexes in the first batches and in the validation. All shards need the same."""
+        validation = self.validation_loader.drawn if self.validation_loader else None
+        return tensors.combine([f"{self.first_batches} {validation}"])
+
     def hide_epochs_from(self, step: object) -> None:
         """Keeps the Dataset in its first epoch between two batches if the step holds it, as it is with loaders."""
         if self._visits and self._epochs.followers and not self._is_replay:

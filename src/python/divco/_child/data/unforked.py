@@ -1,4 +1,4 @@
-"""Lets one process read what loaders would read, for `dataloader_workers: 0`.
+"""Lets one process read what loaders would read, for `num_workers=0` or `dataloader_workers: 0`.
 
 A loader only moves forward, and a new fork takes its place to go back. Here, there's only one copy of the Dataset.
 """
@@ -12,6 +12,8 @@ from divco._child.data.batch_sampler import Page, PageRequest, Pages
 from divco._child.data.epochs import Epochs
 from divco._child.training.seeds import Generators
 from divco._core.errors import StepError, summarize
+
+_USE_LOADERS = "raise the DataLoader's num_workers, or resources.dataloader_workers, to 1"
 
 
 class EpochVisits:
@@ -70,9 +72,9 @@ class EpochVisits:
             return
         if self.checksum_rows(epoch) != self._checksums[epoch]:
             self._refusal = (
-                f"train: after epoch {left}, set_epoch({epoch}) doesn't bring back the rows of epoch {epoch}. With "
-                "dataloader_workers: 0, pictures and reading ahead need that. Let set_epoch depend only on its "
-                "argument, use at least one dataloader worker, or set exact: false"
+                f"train: after epoch {left}, set_epoch({epoch}) doesn't bring back the rows of epoch {epoch}. Without "
+                "loader processes, pictures and reading ahead need that. Let set_epoch depend only on its argument, "
+                f"set exact: false, or {_USE_LOADERS}"
             )
             raise StepError(self._refusal)
         self._proved.add((left, epoch))
@@ -121,7 +123,7 @@ def copy_sampler(sampler: Any, shared: Iterable[object]) -> Any:
         return copy.deepcopy(sampler, {id(value): value for value in shared})
     except Exception as error:
         raise StepError(
-            f"batch_sampler: with dataloader_workers: 0, divco runs copies of it, but {type(sampler).__name__} can't "
+            f"batch_sampler: without loader processes, divco runs copies of it, but {type(sampler).__name__} can't "
             f"be copied: {summarize(error)}. Give an object whose __iter__ starts anew, and opens what it needs, "
-            "or use at least one dataloader worker"
+            f"or {_USE_LOADERS}"
         ) from None

@@ -1,7 +1,6 @@
 """Calls a step's methods `measure` and `reduce_measures`, and checks that means don't depend on earlier calls."""
 
 import dataclasses
-import inspect
 import itertools
 import math
 import zlib
@@ -12,6 +11,7 @@ import torch
 from torch import Tensor
 
 from divco._child.process.device import Device
+from divco._child.training.positions import list_wanted
 from divco._child.training.seeds import Generators
 from divco._child.training.state import object_graph
 from divco._child.training.step import Step
@@ -62,7 +62,7 @@ class Measurer:
         self._completed_steps = completed_steps
         self.exists = callable(getattr(step.module, "measure", None))
         self.reduces = self.exists and callable(getattr(step.module, REDUCE, None))
-        self._parameters = _list_parameters(step) if self.exists else []
+        self._parameters = list_wanted(step, "measure", _PARAMETERS) if self.exists else []
         self.needs_samples = "sample" in self._parameters and callable(getattr(step.module, "sample", None))
         self._before: object_graph.Snapshot | None = None
         self._results: list[Any] = []
@@ -201,20 +201,6 @@ def name_results(step: Step, method: str, results: Any) -> Mapping[str, Any]:
     if not all(isinstance(name, str) for name in named):
         raise StepError(f"{step.name}.{method} returns {results!r:.60}; return a dictionary with names as keys")
     return named
-
-
-def _list_parameters(step: Step) -> list[str]:
-    """Returns the parameters that `measure` has after the batch, and that divco fills."""
-    method: Any = step.module.measure
-    others = list(inspect.signature(method).parameters.values())[1:]
-    for one in others:
-        is_optional = one.default is not one.empty or one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
-        if one.name not in _PARAMETERS and not is_optional:
-            raise StepError(
-                f"{step.name}.measure has the parameter {one.name}, which divco can't fill; "
-                f"after the batch, it may have {', '.join(_PARAMETERS)}"
-            )
-    return [one.name for one in others if one.name in _PARAMETERS]
 
 
 def _find_bad_place(value: Any, rows: int) -> int | None:

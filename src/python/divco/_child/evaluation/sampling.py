@@ -27,6 +27,7 @@ from divco._child.process import compilations, interruption
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
 from divco._child.training.optimizers import AVERAGE
+from divco._child.training.positions import list_wanted
 from divco._child.training.seeds import Generators
 from divco._child.training.state import found_state, object_graph
 from divco._child.training.state.attributes import Attribute
@@ -385,7 +386,8 @@ class Session(messages.SamplingRole):
         method = getattr(self._step.module, "sample", None)
         if not callable(method):
             return {}
-        takes_names = inspect.ismethod(method) and "names" in inspect.signature(method).parameters
+        is_function = inspect.ismethod(method) or inspect.isfunction(method)
+        takes_names = is_function and "names" in list_wanted(self._step, "sample", ["names"])
         keywords = {"names": names} if names and takes_names else {}
         results = name_results(self._step, "sample", self._call("sample", batch, **keywords))
         if not results:

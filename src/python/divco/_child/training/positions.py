@@ -2,12 +2,12 @@
 
 import bisect
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from divco._child.training.step import Step
 from divco._core.errors import StepError
 
-NAMES = ("step", "epoch", "batch_idx", "is_last_batch")
+_NAMES = ("step", "epoch", "batch_idx", "is_last_batch")
 
 
 class Positions:
@@ -21,7 +21,7 @@ class Positions:
 
     def __init__(self, step: Step, count_epochs: Callable[[int], int]):
         self._count_epochs = count_epochs
-        self._wanted = {method: _list_wanted(step, method) for method in step.updates}
+        self._wanted = {method: list_wanted(step, method, _NAMES) for method in step.updates}
 
     def find(self, method: str, step: int) -> dict[str, int]:
         """Returns the keywords for a call after `step` completed steps. It may run a sampler, which draws numbers."""
@@ -38,12 +38,13 @@ class Positions:
         return step - bisect.bisect_left(range(step), epoch, key=self._count_epochs)
 
 
-def _list_wanted(step: Step, method: str) -> list[str]:
+def list_wanted(step: Step, method: str, offered: Sequence[str]) -> list[str]:
+    """Returns the offered names that a method has after its batch. Raises StepError if it needs any other value."""
     parameters = list(inspect.signature(getattr(step.module, method)).parameters.values())[1:]
     named = [one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
-    if unknown := [one.name for one in named if one.name not in NAMES and one.default is one.empty]:
+    if unknown := [one.name for one in named if one.name not in offered and one.default is one.empty]:
         raise StepError(
             f"{step.name}.{method} has the parameter {unknown[0]}, for which divco has no value; after the batch, "
-            f"use any of {', '.join(NAMES)}, or give it a default"
+            f"use any of {', '.join(offered)}, or give it a default"
         )
-    return [one.name for one in named if one.name in NAMES]
+    return [one.name for one in named if one.name in offered]

@@ -231,7 +231,7 @@ class Step:
             raise StepError(
                 f"{method} changes requires_grad of {format_names(changed)}, but each update starts with the flags "
                 "of __init__. Let them require gradients there, and decide in each call of the update, as in "
-                'self.encoder.requires_grad_(int(batch["step"]) >= 1000)'
+                "self.encoder.requires_grad_(step >= 1000), with the parameter step"
             )
 
     def _choose_flags(self, trained: Mapping[str, Tensor]) -> list[tuple[Tensor, bool]]:

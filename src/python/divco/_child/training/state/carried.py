@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from torch import Tensor, nn
 
 from divco._child.training.state import attributes, object_graph
-from divco._child.training.state.attributes import Attribute
+from divco._child.training.state.attributes import Attribute, Content
 from divco._child.training.state.object_graph import Change, Snapshot
 from divco._child.training.state.state import State
 from divco._child.training.step import is_inside
@@ -27,6 +27,7 @@ class Carried:
     Attributes:
         named: The attributes that are known to carry state which checkpoints don't hold.
         unrepeatable: The names of the attributes that get other values whenever a step is repeated.
+        caches: The dictionaries that a step has left alone while a new child has filled them alike, with that content.
     """
 
     def __init__(self, state: State):
@@ -34,6 +35,7 @@ class Carried:
         self.changes = state.changes
         self.named: list[Attribute] = []
         self.unrepeatable: set[str] = set()
+        self.caches: dict[Attribute, Content] = {}
         self._step = step = state.step
         steppers = set(map(id, step.steppers))
         self._reaches_optimizers = any(id(one) in steppers for _, one in object_graph.walk({ROOT: step.module}))

@@ -43,7 +43,7 @@ class Losses:
         if changed := [name for name in used if now.get(name) != self._defaults[name]]:
             raise StepError(
                 f"the step changes {format_names(changed)} in its attribute loss_weights, which divco reads only at "
-                'the start; multiply the term in its update instead, by a factor that you compute from batch["step"]'
+                "the start; multiply the term in its update instead, by a factor from the parameter step"
             )
 
     def name_term(self, update: str, term: str) -> str:
