@@ -153,6 +153,9 @@ class TestFirstHour(Guide):
     def test_iteration(self):
         self.follow("docs/iterations.md", until="Epochs, validation and samples")
 
+    def test_streams(self):
+        self.follow("docs/streams.md", until="The time to resume")
+
     def test_own_networks(self):
         (self.folder / "my_networks.py").write_text(MY_NETWORKS)
         self.follow("docs/networks.md", until="Inputs and outputs")

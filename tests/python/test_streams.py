@@ -415,3 +415,44 @@ class TestRuns:
         assert killed.history()["error"].dropna().iloc[-1] == pytest.approx(error.item())
         calm = divco.run(devices="cpu:1", results="calm", resources={"dataloader_workers": 0}, **settings)[0]
         assert calm.weights_sha256 == killed.weights_sha256
+
+
+@pytest.mark.long
+@pytest.mark.needs("lightning", "torchmetrics")
+@pytest.mark.filterwarnings("ignore")
+class TestLightning:
+    @pytest.mark.parametrize("is_whole", [False, True])
+    def test_a_stream_trains_as_in_fit(self, is_whole):
+        import lightning
+
+        class Fitted(lightning.LightningModule):
+            def __init__(self):
+                super().__init__()
+                self.model = nn.Linear(4, 1)
+                self.register_buffer("validations", torch.zeros(()))
+
+            def train_dataloader(self):
+                points = torch.linspace(-1, 1, 40).view(10, 4)
+                return Generated(lambda _: points.split(4)) if is_whole else DataLoader(Generated(lambda _: points), 4)
+
+            def val_dataloader(self):
+                return DataLoader(Generated(lambda _: torch.eye(4)), 3)
+
+            def training_step(self, batch):
+                return self.model(batch).square().mean()
+
+            def validation_step(self, batch):
+                self.validations += 1
+                self.log("error", self.model(batch).square().mean())
+
+            def configure_optimizers(self):
+                optimizer = torch.optim.SGD(self.parameters(), 0.1)
+                return [optimizer], [torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.5)]
+
+        trial = stand_in.Trial(Fitted, shards=1, epochs=3).train(9, audits=[2])
+        divco.manual_seed(0)
+        expected = Fitted()
+        quiet = {"logger": False, "enable_checkpointing": False, "enable_progress_bar": False}
+        lightning.Trainer(max_epochs=3, accelerator="cpu", **quiet).fit(expected)
+        assert_equal(trial.worker.step.module.module.state_dict(), expected.state_dict())
+        assert trial.children[0].opened["rows"]["loader"]["epoch_rows"] == 12

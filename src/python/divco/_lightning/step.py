@@ -14,12 +14,12 @@ from unittest import mock
 
 import torch
 from torch import Tensor, distributed, nn
-from torch.utils.data import DataLoader
+from torch.utils.data import DataLoader, IterableDataset
 
 from divco._core import progress
 from divco._core.batch import Batch
 from divco._core.errors import StepError
-from divco._lightning import logs, refusals
+from divco._lightning import logs, refusals, streams
 from divco._lightning.fit import Fit, find_package
 from divco._lightning.fixed_data import SET_EPOCH_ADVICE, FixedData
 from divco._lightning.trainer import connect, create_trainer
@@ -100,7 +100,7 @@ class LightningStep(nn.Module):
         if self.trainer.enable_validation:
             source = self._validation_loop._data_source
             source.instance = self._lightning.trainer.connectors.data_connector._request_dataloader(source)
-            validation = self._list_validation_loaders()[0]
+            validation = streams.to_loader(self._list_validation_loaders()[0])
         return dataclasses.replace(self._data, train=self.trainer.train_dataloader, validation=validation)
 
     def configure(self) -> None:
@@ -143,7 +143,7 @@ class LightningStep(nn.Module):
         self._check_position(batch_idx, is_last_batch)
         trainer = self.trainer
         fit_loop = trainer.fit_loop
-        remaining = self._length.count_steps(trainer.num_training_batches) - step - 1
+        remaining = self._count_remaining(step, epoch, is_last_batch)
         is_past_end = remaining < 0  # only a check goes there, and expects errors
         errors = contextlib.nullcontext() if is_past_end else self._calling_on_exception()
         with errors, self._running(), logs.collecting_curves(trainer, self._logger) as curves:
@@ -211,6 +211,10 @@ class LightningStep(nn.Module):
         return self.validated if self.is_in_trial else None
 
     @property
+    def _reads_stream(self) -> bool:
+        return isinstance(self.trainer.train_dataloader.dataset, IterableDataset)
+
+    @property
     def _validation_loop(self) -> Any:
         return self.trainer.fit_loop.epoch_loop.val_loop
 
@@ -221,7 +225,7 @@ class LightningStep(nn.Module):
         if isinstance(given, combined) and given._mode != "sequential":
             raise StepError(f"val_dataloader: can't follow the CombinedLoader {given._mode!r}; return a list instead")
         loaders: list[Any] = combined(getattr(given, "iterables", given), "sequential").flattened
-        if not loaders or not all(isinstance(loader, DataLoader) for loader in loaders):
+        if not loaders or not all(isinstance(loader, (DataLoader, IterableDataset)) for loader in loaders):
             raise StepError(
                 f"val_dataloader: expected a DataLoader or a list of those, found {given!r:.60}; "
                 'to train without validation, set trainer={"limit_val_batches": 0}'
@@ -235,12 +239,20 @@ class LightningStep(nn.Module):
         distributed.all_reduce(counts, distributed.ReduceOp.MIN)
         return counts.tolist()
 
-    def _count_steps_between_validations(self) -> int:
-        """Returns an epoch's steps if the validations within an epoch aren't evenly spaced."""
+    def _count_remaining(self, step: int, epoch: int, is_last_batch: bool) -> int:
+        """Returns the steps after this one. For the epochs of a stream, only the sign is known."""
+        if self._length.epochs and self._reads_stream:
+            return self._length.epochs - epoch - is_last_batch if epoch < self._length.epochs else -1
+        return self._length.count_steps(self.trainer.num_training_batches) - step - 1
+
+    def _count_steps_between_validations(self) -> int | None:
+        """Returns an epoch's steps if the validations within an epoch aren't evenly spaced. None if that's unknown."""
         trainer = self.trainer
         interval: int = trainer.val_check_batch
         batches: int = trainer.num_training_batches
         epochs: int | None = trainer.check_val_every_n_epoch
+        if self._reads_stream:
+            return None if math.isinf(interval) else interval
         if epochs is None or (epochs == 1 and batches % interval == 0):
             return interval
         return epochs * batches
@@ -270,9 +282,14 @@ class LightningStep(nn.Module):
         connector = self._lightning.trainer.connectors.data_connector
         stage = self._lightning.trainer.states.RunningStage.TRAINING
         given = connector._request_dataloader(fit_loop._data_source)
-        loader = trainer._data_connector._prepare_dataloader(given, shuffle=True, mode=stage)
+        loader = streams.to_loader(trainer._data_connector._prepare_dataloader(given, shuffle=True, mode=stage))
         refusals.check_training_loader(loader, trainer)
         fit_loop._combined_loader = self._lightning.utilities.CombinedLoader(loader, "max_size_cycle")
+        if self._reads_stream:
+            fit_loop.max_batches = streams.count_batches(loader)
+            self._set_max_steps(min(fit_loop.max_batches, (self._length.steps or 0) + 1))
+            trainer.val_check_batch = streams.read_validation_interval(trainer)
+            return
         fit_loop.max_batches = batches = len(loader)
         self._set_max_steps(batches)
 
@@ -323,7 +340,7 @@ class LightningStep(nn.Module):
         if not self._has_data:
             raise self._refuse_missing_data()
         batches = self.trainer.num_training_batches
-        if is_last_batch != (batch_idx + 1 == batches):
+        if is_last_batch != (batch_idx + 1 == batches) and not self._reads_stream:
             raise StepError(
                 f"train_dataloader has the length {batches}, but its epoch {'ends' if is_last_batch else 'goes on'} "
                 f"after {batch_idx + 1} batches in each shard; let its sampler yield that many for each rank"
@@ -437,7 +454,7 @@ def adapt(module: nn.Module, has_marks: bool, fit: Fit | None, data: object, len
     if lightning is None:
         return module
     loaders = data if data is None or isinstance(data, Data) else Data(data)
-    if loaders and not isinstance(loaders.train, DataLoader):
+    if loaders and not isinstance(loaders.train, (DataLoader, IterableDataset)):
         raise StepError(
             f"a LightningModule takes its batches from a DataLoader, but divco.run has got a "
             f"{type(loaders.train).__name__}; give it DataLoader(dataset, batch_size=..., shuffle=True)"

@@ -44,6 +44,7 @@ class Layout:
 
     Attributes:
         batch_rows: The usual number of rows in a batch.
+        checksum: Of the first examples, which all shards must have alike. Empty if each start gives others.
         ranks: The number of shards, or 1 if they take turns with the batches of one DataLoader.
         restart: The batches after which the stream starts anew, without memory. None if it never does.
         epoch_batches: None if an epoch ends where the stream does. With `restart`, it then never ends.
@@ -52,6 +53,7 @@ class Layout:
 
     stream: Stream
     batch_rows: int
+    checksum: str
     ranks: int = 1
     restart: int | None = None
     epoch_batches: int | None = None
@@ -73,6 +75,7 @@ class Layout:
         }
         described = kept.copy()
         described["has_sampler"] = True
+        described["drawn"] = tensors.combine([kept["drawn"], self.checksum])
         described["fingerprint"] = tensors.combine([kept["fingerprint"], order])
         described["loader"] = None if self.stream.is_bare else loader
         return described
@@ -98,6 +101,7 @@ class _Beginning:
 
     batches: list[list[bytes]]
     has_ended: bool
+    is_repeatable: bool = True
 
     @property
     def examples(self) -> list[bytes]:
@@ -131,7 +135,8 @@ def take_apart(source: Any, conditions: Conditions) -> tuple[Any, Layout | None]
         remarks.add(
             f"reads a stream. The report on the data, pictures and metrics know its first {len(first.examples)} examples"
         )
-    layout = Layout(stream, _count_batch_rows(stream, first), _count_ranks(stream))
+    checksum = checksum_batch(first.checksums) if first.is_repeatable else ""
+    layout = Layout(stream, _count_batch_rows(stream, first), checksum, _count_ranks(stream))
     layout = _choose_restart(layout, data.restart, first)
     if conditions.needs_length:
         layout = dataclasses.replace(layout, length=layout.epoch_batches or _find_length(layout))
@@ -180,7 +185,8 @@ def _read_first(stream: Stream, rows: int, most_bytes: int) -> _Beginning:
         raise MissingError(
             f"{stream.field}: {stream.name} gives no batch; check the path of its files, and lower the batch size"
         )
-    if stream.conditions.is_exact and not first.begins_like(_read_beginning(stream, _COMPARED_ROWS)):
+    first.is_repeatable = first.begins_like(_read_beginning(stream, _COMPARED_ROWS))
+    if stream.conditions.is_exact and not first.is_repeatable:
         raise refuse_unrepeatable(stream, "its first batches")
     return first
 
