@@ -63,7 +63,7 @@ public sealed class PythonReplica : Replica
     public string Versions => _state.Definition.DescribeVersions();
 
     /// <summary>True if a <c>batch_sampler</c> chooses the rows, whatever <c>batch_size</c> says.</summary>
-    public bool HasSampler => _state.Definition.Rows is { HasSampler: true };
+    public bool HasSampler => _state.Definition.Rows is { HasSampler: true, IsStream: false };
 
     /// <inheritdoc cref="PythonStepData.Loader"/>
     public LoaderSpec? Loader => PythonStepLoader.Describe(Config.Spec, _state.Definition.Rows);

@@ -69,6 +69,14 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
     {
         foreach (var (shard, other) in shards.Index())
         {
+            if (step.Rows is { IsStream: true } && other.Rows?.Drawn != step.Rows.Drawn)
+            {
+                throw new TrainingConfigException(
+                    $"trial.step: the stream of shard {shard} has other examples than that of shard 0, but each worker must be able to read those of all shards. "
+                        + "Give each the whole stream, and let its __iter__ split it by torch.distributed.get_rank(), or by its attributes rank and world_size."
+                );
+            }
+
             if (other.Rows?.Count == step.Rows?.Count && other.Rows?.Drawn != step.Rows?.Drawn)
             {
                 throw new TrainingConfigException(

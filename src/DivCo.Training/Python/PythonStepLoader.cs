@@ -27,9 +27,10 @@ internal static class PythonStepLoader
             return described;
         }
 
+        var lacking = rows.IsStream ? "stream" : "sampler";
         described.Rows = (rows.HasSampler ? rows.Loader?.EpochRows : rows.Count)
             ?? throw new TrainingConfigException(
-                $"trial.{EpochFields.Path}: needs len(loader), but the sampler has no length, or is in no DataLoader; give it both, or use steps."
+                $"trial.{EpochFields.Path}: needs len(loader), but the {lacking} has no length, or is in no DataLoader; give it both, or use steps."
             );
         if (rows.Loader is { DropsLast: true })
         {

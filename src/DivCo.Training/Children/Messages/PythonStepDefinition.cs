@@ -87,6 +87,7 @@ internal sealed record UpdateDefinition(
 /// <param name="Count">Number of training rows.</param>
 /// <param name="HeldOut">Number of held-out rows.</param>
 /// <param name="HasSampler">True if a <c>batch_sampler</c> chooses the rows of each shard.</param>
+/// <param name="IsStream">True for an <c>IterableDataset</c>. Its batches come as a sampler's, and only its first rows have indexes.</param>
 /// <param name="Fingerprint">A checksum of these numbers, the sampler's first batches and a few fixed rows.</param>
 /// <param name="Drawn">A checksum of the indexes in the sampler's first batches for all ranks, and in the validation.</param>
 /// <param name="Loader">Null unless the training rows come in a DataLoader.</param>
@@ -94,6 +95,7 @@ internal sealed record RowsDefinition(
     int Count,
     int HeldOut,
     bool HasSampler,
+    bool IsStream,
     string Fingerprint,
     string Drawn,
     LoaderDefinition? Loader

@@ -523,6 +523,7 @@ def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
         "count": rows.count,
         "held_out": rows.held_out_count,
         "has_sampler": rows.has_sampler,
+        "is_stream": False,
         "fingerprint": fingerprint,
         "drawn": rows.checksum_drawn(),
         "loader": data_loader.describe(rows.data.batch_sampler, rows.batch_size) if rows.loader else None,

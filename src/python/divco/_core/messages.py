@@ -567,6 +567,7 @@ class RowsDefinition(TypedDict):
     count: int
     held_out: int
     has_sampler: bool
+    is_stream: bool
     fingerprint: str
     drawn: str
     loader: LoaderDefinition | None

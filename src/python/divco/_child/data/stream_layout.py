@@ -75,6 +75,7 @@ class Layout:
         }
         described = kept.copy()
         described["has_sampler"] = True
+        described["is_stream"] = True
         described["drawn"] = tensors.combine([kept["drawn"], self.checksum])
         described["fingerprint"] = tensors.combine([kept["fingerprint"], order])
         described["loader"] = None if self.stream.is_bare else loader
