@@ -111,7 +111,10 @@ def compare(loader, options):
     return {
         "num_workers": loader.num_workers,
         "examples_per_s": {"divco": round(statistics.median(ours)), "DataLoader": round(statistics.median(theirs))},
-        "ratio": {"median": round(statistics.median(ratios), 3), "range": [round(min(ratios), 3), round(max(ratios), 3)]},
+        "ratio": {
+            "median": round(statistics.median(ratios), 3),
+            "range": [round(min(ratios), 3), round(max(ratios), 3)],
+        },
         "seconds_to_open": round(opening, 2),
         "resumed_step": step,
         "seconds_to_resume": round(time_batches(read_like_a_trial(layout, step), 0, 1), 2),

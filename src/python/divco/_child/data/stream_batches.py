@@ -99,7 +99,9 @@ class _Cursor:
     def _iterate(self, seed: int, start: Place) -> Iterator[Any]:
         layout = self._layout
         passes = Passes(layout.stream, seed, start.rank, layout.ranks)
-        epochs = itertools.count(start.position // layout.restart, _PASS_EPOCHS) if layout.restart else itertools.count()
+        epochs = (
+            itertools.count(start.position // layout.restart, _PASS_EPOCHS) if layout.restart else itertools.count()
+        )
         for epoch in epochs:
             before = self._next
             yield from passes.iterate(epoch)

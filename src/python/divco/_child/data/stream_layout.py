@@ -271,7 +271,9 @@ def _list_identities(beginning: _Beginning, batches: int) -> list[str]:
     identities = []
     for batch, checksums in zip(beginning.batches[:batches], beginning.checksums):
         for example, checksum in zip(map(pickle.loads, batch), checksums):
-            names = [example[key] for key in ("__key__", "id", "path") if key in example] if type(example) is dict else []
+            names = (
+                [example[key] for key in ("__key__", "id", "path") if key in example] if type(example) is dict else []
+            )
             identities.append(checksum_batch(names) if names else checksum)
     return identities
 

@@ -179,7 +179,9 @@ class Passes:
                 undo.callback(setattr, world, "default_pg", world.default_pg)
                 world.default_pg = self._group
             if self._stream.is_bare:
-                info = worker.WorkerInfo(id=0, num_workers=1, seed=torch.initial_seed() >> 1, dataset=self.loader.dataset)
+                info = worker.WorkerInfo(
+                    id=0, num_workers=1, seed=torch.initial_seed() >> 1, dataset=self.loader.dataset
+                )
                 undo.enter_context(mock.patch.object(worker, "_worker_info", info))
             yield
 
