@@ -6,6 +6,7 @@ Checks, pictures and metrics ask for rows by their indexes. So the kept examples
 import contextlib
 import dataclasses
 import functools
+import itertools
 import math
 import pickle
 from collections.abc import Callable
@@ -113,6 +114,10 @@ class _Beginning:
         """Equal tensors have different pickles."""
         return [[checksum_batch(pickle.loads(example)) for example in batch] for batch in self.batches]
 
+    @functools.cached_property
+    def identities(self) -> list[list[str]]:
+        return [[_identify(pickle.loads(example)) for example in batch] for batch in self.batches]
+
     def begins_like(self, other: "_Beginning") -> bool:
         return all(own == found for own, found in zip(self.checksums, other.checksums))
 
@@ -134,7 +139,8 @@ def take_apart(source: Any, conditions: Conditions) -> tuple[Any, Layout | None]
     _refuse_equal_workers(stream, first)
     if not first.has_ended:
         remarks.add(
-            f"reads a stream. The report on the data, pictures and metrics know its first {len(first.examples)} examples"
+            "reads a stream. Its report on the data, and pictures and metrics of training examples, only know the "
+            f"first {len(first.examples)}"
         )
     checksum = checksum_batch(first.checksums) if first.is_repeatable else ""
     layout = Layout(stream, _count_batch_rows(stream, first), checksum, _count_ranks(stream))
@@ -204,7 +210,8 @@ def _refuse_equal_workers(stream: Stream, first: _Beginning) -> None:
     """A stream whose examples are all equal may be a placeholder."""
     if stream.workers < 2 or len(first.batches) < 2:
         return
-    if first.checksums[0] == first.checksums[1] and len({one for batch in first.checksums for one in batch}) > 1:
+    identities = first.identities
+    if identities[0] == identities[1] and len(set(itertools.chain(*identities))) > 1:
         raise StepError(
             f"train: the {stream.workers} workers of the DataLoader all give the same examples of {stream.name}; "
             "let its __iter__ split them by get_worker_info(), or set num_workers=1"
@@ -258,24 +265,18 @@ def _repeats_beginning(stream: Stream, first: _Beginning, batches: int) -> bool:
     """Returns True if each of several restarts gives many examples of the first start."""
     if first.has_ended and len(first.batches) <= batches:
         return False  # it has given all its examples by then
-    known = _list_identities(first, batches)
+    known = list(itertools.chain(*first.identities[:batches]))
     for epoch in range(1, 1 + _COMPARED_RESTARTS):
-        later = _list_identities(_read_beginning(stream, len(known), epoch=epoch), batches)
+        later = itertools.chain(*_read_beginning(stream, len(known), epoch=epoch).identities[:batches])
         if len(set(known) & set(later)) <= len(known) * _MOST_REPEATED:
             return False
     return True
 
 
-def _list_identities(beginning: _Beginning, batches: int) -> list[str]:
+def _identify(example: Any) -> str:
     """A random transform changes an example's values, but not its name."""
-    identities = []
-    for batch, checksums in zip(beginning.batches[:batches], beginning.checksums):
-        for example, checksum in zip(map(pickle.loads, batch), checksums):
-            names = (
-                [example[key] for key in ("__key__", "id", "path") if key in example] if type(example) is dict else []
-            )
-            identities.append(checksum_batch(names) if names else checksum)
-    return identities
+    names = [example[key] for key in ("__key__", "id", "path") if key in example] if type(example) is dict else []
+    return checksum_batch(names or example)
 
 
 def _find_length(layout: Layout) -> int | None:
