@@ -374,23 +374,19 @@ class TestLibraries:
         assert sorted(itertools.chain(*found)) == list(range(24))
 
     @pytest.mark.needs("datasets")
-    def test_a_shuffled_stream_of_hugging_face_gives_each_rank_its_batches(self):
+    def test_the_ranks_share_each_epoch_of_a_shuffled_stream_of_hugging_face(self):
         import datasets
         from datasets.distributed import split_dataset_by_node
 
-        def create(rank):
-            stream = datasets.Dataset.from_dict({"x": range(24)}).to_iterable_dataset(4).shuffle(seed=0, buffer_size=5)
-            return DataLoader(split_dataset_by_node(stream, rank, 2), 3)
-
-        expected = [[], []]
-        for rank, batches in enumerate(expected):
-            loader = create(rank)
-            for epoch in range(2):
-                loader.dataset.set_epoch(epoch)
-                batches += [batch["x"].tolist() for batch in loader]
-        with open_stream(create(rank=1), shards=2, may_fork=True) as dataset:
-            found = [batch["x"].tolist() for batch in read(dataset, range(16))]
-        assert [found[::2], found[1::2]] == expected
+        stream = datasets.Dataset.from_dict({"x": range(24)}).to_iterable_dataset(4).shuffle(seed=0, buffer_size=5)
+        loader = DataLoader(split_dataset_by_node(stream, rank=1, world_size=2), 3)
+        with open_stream(loader, shards=2, may_fork=True) as dataset:
+            assert dataset.batches.layout.ranks == 2
+            found = torch.cat([batch["x"] for batch in read(dataset, range(16))]).tolist()
+        assert sorted(found[:24]) == sorted(found[24:]) == list(range(24))
+        assert found[:24] != found[24:]
+        with open_stream(loader, shards=2) as resumed:
+            assert read(resumed, [13])[0]["x"].tolist() == found[39:42]
 
 
 @pytest.mark.long

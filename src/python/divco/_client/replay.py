@@ -10,6 +10,7 @@ from torch import nn
 
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.rows import Rows
+from divco._child.handlers.stream_dataset import StreamDataset
 from divco._child.process import channel
 from divco._child.training.exchange.link import Link
 from divco._child.training.state import shard_parts
@@ -162,6 +163,8 @@ class Replayer(LocalWorker):
         if message["name"] == "configure":
             self.cleanup.callback(os.close, self.training.batches.file)
             self.cleanup.callback(os.close, self.training.changes_file)
+            if isinstance(self._dataset, StreamDataset):
+                self.cleanup.callback(self._dataset.batches.close)
             self.checks.learn_wrappers()
         elif message["name"] == "apply":
             self.collectives.link = None

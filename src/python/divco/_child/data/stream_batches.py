@@ -8,7 +8,7 @@ import contextlib
 import dataclasses
 import itertools
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable
 from typing import Any, NamedTuple
 
 from divco._child.data.loaders import Loaders, PackedBatch
@@ -96,7 +96,11 @@ class _Cursor:
             raise self._error
         return _Found(name_values(self._kept[request.position]), self._ends) if request.wants_batch else None
 
-    def _iterate(self, seed: int, start: Place) -> Iterator[Any]:
+    def close(self) -> None:
+        """Ends the DataLoader's workers, if this process has started them."""
+        self._batches.close()
+
+    def _iterate(self, seed: int, start: Place) -> Generator[Any, None, None]:
         layout = self._layout
         passes = Passes(layout.stream, seed, start.rank, layout.ranks)
         epochs = (
@@ -126,7 +130,8 @@ class _Reader:
         self.earliest = start.position
         self.last_use = 0
         self._layout = layout
-        self._process = Loaders(_Cursor(layout, seed, start).read, int(layout.stream.forks))
+        self._cursor = _Cursor(layout, seed, start)
+        self._process = Loaders(self._cursor.read, int(layout.stream.forks))
 
     def request(self, position: int) -> None:
         """Starts to read a batch. Waits while the reader skips many others."""
@@ -148,6 +153,7 @@ class _Reader:
 
     def close(self) -> None:
         self._process.close()
+        self._cursor.close()
 
     def _take(self, request: _Request) -> PackedBatch:
         packed = self._process.wait(request)
