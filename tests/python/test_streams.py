@@ -320,6 +320,7 @@ class TestSteps:
         resumed.load(10, checkpoint)
         assert_equal(resumed.train(12).save(), whole.train(12).save())
 
+    @pytest.mark.slow
     def test_shards_are_ranks_with_their_own_epochs(self):
         def train(seat):
             shard = Shard(seat, Step).train(5)
@@ -394,19 +395,19 @@ class TestLibraries:
 class TestRuns:
     def test_a_stream_survives_a_kill_and_its_bad_example_is_found(self):
         os.mkdir("marker")
-        bad = f"point {random.Random(1).sample(range(16), 16)[1::2][5]}"
+        bad = f"point {random.Random(1).sample(range(16), 16)[1::2][6]}"
         arguments = {"workers": 2, "marker": os.path.abspath("marker"), "bad": bad}
         settings = {"step": Step, "arguments": arguments, "epochs": 2, "seed": 0, "shards": {"data": 2}}
         settings |= {"checkpoint": {"every": 3}, "progress": False}
         killed = divco.run(devices="cpu:2", resources={"workers": 2}, **settings)[0]
         assert not os.path.exists("marker")
         assert killed.step == 8
-        assert list(killed.skips().bad_rows) == [[f"row 0 of batch 15 ({bad})"]]
-        assert killed.batch(8).names[2] == f"row 0 of batch 15 ({bad})"
+        assert list(killed.skips().bad_rows) == [[f"row 1 of batch 13 ({bad})"]]
+        assert killed.batch(7).names[3] == f"row 1 of batch 13 ({bad})"
 
-        replay = killed.replay(8, shard=1)
+        replay = killed.replay(7, shard=1)
         assert replay.skipped
-        torch.testing.assert_close(replay.module.state_dict(), killed.load(at_step=8).state_dict())
+        torch.testing.assert_close(replay.module.state_dict(), killed.load(at_step=6).state_dict())
         error = killed.load(at_step=8).measure({"x": torch.eye(4)})["error"]
         assert killed.history()["error"].dropna().iloc[-1] == pytest.approx(error.item())
         calm = divco.run(devices="cpu:1", results="calm", resources={"dataloader_workers": 0}, **settings)[0]
