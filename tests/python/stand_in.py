@@ -223,7 +223,7 @@ class Trial:
         """Trains up to a step. Audits the state before each step in `audits`."""
         while self.step < until:
             due = self.list_due()
-            may_train = self.shards == 1 and due == self.list_started()
+            may_train = (self.shards == 1 or self.worker.collectives.link is not None) and due == self.list_started()
             if self.step in audits and (records := self.send_audit(may_train)["records"]):
                 self.records += records
             else:

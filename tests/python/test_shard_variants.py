@@ -1,5 +1,7 @@
 """Tests iterations with several shards in forks, without the program. test_shards.py has the program's paths."""
 
+import copy
+import functools
 import io
 import os
 import pathlib
@@ -15,6 +17,7 @@ import torch
 from assertions import assert_equal, assert_mentions
 from divco._bundle import bundle, packing
 from divco._child.process import remarks
+from divco._child.training.exchange import collectives
 from divco._core import torchrun
 from divco._core.errors import StepError
 from forked_shards import Shard, run_shards, run_with_gloo
@@ -98,6 +101,57 @@ class TestThreeShards:
     def test_they_only_add_in_another_order_than_ddp(self, create):
         for found, expected in zip(train(create, 3), train_with_ddp(create, 3), strict=True):
             torch.testing.assert_close(drop_statistics(found), drop_statistics(expected))
+
+
+class Remembers(steps.Single):
+    """Only shard 1 has an object that no checkpoint can hold. Without it, a new process takes another way."""
+
+    def prepare(self):
+        self.memory = None
+
+    def start_anew(self):
+        raise NotImplementedError
+
+    def backward(self, loss):
+        if distributed.get_rank() == 1:
+            if self.memory is None and self.optimizer.state:
+                self.start_anew()
+            self.memory = self.memory or (lambda: None)
+        loss.backward()
+
+
+class TestAudits:
+    def test_they_record_no_collective_and_keep_one_rehearsal_as_the_step(self, monkeypatch):
+        monkeypatch.setattr(collectives.Transcript, "add", lambda *_: pytest.fail("a collective was recorded"))
+
+        class Counting(steps.Single):
+            def backward(self, loss):
+                with open(f"calls-{distributed.get_rank()}", "a") as file:
+                    file.write(".")
+                loss.backward()
+
+        def count_calls(seat):
+            trial = Shard(seat, Counting).train(1)
+            trial.prove()
+            os.remove(f"calls-{seat.shard}")
+            trial.train(2, audits=[1])
+            return os.path.getsize(f"calls-{seat.shard}")
+
+        assert run_shards(2, count_calls) == [2, 2]
+
+    @pytest.mark.parametrize("start_anew", [lambda _: 1 / 0, lambda _: distributed.all_reduce(torch.ones(1)) or 1 / 0])
+    def test_a_shard_that_leaves_the_others_in_a_rehearsal_is_named_and_nothing_trains(self, start_anew):
+        def work(seat):
+            trial = Shard(seat, type("Leaves", (Remembers,), {"start_anew": start_anew})).train(1)
+            before = copy.deepcopy(trial.worker.step.module.state_dict())
+            result = trial.rehearse(functools.partial(trial.worker.checks.audit, may_train=True))
+            assert result["records"] is None
+            assert_equal(trial.worker.step.module.state_dict(), before)
+            return result["failure"]
+
+        first, second = run_shards(2, work)
+        assert first is None
+        assert_mentions(second, "step.memory")
 
 
 def list_collectives(create):

@@ -321,16 +321,17 @@ internal sealed class PythonState : IDisposable
                 result.Proof ?? throw Python.Child.Reject("its audit has neither a proof nor a failure")
             ),
         ]);
-        if (results[0].Records is not { } records)
+        if (results.All(result => result.Records is null))
         {
             return;
         }
 
-        if (!mayTrain || records.Count != plan.Updates.Count)
+        if (!mayTrain || results.Any(result => result.Records?.Count != plan.Updates.Count))
         {
-            throw Python.Child.Reject($"its audit has trained {records.Count} updates that weren't due");
+            throw Python.Child.Reject("its audit has trained other updates than those that were due");
         }
 
+        var records = IsSharded ? [ChildRecord.Join([.. results.Select(one => one.Records![0])])] : results[0].Records!;
         records.ForEach(record => Commit(shards: null, record));
     }
 

@@ -94,6 +94,14 @@ internal sealed record ChildRecord(
 {
     /// <summary>Null unless the update is an iteration. Then only these steps can be skipped, each by itself.</summary>
     public IReadOnlyList<OptimizerStep>? OptimizerSteps { get; init; }
+
+    /// <summary>Returns one record for the shards of an iteration.</summary>
+    public static ChildRecord Join(IReadOnlyList<ChildRecord> shards) =>
+        shards[0] with
+        {
+            Losses = [.. shards.SelectMany(record => record.Losses)],
+            OptimizerSteps = [.. shards.SelectMany(record => record.OptimizerSteps ?? [])],
+        };
 }
 
 /// <summary>An iteration's call of <c>optimizer.step()</c>.</summary>

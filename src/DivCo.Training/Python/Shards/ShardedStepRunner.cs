@@ -33,24 +33,17 @@ internal sealed class ShardedStepRunner : IStepRunner
     {
         using var loan = _state.Python.Borrow(abort);
         var stops = AgreeOnStep(stopRequested, abort);
+        var step = _state.Step;
         if (_state.IsAuditDue)
         {
-            _state.Audit(mayTrain: false, abort);
+            _state.Audit(mayTrain: true, abort);
         }
 
-        ReadRows();
-        var step = _state.Step;
-        var rates = _state.Schedule.ListRates(_state.Definition.Updates[0], step);
-        var request = new TrainingRole.Apply([], rates, _state.Schedule.ListDecays(step), Shares: false, Changes: []);
-        var records = Array.ConvertAll(Group.CallAll(_ => request), applied =>
-            applied.Record ?? throw _state.Python.Child.Reject("its iteration has no record")
-        );
-        var joined = records[0] with
+        if (_state.Step == step)
         {
-            Losses = [.. records.SelectMany(record => record.Losses)],
-            OptimizerSteps = [.. records.SelectMany(record => record.OptimizerSteps ?? [])],
-        };
-        _state.Commit(shards: null, joined);
+            Train();
+        }
+
         if (PythonStepSchedule.IsCompared(_state.Step - StartFields.GetFirstStep(_state.Config.Spec)))
         {
             _state.CompareShards();
@@ -105,6 +98,18 @@ internal sealed class ShardedStepRunner : IStepRunner
             _halt?.Release();
             abort.ThrowIfCancellationRequested();
         }
+    }
+
+    private void Train()
+    {
+        ReadRows();
+        var step = _state.Step;
+        var rates = _state.Schedule.ListRates(_state.Definition.Updates[0], step);
+        var request = new TrainingRole.Apply([], rates, _state.Schedule.ListDecays(step), Shares: false, Changes: []);
+        var records = Array.ConvertAll(Group.CallAll(_ => request), applied =>
+            applied.Record ?? throw _state.Python.Child.Reject("its iteration has no record")
+        );
+        _state.Commit(shards: null, ChildRecord.Join(records));
     }
 
     /// <remarks>Each child learns the rows of all its neighbours, so that a replay can choose its shard.</remarks>

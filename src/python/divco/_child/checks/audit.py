@@ -4,8 +4,11 @@ Different bits fail the audit. Otherwise it compares the Python objects: saved o
 caches become equal in both rehearsals, and whatever stays different is carried from step to step. If it helps to save
 more or less of the found state, the audit corrects that choice and begins again.
 
-With one shard, this child's rehearsal computes just what the real step would. So if the audit finds nothing, it may
-keep that rehearsal as the step.
+With one shard, and in an iteration, this child's rehearsal computes just what the real step would. So if the audit
+finds nothing, it may keep that rehearsal as the step.
+
+An iteration's shards run both rehearsals together. Only if one of them finds something, each records the collectives of
+a third rehearsal, and looks for the cause alone.
 """
 
 import contextlib
@@ -15,7 +18,9 @@ from collections.abc import Collection, Iterator, Mapping
 from torch import Tensor
 
 from divco._child.checks.rehearsals import Call, Plan, Rehearsals, muting
+from divco._child.checks.spared_files import sparing_files
 from divco._child.process.device import Device
+from divco._child.training.exchange.collectives import Collectives, RollCall
 from divco._child.training.results import Outcome, Record, download_records
 from divco._child.training.state import found_state, object_graph
 from divco._child.training.state.attributes import Attribute, Content, create_attribute
@@ -51,7 +56,8 @@ class _Result:
 class Audit:
     """One audit of the present state."""
 
-    def __init__(self, rehearsals: Rehearsals, plan: Plan, device: Device):
+    def __init__(self, rehearsals: Rehearsals, plan: Plan, device: Device, collectives: Collectives):
+        self._collectives = collectives
         self._rehearsals = rehearsals
         self._carried = rehearsals.carried
         self._changes = rehearsals.carried.changes
@@ -73,10 +79,41 @@ class Audit:
         suspects = self._carried.list_suspects(changes)
 
         # A new child empties a functools.cache for good, so this child must then come first.
-        if may_train and not any(object_graph.is_memo(change.holder) for change in changes):
+        has_memo = any(object_graph.is_memo(change.holder) for change in changes)
+        if self._collectives.link:
+            with self._collectives.repeating_together() as roll_call:
+                is_ready = roll_call.agree(f"{has_memo=} {may_train=}") and not has_memo
+                if is_ready and (result := self._compare_together(roll_call, suspects, may_train)):
+                    return result
+        elif may_train and not has_memo:
             return self._train(suspects, None if suspects else expected)
-        with muting():
+        with muting(), sparing_files():
             return self._judge(self._rehearse(self._checking, watched=suspects), None, suspects)
+
+    def _compare_together(
+        self, roll_call: RollCall, suspects: list[Attribute], may_train: bool
+    ) -> messages.AuditResult | None:
+        """Like `_train`, for all shards at once. Returns None in all of them if any has something to look into."""
+        result = None
+        with muting() as output, contextlib.ExitStack() as undo:
+            undo.callback(self._savepoint.restore)
+            try:
+                with muting(), sparing_files():
+                    new = self._rehearse(self._plan, kept=[], watched=suspects)
+                with contextlib.nullcontext() if may_train else sparing_files():
+                    old = self._run_step(self._checking, watched=suspects)
+                if old.proof and _are_alike(old, new):
+                    result = self._accept(old.proof, old.records if may_train else None)
+            except StepError as error:
+                # Its subclasses are faults of a row or of this machine. Any other comes again, with its explanation.
+                if type(error) is not StepError:
+                    raise
+            if not roll_call.agree("differs" if result is None else "is alike"):
+                return None
+            if result and may_train:
+                output.release()
+                undo.pop_all()
+        return result
 
     def _train(self, suspects: list[Attribute], expected: messages.StateProof | None) -> messages.AuditResult:
         """Runs the step as a new child, and then as this one. Only undoes that if there is something to look into."""
@@ -87,8 +124,7 @@ class Audit:
                 undo.callback(self._savepoint.restore)
                 old = self._run_step(self._checking, watched=suspects)
                 if old.proof and (_are_alike(old, new) if new else old.proof == expected and not old.saved):
-                    self._carried.name(self._carried.list_irreversible())
-                    result = self._conclude(old.proof, [one.describe() for one in download_records(old.records)])
+                    result = self._accept(old.proof, old.records)
                     output.release()
                     undo.pop_all()
                     return result
@@ -127,6 +163,12 @@ class Audit:
 
     def _judge_again(self, suspects: list[Attribute]) -> messages.AuditResult:
         return self._judge(self._rehearse(self._repeating, watched=suspects), None, suspects)
+
+    def _accept(self, proof: messages.StateProof, records: list[Record] | None) -> messages.AuditResult:
+        """Returns the result of rehearsals that are alike. `records` is None unless the last one is kept."""
+        self._carried.name(self._carried.list_irreversible())
+        described = None if records is None else [one.describe() for one in download_records(records)]
+        return self._conclude(proof, described)
 
     def _conclude(self, proof: messages.StateProof, records: list[messages.ChildRecord] | None) -> messages.AuditResult:
         self._carried.state.check_constants()

@@ -138,7 +138,7 @@ class Rehearsals:
         self._originals |= {name: TensorCopy(self._state.mutable[name], file.locate(name)) for name in file.entries}
 
     def run(self, plan: Plan, observe: Observe, surround: Surround) -> tuple[messages.StateProof, list[Record]]:
-        """Like `rehearse`, but undoes nothing. If the trial has one shard, that's a real step."""
+        """Like `rehearse`, but undoes nothing. With one shard, and in an iteration, that's a real step."""
         training = self.training
         rows = plan.checksum_rows()
         updates: dict[str, str] = {}

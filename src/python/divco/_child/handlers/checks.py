@@ -110,7 +110,7 @@ class Checks(messages.ChecksRole):
                 absent[:] = training.step.declared.explain_absent()
                 idle[:] = made_up.list_idle()
 
-        with self.trainer.collectives.rehearsing(), sparing_files():
+        with sparing_files():
             with group_users.watch() as users, self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
                 plan = Plan(updates, {} if is_first_step else None, read)
@@ -152,7 +152,7 @@ class Checks(messages.ChecksRole):
         decays: dict[str, float] | None,
         batch: list[messages.TrainingBatch],
     ) -> messages.StateProof:
-        with self.device.checking(), self.trainer.collectives.rehearsing(), sparing_files():
+        with self.device.checking(), sparing_files():
             return self.rehearsals.rehearse(self._plan(updates, decays, batch))
 
     def audit(
@@ -170,14 +170,14 @@ class Checks(messages.ChecksRole):
         if may_train:
             self.trainer.training.optimizers.check_rates(step)
         plan = self._plan(updates, decays, batch)
-        files = contextlib.nullcontext() if may_train else sparing_files()
-        with self.trainer.collectives.rehearsing() as transcript, files:
+        collectives = self.trainer.collectives
+        with collectives.rehearsing() as transcript:
             try:
                 self.trainer.batches.audit(batch[0])
                 if isinstance(self.trainer.training, Updates):
                     self.trainer.training.losses.check_defaults()
                 with self.device.checking():
-                    return Audit(self.rehearsals, plan, self.device).run(may_train, expected)
+                    return Audit(self.rehearsals, plan, self.device, collectives).run(may_train, expected)
             except StepError as error:
                 # Its subclasses are faults of a row or of this machine.
                 if type(error) is not StepError or not transcript.is_complete:
@@ -187,7 +187,7 @@ class Checks(messages.ChecksRole):
             except Exception as error:
                 if not (plan.is_ending and plan.is_ending(error)):
                     raise
-            with self.device.checking():
+            with self.device.checking(), sparing_files():
                 proof = self.rehearsals.rehearse(plan)
             return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe(), "records": None}
 

@@ -2,8 +2,9 @@
 
 Their results have one of three sources:
 
-* In the constructor and in a step, the other shards take part.
-* A check runs a step once with the others. It may then repeat that step alone, with the recorded results.
+* In the constructor, in a step and in most checks, the other shards take part.
+* A check that looks for a cause runs a step once with the others. It may then repeat that step alone, with the recorded
+  results.
 * Anywhere else, such as in `sample`, the shard is alone, and each other shard counts as a copy of it.
 """
 
@@ -13,6 +14,7 @@ import functools
 import json
 import sys
 import traceback
+import zlib
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
@@ -66,6 +68,28 @@ class Transcript:
         return recorded if recorded and recorded.name == name else None
 
 
+@dataclasses.dataclass
+class RollCall:
+    """Lets all shards repeat a step together, although some may fail in it, or call other collectives.
+
+    Attributes:
+        runs: The number of times that this shard has begun the step.
+        is_unanimous: False in all shards from their first disagreement on. Each is then alone.
+    """
+
+    link: Link
+    runs: int = 0
+    is_unanimous: bool = True
+
+    def agree(self, point: str) -> bool:
+        """Waits for all shards. Returns True if they have named the same points so far."""
+        if self.is_unanimous:
+            with untraced():
+                own = torch.tensor([self.runs, zlib.crc32(point.encode())], device="cpu").view(torch.uint8)
+                self.is_unanimous = bool(self.link.gather("a collective in an audit", own, source=None).eq(own).all())
+        return self.is_unanimous
+
+
 class Collectives:
     """The collectives of one shard.
 
@@ -81,11 +105,13 @@ class Collectives:
         self.made_up_at: str | None = None
         self._is_connected = False
         self._transcript: Transcript | None = None
+        self._roll_call: RollCall | None = None
 
     @property
     def can_overlap(self) -> bool:
         """True if sums take the direct route now, on which a GPU goes on while they travel."""
-        return self._is_connected and not self._transcript and bool(self.link and self.link.route)
+        is_check = self._transcript or self._roll_call
+        return self._is_connected and not is_check and bool(self.link and self.link.route)
 
     @contextlib.contextmanager
     def connected(self) -> Iterator[None]:
@@ -98,8 +124,21 @@ class Collectives:
             self._is_connected = was_connected
 
     @contextlib.contextmanager
+    def repeating_together(self) -> Iterator[RollCall]:
+        """Marks a block in which all shards run each step, and record nothing. End it with a call of `agree`."""
+        assert self.link is not None
+        transcript = self._transcript
+        self._transcript = None
+        self._roll_call = RollCall(self.link)
+        try:
+            yield self._roll_call
+        finally:
+            self._roll_call = None
+            self._transcript = transcript
+
+    @contextlib.contextmanager
     def rehearsing(self) -> Iterator[Transcript]:
-        """Marks a check in which all shards run a step at least once."""
+        """Marks a check in which all shards run a step once, and each may repeat it alone."""
         self._transcript = Transcript(is_complete=self.link is None)
         try:
             yield self._transcript
@@ -109,6 +148,8 @@ class Collectives:
     @contextlib.contextmanager
     def stepping(self) -> Iterator[None]:
         """Marks one call of the iteration."""
+        if self._roll_call:
+            self._roll_call.runs += 1
         transcript = self._transcript or Transcript()
         transcript.runs += 1
         transcript.unread = iter(transcript.exchanged)
@@ -171,10 +212,14 @@ class Collectives:
     def _stream(self) -> torch.cuda.Stream:
         return torch.cuda.Stream()
 
+    def _meets_others(self, description: str) -> bool:
+        """Returns True if the other shards take part in the next collective."""
+        return self._is_connected and (self._roll_call is None or self._roll_call.agree(description))
+
     def _add_up(self, name: str, vector: Tensor) -> None:
         transcript = self._transcript if self.link else None
         sent = tensors.checksum(vector) if transcript else ""
-        if self.link and self._is_connected:
+        if self.link and self._meets_others(name):
             is_finite = not transcript or bool(vector.isfinite().all())
             self.link.add_up(name, vector)
             if transcript:
@@ -189,8 +234,9 @@ class Collectives:
     def _gather_bytes(self, name: str, tensor: Tensor, source: int | None) -> Tensor:
         data = tensors.flatten(tensor)
         transcript = self._transcript
-        if self.link and self._is_connected:
-            gathered = self.link.gather(_describe(name, tensor), data, source)
+        description = _describe(name, tensor)
+        if self.link and self._meets_others(f"{description} from {source}"):
+            gathered = self.link.gather(description, data, source)
             if transcript:
                 is_finite = source is not None or bool(tensor.isfinite().all())
                 transcript.add(_Exchanged(name, "", gathered.to("cpu", copy=True)), is_finite)
