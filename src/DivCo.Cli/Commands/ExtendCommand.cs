@@ -64,11 +64,7 @@ internal static class ExtendCommand
         using var connection = NearestServer.Connect(arguments, cancel);
         if (request.Spec is { } asked && (TrainingWay.Of(asked) == TrainingWay.Python || EpochFields.AreSet(asked)))
         {
-            // Keep what the check of the sweep's start has found.
-            var stored = (await connection.GetSweep(request.Id!)).Spec;
-            request.Spec = CheckpointSteps.Fill(request.Spec, stored.Trial.Checkpoint?.Every);
-            request.Spec.Trial ??= new();
-            request.Spec.Trial.Loader ??= stored.Trial.Loader;
+            request.Spec = KeepFindings(asked, (await connection.GetSweep(request.Id!)).Spec);
         }
 
         if (connection.Folder is not null)
@@ -108,6 +104,20 @@ internal static class ExtendCommand
 
             return await server.Sweeps.ExtendAsync(request, server.CheckDeadline);
         }
+    }
+
+    /// <summary>Completes a changed sweep file with what the check of the sweep's start has found.</summary>
+    public static SweepSpec KeepFindings(SweepSpec asked, SweepSpec stored)
+    {
+        var spec = CheckpointSteps.Fill(asked, stored.Trial.Checkpoint?.Every).Clone();
+        spec.Trial ??= new();
+        spec.Trial.Loader ??= stored.Trial.Loader;
+        if (TrainingWay.Of(spec) == TrainingWay.Python && spec is { Metric: null, Metrics.Count: 0 })
+        {
+            PythonStepGoals.Copy(stored, spec);
+        }
+
+        return spec;
     }
 
     private static SweepSpec Plan(SweepSpec stored, ExtendRequest request)

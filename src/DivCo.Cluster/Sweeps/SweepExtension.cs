@@ -36,6 +36,7 @@ internal static class SweepExtension
             var path in ParameterPath
                 .In(old.Trial, spec.Trial)
                 .Where(path => !old.Parameters.ContainsKey(path) && !spec.Parameters.ContainsKey(path))
+                .Where(path => !EpochFields.IsComputed(spec, path))
         )
         {
             if (!Equals(ParameterPath.Get(old.Trial, path), ParameterPath.Get(spec.Trial, path)))

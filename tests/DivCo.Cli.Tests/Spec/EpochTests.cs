@@ -1,5 +1,6 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Sweeps;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
@@ -45,7 +46,7 @@ public sealed class EpochTests
 
         // The step fails with more than its 100 rows.
         static int? ObserveBatchSize(TrialSpec trial) =>
-            ArgumentValue.ToNumber(trial.Arguments["n"]) is double size and <= 100 ? (int)size : null;
+            trial.Arguments["n"].NumberValue is var size and <= 100 ? (int)size : null;
     }
 
     [Fact]
@@ -53,6 +54,20 @@ public sealed class EpochTests
     {
         var file = ApplyLoader(Resolve("epochs: 2, parameters: {arguments.batch_size: [10, 20]}"), _ => 10);
         Assert.Equal([20, 20], ListSteps(file, "arguments.batch_size", 10, 20));
+    }
+
+    [Fact]
+    public void A_file_with_more_batch_sizes_extends_a_sweep_with_what_its_check_has_found()
+    {
+        var file = Resolve("epochs: 2, parameters: {arguments.n: [10]}");
+        file = ApplyLoader(file, trial => (int)trial.Arguments["n"].NumberValue);
+        var stored = SweepDefaults.Apply(new(file.Spec) { Metric = new() { Name = "recent_loss" } });
+
+        file = Resolve("epochs: 2, parameters: {arguments.n: [10, 30]}");
+        file = file with { Spec = ExtendCommand.KeepFindings(file.Spec, stored) };
+        Assert.Equal([20, 8], ListSteps(file, "arguments.n", 10, 30));
+        var state = SweepPlan.Create(stored, DateTimeOffset.UnixEpoch);
+        Assert.Empty(SweepExtension.Check(state, SweepDefaults.Apply(file.Spec)));
     }
 
     [Theory]

@@ -3,6 +3,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Settings;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Commands;
 
@@ -100,11 +101,11 @@ internal static class LoaderCheck
             .Select(argument => argument.Key)
             .FirstOrDefault(name => IsFollowed($"{ArgumentValue.Group}.{name}"));
 
-        // An equal value may be a coincidence, so the loader must follow a second one.
+        // An equal value may be a coincidence, so the loader must follow a second one. A search with only one value may get others later.
         bool IsFollowed(string path) =>
             spec.Parameters.TryGetValue(path, out var search)
             && (
-                from value in CheckedTrials.ListValues(path, search)
+                from value in CheckedTrials.ListValues(path, search).Append(Value.ForNumber(2.0 * batchSize))
                 let number = ArgumentValue.ToNumber(value)
                 where number is not null && number != batchSize
                 let observed = observe(ParameterPath.With(trial, [new(path, value)]))

@@ -186,7 +186,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
             deadline.CancelAfter(_datasetDeadline);
-            var host = CreateHost(gpu: null, CpuInstructions.Wanted, file.Spec.Resources) with { Kill = deadline.Token };
+            var host = CreateHost(gpu: null, CpuInstructions.Wanted, file.Spec.Resources) with
+            {
+                Kill = deadline.Token,
+            };
             try
             {
                 return PythonStepInputs.ObserveBatchSize(Parse(other), host, cancel);

@@ -54,7 +54,10 @@ internal sealed class PythonStepInference : IDisposable
         var host = FindHostAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
         using var inference = new PythonStepInference(
             located,
-            host with { MayFork = ChildHost.AllowsForks(checkpoint.Resources) },
+            host with
+            {
+                MayFork = ChildHost.AllowsForks(checkpoint.Resources),
+            },
             loadsData: !arguments.IsGiven(GenerateCommand.Input),
             terminal
         );

@@ -102,6 +102,10 @@ public static class EpochFields
     /// <summary>Returns true if a sweep has epochs, but nobody has counted its rows.</summary>
     public static bool LackRows(SweepSpec spec) => AreSet(spec) && spec.Trial?.Loader is not { HasRows: true };
 
+    /// <summary>Returns true for <c>steps</c> and <c>batch_size</c> if they follow from a sweep's epochs or its DataLoader.</summary>
+    public static bool IsComputed(SweepSpec spec, string path) =>
+        (path == "steps" && AreSet(spec)) || (path == "batch_size" && spec.Trial?.Loader is { HasBatchSize: true });
+
     /// <summary>Returns the error for a sweep that reaches a server before its rows were counted.</summary>
     public static IEnumerable<Violation> CheckCounted(SweepSpec spec)
     {
