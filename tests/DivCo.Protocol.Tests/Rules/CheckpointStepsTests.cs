@@ -66,7 +66,10 @@ public sealed class CheckpointStepsTests
     [Theory]
     [InlineData(7, 7)]
     [InlineData(30_000, 200)]
-    public void Each_validation_of_a_training_gets_a_checkpoint_unless_trials_are_compared_earlier(int every, int compared)
+    public void Each_validation_of_a_training_gets_a_checkpoint_unless_trials_are_compared_earlier(
+        int every,
+        int compared
+    )
     {
         var spec = new SweepSpec { Trial = new() { Steps = 2000 } };
         Assert.Equal(every, CheckpointSteps.Choose(spec, validationEvery: every));
