@@ -17,8 +17,8 @@ from divco._bundle import bundle, digests
 from divco._client.modules import pack_step
 from divco._core import progress
 from divco._core.errors import StepError
+from divco._core.fixed_data import FixedData
 from divco._lightning.fit import Fit
-from divco._lightning.fixed_data import FixedData
 from forked_shards import Shard, run_shards, run_with_gloo
 from stand_in import send
 from torch import nn

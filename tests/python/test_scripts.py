@@ -18,14 +18,16 @@ import pytest
 import torch
 from assertions import assert_equal, assert_mentions
 from divco._bundle import bundle, packing
+from divco._child.process import remarks
 from divco._child.training.state import object_graph
+from divco._client.run import _name_step
 from divco._core.errors import StepError, suggest_fix
 from divco._core.placement import Redirection
 from divco._script.calls import bind
 from stand_in import Trial
 from torch import distributed, nn
 from torch.nn.parallel import DistributedDataParallel
-from torch.utils.data import DataLoader, DistributedSampler, TensorDataset
+from torch.utils.data import DataLoader, DistributedSampler, TensorDataset, WeightedRandomSampler
 
 X = torch.linspace(-2, 2, 48).view(12, 4)
 POINTS = TensorDataset(X, X.sin())
@@ -225,7 +227,57 @@ class TestState:
             Trial(main, shards=1).train(1).measure()
 
 
+def create_loop(loader, then=lambda: None):
+    model = nn.Linear(4, 4)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+    def train_step(batch, step):
+        model(batch[0]).mean().backward()
+        optimizer.step()
+        if step == 2:
+            then()
+
+    return divco.Loop(train_step, loader)
+
+
+class TestLoaders:
+    @pytest.mark.parametrize(("shards", "is_distributed"), [(1, False), (2, False), (2, True)])
+    def test_a_length_that_is_not_the_steps_of_an_epoch_gets_a_warning(self, shards, is_distributed):
+        def main():
+            loader = DataLoader(POINTS, 2, sampler=DistributedSampler(POINTS) if is_distributed else None)
+            assert len(DataLoader(POINTS, 3)) < len(loader) * 2
+            return create_loop(loader)
+
+        found, *_ = forked_shards.run_shards(shards, lambda seat: forked_shards.Shard(seat, main).probed["warnings"])
+        warnings = [text for text in found if "len(loader)" in text]
+        if shards == 2 and not is_distributed:
+            assert_mentions(*warnings, "test_scripts.py", "6", "3 steps", "DistributedSampler")
+        else:
+            assert warnings == []
+
+    @pytest.mark.parametrize(
+        ("change", "name"),
+        [
+            (lambda loader: loader.sampler.weights[1:].zero_(), "WeightedRandomSampler.weights"),
+            (lambda loader: setattr(loader.batch_sampler, "batch_size", 3), "BatchSampler.batch_size"),
+        ],
+    )
+    def test_the_body_may_not_change_the_sampler(self, change, name):
+        def main():
+            loader = DataLoader(TensorDataset(X), 2, sampler=WeightedRandomSampler([1.0] * len(X), len(X)))
+            return create_loop(loader, then=lambda: change(loader))
+
+        trial = Trial(main, shards=1).train(2)
+        with pytest.raises(StepError) as refusal:
+            trial.train(3)
+        assert_mentions(refusal.value, "train_step", name, "set_epoch")
+
+
 class TestVariables:
+    def test_the_arguments_of_a_partial_have_the_names_of_its_parameters(self):
+        head = nn.Linear(1, 1)
+        assert divco.Loop(functools.partial(lambda network, batch: None, head)).network is head
+
     def test_weights_have_the_names_of_their_variables(self):
         names = [name for name, _ in script().named_parameters() if not name.endswith("bias")]
         assert sorted(names) == ["model.0.weight", "offset", "teachers_all_0.weight", "trainer_ema.0.weight"]
@@ -319,6 +371,16 @@ class TestArguments:
         searched = ["lr", "seed", "arguments.model.depth"]
         assert bundle.list_arguments(bind(repr, Config(0.1, {}), searched)) == ["lr"]
         assert bundle.list_arguments(bind(parse, [], searched)) == ["lr", "seed"]
+
+    @pytest.mark.parametrize(("epochs", "count"), [(2, 1), (100, 0)])
+    def test_other_epochs_than_those_of_the_script_get_a_remark(self, epochs, count):
+        remarks.take()
+        call = bind(lambda args: create_loop(DataLoader(POINTS, 2)), argparse.Namespace(epochs=100))
+        Trial(call, shards=1, epochs=epochs)
+        assert sum("epochs is 100" in remark for remark in remarks.take()) == count
+
+    def test_a_sweep_of_main_has_the_name_of_its_file(self):
+        assert [_name_step(step) for step in (main, "jobs/vae.py:main", script)] == ["test_scripts", "vae", "script"]
 
     def test_main_parses_the_command_line(self):
         call = bind(parse, ["--data", "photos", "--learning-rate", "2"])

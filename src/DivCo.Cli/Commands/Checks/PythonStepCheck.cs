@@ -254,7 +254,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 _ when MetricNames.IsEvaluated(name) =>
                     $". For {name}, the data needs validation rows, and sample must return an image with the name and the shape of one in the batch",
                 _ when MetricNames.IsLoss(name) =>
-                    ". An update only has a loss if it returns a tensor with a gradient, or calls backward(). An iteration must return its loss, from its first call on",
+                    ". An update only has a loss if it returns a tensor with a gradient, or calls backward(). An iteration must return its loss, from its first call on. "
+                        + "For a metric that only some steps compute, give divco.Loop validate=, or give the step a method measure",
                 _ => "",
             };
             yield return new(SweepGoal.Field, $"the step doesn't report {name}; {choice}{advice}");

@@ -16,6 +16,7 @@ from divco._child.checks import group_users
 from divco._child.checks.rehearsals import Rehearsals
 from divco._child.data import data_loader, rank_samplers
 from divco._child.data.host_copies import HostCopies
+from divco._child.data.loader_length import LengthCalls
 from divco._child.data.observing import describe_rows
 from divco._child.data.rows import Rows
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
@@ -62,6 +63,7 @@ from divco._core.errors import (
     suggest_fix,
     summarize,
 )
+from divco._core.fixed_data import FixedData
 from divco._core.placement import Redirection
 from divco._lightning.step import Length, LightningStep
 
@@ -103,6 +105,7 @@ class Worker(messages.Child):
         self.device = Device("cpu")
         self._opened: _Opened | None = None
         self._group_users: list[str] = []
+        self._length_calls = LengthCalls()
         self._known_reads: list[messages.StepRead] = []
         self._refusals: dict[str, str] = {}
         self._results: str | None = None
@@ -200,7 +203,7 @@ class Worker(messages.Child):
             source, arguments, numbers, seed, device, precision, is_exact, switches, redirection, Length(steps, epochs)
         )
         self.collectives = Collectives(shards, self._link)
-        with self.collectives.connected():
+        with self.collectives.connected(), self._length_calls.watching():
             module = self._construct(constructor)
             if has_iteration(module) and source.names_local_rank():
                 redirection.is_needed |= self.collectives.shard > 0 or not self.device.is_gpu
@@ -221,6 +224,7 @@ class Worker(messages.Child):
                     data, dataloader_workers, may_fork, batch_rows, is_exact, copies, keeps_form
                 )
                 rows.hide_epochs_from(module)
+                self._length_calls.trained = rows.data.batch_sampler
                 rank_samplers.check_ranks(rows.data.batch_sampler, shards)
                 self._dataset = OwnDataset(rows, seed, self.device, accumulation)
                 if is_exact and self.device.is_gpu:
@@ -327,7 +331,9 @@ class Worker(messages.Child):
         rehearsals = Rehearsals(training, carried)
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
         self._training = Trainer(training, carried, batches, os.dup(changes_file), self.device, self.collectives)
-        self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._group_users)
+        self._checks = Checks(
+            self._training, state, rehearsals, opened.constructor, self.device, self._group_users, self._length_calls
+        )
         self._state = StateFiles(self._training, state, self.device)
 
     def begin_sampling(
@@ -447,7 +453,8 @@ class Worker(messages.Child):
         generators = Generators(_list_roots(step, opened.optimizers), self.device.name, opened.equal_generators)
         parts = (step, opened.seed, opened.is_exact, opened.optimizers, states, generators, opened.switches, positions)
         if opened.buffers is None:
-            return Iteration(*parts, self.collectives, opened.common)
+            sampler = self._dataset.rows.data.batch_sampler if self._dataset else None
+            return Iteration(*parts, self.collectives, opened.common, FixedData(sampler, may_read=True))
         slots = Slots(sums_file, slot_length, self.device)
         return Updates(*parts, Losses(step, loss_weights), opened.buffers, opened.places, slots)
 

@@ -152,12 +152,12 @@ def run(
         raise ValueError("devices= only names devices of this machine; on a cluster, use resources={'workers': N}")
     check_callback(callback)
     results = pathlib.Path(os.path.abspath(os.path.expanduser(results)))
+    has_python_data = not isinstance(source, (str, os.PathLike, Mapping))
+    described = _describe_python_data(step) if has_python_data else source
     if arguments is not None and type(arguments) is not dict:
         step = bind_arguments(step, arguments, parameters or {})
         arguments = None
 
-    has_python_data = not isinstance(source, (str, os.PathLike, Mapping))
-    described = _describe_python_data(step) if has_python_data else source
     directions = {key: getattr(metric, "goal", None) for key, metric in (metrics or {}).items()}
     given = {"name": name, "arguments": arguments, "parameters": parameters, "limits.max_trials": trials}
     changes = [*settings.items(), *_drop_none(given).items(), *_describe_goal(goal, directions)]
@@ -194,9 +194,18 @@ def _read_switches() -> str:
 
 def _describe_python_data(step: Any) -> Json:
     """Returns the start of a sweep whose rows come from Python. It's named after the step."""
-    title = step.rpartition(":")[2] if isinstance(step, str) else getattr(step, "__name__", type(step).__name__)
-    name = "-".join(re.findall("[a-z0-9]+", title.lower()))[:_LONGEST_NAME].rstrip("-")
+    name = "-".join(re.findall("[a-z0-9]+", _name_step(step).lower()))[:_LONGEST_NAME].rstrip("-")
     return {"name": name or "step", "dataset": {"name": "python"}}
+
+
+def _name_step(step: Any) -> str:
+    """Most scripts have a `main`, so that gets the name of its file. Otherwise they'd all count as one training."""
+    if isinstance(step, str):
+        file, _, name = step.rpartition(":")
+    else:
+        name = getattr(step, "__name__", type(step).__name__)
+        file = getattr(sys.modules.get(getattr(step, "__module__", "")), "__file__", None) or ""
+    return os.path.basename(file).removesuffix(".py") if name == "main" and file else name
 
 
 def _describe_source(source: Any) -> str:

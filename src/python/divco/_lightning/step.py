@@ -19,9 +19,9 @@ from torch.utils.data import DataLoader
 from divco._core import progress
 from divco._core.batch import Batch
 from divco._core.errors import StepError
+from divco._core.fixed_data import SET_EPOCH_ADVICE, FixedData
 from divco._lightning import logs, refusals
 from divco._lightning.fit import Fit, find_package
-from divco._lightning.fixed_data import SET_EPOCH_ADVICE, FixedData
 from divco._lightning.trainer import connect, create_trainer
 from divco.data import Data
 from divco.steps import iteration
@@ -74,7 +74,7 @@ class LightningStep(nn.Module):
         self._data = data or Data(None)
         self._has_data = False
         self._logger = self.trainer.logger
-        self._fixed_data = FixedData(loader=None)
+        self._fixed_data = FixedData()
         self._common_batches: list[int] = []
 
         fit_loop = self.trainer.fit_loop

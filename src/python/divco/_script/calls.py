@@ -24,12 +24,16 @@ class _Call:
     Args:
         searched: The fields that its signature shows, so that `parameters` may have their bare names. It hides the
             others, because a config often has `epochs` or `seed` too, which then wouldn't only mean divco's settings.
+
+    Attributes:
+        given: The config or the results of argparse that `main` has got. None before the call.
     """
 
     def __init__(self, main: Callable[..., Any], arguments: Any, searched: list[str]):
         self.__name__ = getattr(main, "__name__", "main")
         self.main = main
         self.arguments = arguments
+        self.given: Any = None
         self._searched = searched
 
     @property
@@ -43,6 +47,7 @@ class _ConfigCall(_Call):
         config = copy.deepcopy(self.arguments)
         for path, value in fields.items():
             _replace_field(config, path, value)
+        self.given = config
         return self.main(config)
 
 
@@ -56,6 +61,7 @@ class _CommandLineCall(_Call):
             namespace, rest = parse(*arguments, **keywords)
             parsed.update(vars(namespace))
             vars(namespace).update({name: value for name, value in fields.items() if name in vars(namespace)})
+            self.given = namespace
             return namespace, rest
 
         with (
@@ -97,6 +103,13 @@ def bind(main: Any, arguments: Any, searched: Iterable[str] = ()) -> Callable[..
             f"arguments: with a {kind}, {call.__name__} must take {needed} ({error}); for keywords, give a dict"
         ) from None
     return call
+
+
+def read_field(step: object, name: str) -> object:
+    """Returns a field of the arguments that the result of `bind` has given `main`. None if there is no such field."""
+    if not isinstance(step, _Call) or name not in _list_fields(step.given):
+        return None
+    return step.given[name] if isinstance(step.given, Mapping) else getattr(step.given, name)
 
 
 def _replace_field(config: Any, path: str, value: Any) -> None:

@@ -89,7 +89,7 @@ class _Search:
         if kind is types.MethodType:
             return [(name, value.__self__), (name, value.__func__)]
         if kind is functools.partial:
-            return [(name, value.func), (name, value.args), *value.keywords.items()]
+            return [(name, value.func), *_name_arguments(name, value), *value.keywords.items()]
 
         parts: list[tuple[object, Any]] = []
         if issubclass(kind, objects.CONTAINERS) and objects.find_container(kind).__len__(value) <= _MOST_ITEMS:
@@ -112,6 +112,14 @@ class _Search:
         used += zip(reversed(code.co_varnames[: code.co_argcount]), reversed(function.__defaults__ or ()))
         used += (function.__kwdefaults__ or {}).items()
         return used + [(name, function.__globals__.get(name)) for name in _list_names(code)]
+
+
+def _name_arguments(name: str, partial: functools.partial[Any]) -> list[tuple[str, Any]]:
+    """Returns the positional arguments under the names of the function's parameters."""
+    try:
+        return list(inspect.signature(partial.func).bind_partial(*partial.args).arguments.items())
+    except (TypeError, ValueError):  # a function in C may have no signature
+        return [(name, partial.args)]
 
 
 def _list_names(code: types.CodeType) -> Iterator[str]:

@@ -18,6 +18,7 @@ from divco._child.checks.nan_tracing import TimeLimitError
 from divco._child.checks.rehearsals import Call, Plan, Rehearsals
 from divco._child.checks.spared_files import sparing_files
 from divco._child.checks.step_summary import Summary
+from divco._child.data.loader_length import LengthCalls
 from divco._child.handlers.training import Trainer
 from divco._child.process import breakpoints, forks, host_memory
 from divco._child.process.device import Device
@@ -47,6 +48,7 @@ class Checks(messages.ChecksRole):
     constructor: Constructor
     device: Device
     group_users: list[str]
+    length_calls: LengthCalls
     first_proof: messages.StateProof | None = None
     _originals_file: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack)
 
@@ -110,7 +112,7 @@ class Checks(messages.ChecksRole):
                 absent[:] = training.step.declared.explain_absent()
                 idle[:] = made_up.list_idle()
 
-        with sparing_files():
+        with sparing_files(), self.length_calls.watching():
             with group_users.watch() as users, self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
                 plan = Plan(updates, {} if is_first_step else None, read)
@@ -127,6 +129,7 @@ class Checks(messages.ChecksRole):
             training.losses.learn_names(summary.outcomes)
             curves = [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)]
         warnings = summary.list_warnings(training, steps, self.group_users + users.lines)
+        warnings += self.length_calls.list_warnings(training.step.shards, training.step.accumulation)
         return {
             "terms": {update: outcome.trained for update, outcome in outcomes},
             "curves": curves,

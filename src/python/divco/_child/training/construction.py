@@ -31,6 +31,7 @@ from divco._core.errors import (
 )
 from divco._core.placement import Redirection
 from divco._lightning.step import Length, LightningStep, adapt
+from divco._script.calls import read_field
 
 
 @dataclasses.dataclass(frozen=True)
@@ -63,8 +64,11 @@ class Constructor:
             group: The process runs as one of its ranks, until the step is known to have updates.
         """
         reads = self.source.reads
+        called = None
 
         def prepare(target: object) -> None:
+            nonlocal called
+            called = target
             self.switches.enforce()
             reads.has_asked_for_rank |= process_group.is_installed()
             if group and (may_be_iteration(target) or reads.has_asked_for_rank):
@@ -80,6 +84,7 @@ class Constructor:
             module = _check_module(self.source.create(self.arguments, self.redirection.device, prepare))
             has_marks = has_iteration(module) or not may_be_iteration(module)
             module = adapt(module, has_marks, self.source.fit, self.source.data, self.length, self.device)
+        self._compare_length(called)
         reads.has_asked_for_rank &= process_group.is_installed()  # otherwise, the constructor has found no rank
         if not has_iteration(module):
             process_group.uninstall()
@@ -111,6 +116,15 @@ class Constructor:
                 "that slows each call of PyTorch a little, so prefer the device of a weight or of the batch"
             )
         return lines
+
+    def _compare_length(self, called: object) -> None:
+        """A script's schedule usually follows its own option for the length of the training."""
+        for name, length in dataclasses.asdict(self.length).items():
+            if length is not None and (own := read_field(called, name)) not in (None, length):
+                remarks.add(
+                    f"trains with {name}={length}, but the script's own argument {name} is {own}, so a schedule that "
+                    f"follows it has another length; give both one value, as in divco.run({name}=args.{name})"
+                )
 
 
 def _check_module(module: object) -> nn.Module:

@@ -115,8 +115,9 @@ def _refuse_weights(step: Step, leftovers: Leftovers, names: list[str]) -> StepE
         )
     else:
         cause = (
-            "Only backward() outside no_sync averages gradients. Call all_reduce on those that you assign, "
-            "as from autograd.grad, and on all else that changes a weight or decides a rate"
+            "divco only averages the gradients of backward() outside no_sync. Call all_reduce on all else that "
+            "changes a weight: on a loss that steers a scheduler, as with ReduceLROnPlateau, or on gradients that you "
+            "assign, as from autograd.grad"
         )
     paths = list(dict.fromkeys(_find_owner(step, leftovers, name, names) for name in names))
     return StepError(

@@ -16,6 +16,7 @@ from divco._child.training.results import Outcome, Record, average, name_terms
 from divco._child.training.training import Training
 from divco._core.batch import create_batch
 from divco._core.errors import require
+from divco._core.fixed_data import FixedData
 
 
 @dataclasses.dataclass
@@ -26,10 +27,12 @@ class Iteration(Training):
 
     Attributes:
         common: The result of `take_first_weights`.
+        fixed_data: Watches the sampler. A change of the Dataset fails the next audit instead.
     """
 
     collectives: Collectives
     common: list[str]
+    fixed_data: FixedData
 
     def __post_init__(self) -> None:
         [self.name] = self.step.updates
@@ -65,6 +68,7 @@ class Iteration(Training):
         with self.collectives.stepping(), interruption.allowed():
             with (
                 torch.enable_grad(),
+                self.fixed_data.checking(self.name),
                 self._mean.following_passes(),
                 self._broadcast.following_networks(),
                 self._calls.intercepting(on_step),

@@ -1,0 +1,88 @@
+"""Refuses a step that changes the training data. divco reads batches ahead, so the change would come late or never."""
+
+import contextlib
+import inspect
+import weakref
+from collections.abc import Iterator
+
+from torch import Tensor
+from torch.utils.data import Dataset, Sampler
+
+from divco._core.errors import StepError
+
+SET_EPOCH_ADVICE = "to change the data with the epoch, give the Dataset or its sampler a method set_epoch(epoch)"
+
+_MOST_PARTS = 100
+_PLAIN = (bool, int, float, str)
+
+
+class FixedData:
+    """Watches the attributes of a loader or a sampler, and of the Datasets, samplers and transforms within it.
+
+    It leaves out each object with a method `set_epoch`: divco calls that, and the step may do so too.
+
+    Args:
+        may_read: True to watch only samplers, for code that may read examples. A transform may note its choices then.
+    """
+
+    def __init__(self, root: object = None, may_read: bool = False):
+        parts = _list_parts(root) if _is_watchable(root) else []
+        watched = [part for part in parts if not may_read or part is root or isinstance(part, Sampler)]
+        # A plain list would count as the step's state once a sampler within it changes.
+        self._parts = list(map(weakref.ref, watched))
+
+    @contextlib.contextmanager
+    def checking(self, code: str, datamodule: object = None) -> Iterator[None]:
+        """Raises StepError if a block changes one of these attributes, or one of the datamodule.
+
+        Args:
+            code: The name of the user's code that the block runs.
+        """
+        alive = [reference() for reference in self._parts]
+        parts = [part for part in [*alive, datamodule] if part is not None]
+        copies = [(dict(vars(part)), _count_writes(part)) for part in parts]
+        yield
+        for part, (before, writes) in zip(parts, copies):
+            written = {name for name, _ in writes.items() - _count_writes(part).items()}
+            for name, value in vars(part).items():
+                if name != "training" and (name in written or _is_replaced(before.get(name), value)):
+                    raise StepError(
+                        f"{code} changes {type(part).__name__}.{name}, but divco has opened the loader already, and "
+                        f"reads its batches ahead; set it in your setup, or {SET_EPOCH_ADVICE}"
+                    )
+
+
+def _count_writes(part: object) -> dict[str, int]:
+    """Returns PyTorch's count of the writes to each tensor of an object, such as the weights of a sampler."""
+    found = {name: value for name, value in vars(part).items() if isinstance(value, Tensor)}
+    return {name: tensor._version for name, tensor in found.items() if not tensor.is_inference()}
+
+
+def _is_replaced(old: object, new: object) -> bool:
+    """A hook may read an example. A Dataset may then open its file, and a transform may note its random choices."""
+    if old is None or isinstance(new, dict):
+        return callable(new) or isinstance(new, _PLAIN)
+    return old != new if isinstance(old, _PLAIN) and isinstance(new, _PLAIN) else old is not new
+
+
+def _list_parts(root: object) -> list[object]:
+    parts = [root]
+    for part in parts:
+        for value in vars(part).values():
+            for item in value[:_MOST_PARTS] if isinstance(value, (list, tuple)) else [value]:
+                is_new = _is_part(item) and not any(item is known for known in parts)
+                if is_new and len(parts) < _MOST_PARTS:
+                    parts.append(item)
+    return parts
+
+
+def _is_part(value: object) -> bool:
+    is_transform = callable(value) and not inspect.isroutine(value) and not inspect.isclass(value)
+    if not (is_transform or isinstance(value, (Dataset, Sampler))):
+        return False
+    is_lightning_module = hasattr(type(value), "training_step")
+    return _is_watchable(value) and not is_lightning_module
+
+
+def _is_watchable(value: object) -> bool:
+    return hasattr(value, "__dict__") and hasattr(value, "__weakref__") and not hasattr(value, "set_epoch")
