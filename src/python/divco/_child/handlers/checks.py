@@ -129,7 +129,7 @@ class Checks(messages.ChecksRole):
             training.losses.learn_names(summary.outcomes)
             curves = [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)]
         warnings = summary.list_warnings(training, steps, self.group_users + users.lines)
-        warnings += self.length_calls.list_warnings(training.step.shards, training.step.accumulation)
+        warnings += self.length_calls.list_warnings(self.trainer.collectives.shards, training.step.accumulation)
         return {
             "terms": {update: outcome.trained for update, outcome in outcomes},
             "curves": curves,
