@@ -187,7 +187,8 @@ class TestState:
         assert id(pool) in reached
         assert id(loader.dataset) not in reached
 
-    def test_a_known_cache_is_no_state_in_a_step_that_does_not_use_it(self):
+    @pytest.mark.parametrize("shards", [1, 2])
+    def test_a_known_cache_is_no_state_in_a_step_that_does_not_use_it(self, shards):
         def main():
             model = nn.Linear(4, 4)
             optimizer = torch.optim.SGD(model.parameters(), 0.1)
@@ -205,9 +206,17 @@ class TestState:
 
             return divco.Loop(train_step, POINTS)
 
-        trial = Trial(main, shards=1).train(3, audits=[1, 2])
-        assert trial.remark is None
-        assert "step.cache" in trial.train(5, audits=[4]).remark
+        def list_remarks(trial):
+            return trial.train(3, audits=[1, 2]).remark, trial.train(5, audits=[4]).remark
+
+        if shards == 1:
+            known, changed = list_remarks(Trial(main, shards=1))
+        else:
+            (known, changed), _ = forked_shards.run_shards(
+                2, lambda seat: list_remarks(forked_shards.Shard(seat, main))
+            )
+        assert known is None
+        assert "step.cache" in changed
 
     def test_validation_may_not_read_what_no_checkpoint_holds(self):
         def main():

@@ -102,6 +102,7 @@ class Audit:
                     new = self._rehearse(self._plan, kept=[], watched=suspects)
                 with contextlib.nullcontext() if may_train else sparing_files():
                     old = self._run_step(self._checking, watched=suspects)
+                self._carried.caches |= _find_refilled(old, new)
                 if old.proof and _are_alike(old, new):
                     result = self._accept(old.proof, old.records if may_train else None)
             except StepError as error:
