@@ -227,7 +227,7 @@ class TestOnGpu:
         self.assert_ordinary_steps(WithState, waits=0)
 
     def test_a_pool_that_two_workers_exchange_has_the_bits_of_one_worker(self, monkeypatch):
-        monkeypatch.setattr("divco._child.process.deterministic_operators.register", mock.Mock())  # once per process
+        monkeypatch.setattr("divco._child.patches.deterministic_operators.register", mock.Mock())  # once per process
         pair = Trial(WithState, workers=2, device="cuda")
         self.workers += [child.worker for child in pair.children]
         assert pair.train(4).hash() == self.start(WithState).train(4).hash()

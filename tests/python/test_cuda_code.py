@@ -223,7 +223,7 @@ class TestOnGpu:
     @pytest.fixture(autouse=True)
     def own_operators(self, monkeypatch):
         """Only one worker of a process can replace them."""
-        monkeypatch.setattr("divco._child.process.deterministic_operators.register", lambda: None)
+        monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)
 
     @pytest.mark.parametrize("step", cuda_steps.ON_ANY_DEVICE + cuda_steps.ONLY_ON_GPUS)
     def test_a_class_trains(self, step):

@@ -83,7 +83,7 @@ class TestQuantized:
     @pytest.mark.long
     @each_form
     def test_a_gpu_resumes_with_equal_bits(self, form, shards, monkeypatch):
-        monkeypatch.setattr("divco._child.process.deterministic_operators.register", lambda: None)  # once per process
+        monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)  # once per process
         whole = Trial(form, shards, device="cuda").train(2, audits=[0, 1])
         whole.measure()
         assert Trial(form, shards, device="cuda").load(2, whole.save()).train(4).hash() == whole.train(4).hash()

@@ -5,7 +5,7 @@ import itertools
 
 import pytest
 import torch
-from divco._child.process import deterministic_operators
+from divco._child.patches import deterministic_operators
 from torch.nn import functional as F
 from torch.testing import assert_close
 from torch.utils.checkpoint import checkpoint

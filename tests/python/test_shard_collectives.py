@@ -5,6 +5,7 @@ sum doesn't matter.
 """
 
 import functools
+import pkgutil
 
 import pytest
 import torch
@@ -15,6 +16,7 @@ from forked_shards import WINDOW_BYTES, run_with_gloo, run_with_our_group
 from torch import distributed
 from torch.distributed import ReduceOp, get_rank, get_world_size
 from torch.distributed import _functional_collectives as functional
+from torch.distributed.device_mesh import init_device_mesh
 
 OPERATIONS = sorted(ReduceOp.RedOpType.__members__.keys() - {"PREMUL_SUM", "UNUSED"})
 FLOATS = [torch.float32, torch.float64, torch.float16, torch.bfloat16]
@@ -135,6 +137,22 @@ def all_to_all(dtype):
     return received
 
 
+def all_to_all_single(dtype):
+    sent = torch.cat(create_parts(2, 3, dtype=dtype))
+    received = torch.empty_like(sent)
+    distributed.all_to_all_single(received, sent)
+    return received
+
+
+def all_to_all_uneven(dtype):
+    """Each rank sends as many rows as both ranks' numbers add up to."""
+    sizes = [get_rank() + other for other in range(get_world_size())]
+    sent = create(sum(sizes), 2, dtype=dtype)
+    received = torch.empty_like(sent)
+    distributed.all_to_all_single(received, sent, sizes, sizes)
+    return received
+
+
 def sum_complex_numbers():
     tensor = torch.complex(create(5), create(5))
     distributed.all_reduce(tensor)
@@ -216,7 +234,8 @@ def move_each_type(collective):
 
 
 REDUCING = [all_reduce, all_reduce_later, all_reduce_coalesced, reduce, reduce_scatter, reduce_scatter_tensor]
-MOVING = [broadcast, scatter, gather, all_gather, all_gather_into_tensor, all_gather_uneven, all_to_all]
+MOVING = [broadcast, scatter, gather, all_gather, all_gather_into_tensor, all_gather_uneven]
+MOVING += [all_to_all, all_to_all_single, all_to_all_uneven]
 OTHERS = [
     sum_complex_numbers,
     sum_sparse_tensors,
@@ -255,7 +274,73 @@ class TestAgainstGloo:
         assert_equal([ours[name] for ours, _ in results], [theirs[name] for _, theirs in results])
 
 
+def use_subgroups():
+    """Runs collectives along both axes of a mesh, and in groups from new_group."""
+    torch.manual_seed(get_rank())
+    mesh = init_device_mesh("cpu", (2, 2))
+    crossed = [distributed.new_group(ranks) for ranks in ([0, 3], [1, 2])]
+    results = []
+    for group in [*mesh.get_all_groups(), crossed[get_rank() in (1, 2)]]:
+        summed, largest, sent, scattered, swapped = (create(4) for _ in range(5))
+        gathered = torch.empty(8)
+        objects = [None] * 2
+        distributed.all_reduce(summed, ReduceOp.AVG, group)
+        distributed.all_reduce(largest, ReduceOp.MAX, group)
+        distributed.broadcast(sent, group=group, group_src=1)
+        distributed.all_gather_into_tensor(gathered, create(4), group)
+        distributed.reduce_scatter_tensor(scattered, create(8), group=group)
+        distributed.all_to_all_single(swapped, create(4), group=group)
+        distributed.all_gather_object(objects, get_rank(), group)
+        results.append([summed, largest, sent, gathered, scattered, swapped, objects, get_rank(group)])
+    return results
+
+
+class TestSubgroups:
+    def test_they_have_the_results_of_gloo(self):
+        assert_equal(run_with_our_group(4, use_subgroups), run_with_gloo(4, use_subgroups))
+
+    def test_a_shard_never_gets_what_was_meant_for_another_group(self):
+        def work():
+            mesh = init_device_mesh("cpu", (2, 2))
+            distributed.all_reduce(create(4), group=mesh.get_group(get_rank() // 2))
+
+        with pytest.raises(AssertionError, match="the shards disagree"):
+            run_with_our_group(4, work)
+
+
 class TestOwnRules:
+    def test_a_sum_may_multiply_first(self):
+        """Only NCCL has that, and FSDP uses it for another divisor."""
+
+        def work():
+            operation = distributed._make_nccl_premul_sum(0.25)
+            summed = torch.tensor([4.0, 8.0]) * (get_rank() + 1)
+            own = torch.empty(1)
+            distributed.reduce_scatter_tensor(own, summed, operation)
+            distributed.all_reduce(summed, operation)
+            return own.tolist(), summed.tolist()
+
+        assert run_with_our_group(2, work) == [([3], [3, 6]), ([6], [3, 6])]
+
+    def test_libraries_that_split_a_training_in_other_ways_are_refused_by_name(self, folder, monkeypatch):
+        (folder / "deepspeed/runtime").mkdir(parents=True)
+        (folder / "deepspeed/runtime/config.py").write_text("class DeepSpeedConfig: pass")
+        monkeypatch.syspath_prepend(folder)
+        classes = {
+            "DeepSpeed": "deepspeed.runtime.config:DeepSpeedConfig",
+            "ZeroRedundancyOptimizer": "torch.distributed.optim:ZeroRedundancyOptimizer",
+        }
+
+        def work():
+            for name, path in classes.items():
+                with pytest.raises(StepError) as refusal:
+                    pkgutil.resolve_name(path)()
+                assert_mentions(refusal.value, __file__, name, "FSDP")
+            with pytest.raises(StepError, match="pipeline"):
+                pkgutil.resolve_name("torch.distributed.pipelining:PipelineStage")(torch.nn.Tanh(), 0, 1, "cpu")
+
+        run_with_our_group(1, work)
+
     def test_the_average_of_whole_numbers_is_truncated(self):
         """NCCL does so, and Lightning averages its batch sizes. Gloo refuses."""
 
@@ -293,8 +378,6 @@ class TestOwnRules:
         calls = {
             "send": lambda: distributed.send(create(2), 1 - get_rank()),
             "recv": lambda: distributed.recv(create(2), 1 - get_rank()),
-            "subgroup": lambda: distributed.new_group([0, 2]),
-            "all_to_all_single": lambda: distributed.all_to_all_single(create(2), create(2)),
             "different shapes": lambda: distributed.all_to_all([create(1), create(2)], [create(1), create(2)]),
         }
 

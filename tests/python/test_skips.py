@@ -9,7 +9,7 @@ import plain_loop
 import pytest
 import stand_in
 import torch
-from divco._child.process import deterministic_operators
+from divco._child.patches import deterministic_operators
 from ordinary_steps import Base
 from stand_in import send
 from torch import nn, optim

@@ -583,6 +583,7 @@ internal sealed class PythonState : IDisposable
             child.Module,
             child.Gradients,
             child.Unwrapped,
+            child.Whole,
             empty.Bytes,
             originals,
             child.Own,
@@ -600,6 +601,7 @@ internal sealed class PythonState : IDisposable
             StateBytes = empty.Bytes,
             Shards = IsSharded ? Config.DataShards : 1,
             UnwrappedBytes = child.Unwrapped,
+            WholeBytes = child.Whole,
             GradientBytes = IsSharded
                 ? child.Gradients
                 : Definition.Updates.Max(update => update.Length) * sizeof(float),

@@ -15,7 +15,7 @@ public sealed record StepMemory
 
     public required bool IsOnGpu { get; init; }
 
-    /// <summary>All weights and buffers.</summary>
+    /// <summary>All weights and buffers. Of those that FSDP splits, only one shard's parts.</summary>
     public required long ModuleBytes { get; init; }
 
     /// <summary>The trained weights, their averages and the optimizers' state.</summary>
@@ -36,8 +36,11 @@ public sealed record StepMemory
     /// <summary>The trial's workers in all servers. Null if each shard may get its own.</summary>
     public int? AllWorkers { get; init; }
 
-    /// <summary>The trained weights that divco averages. 0 for a step with a wrapper of DDP.</summary>
+    /// <summary>The trained weights that divco averages. 0 for a step with DDP or FSDP.</summary>
     public long UnwrappedBytes { get; init; }
+
+    /// <summary>The weights of the copy without FSDP, with which shard 0 samples. 0 for a step without FSDP.</summary>
+    public long WholeBytes { get; init; }
 
     /// <summary>True if the children should take turns to construct the module.</summary>
     internal bool HasLargeModule => ModuleBytes > 128 << 20;
@@ -46,6 +49,9 @@ public sealed record StepMemory
     internal bool KeepsOneCopy => IsOnGpu && StateBytes > 512 << 20;
 
     private long WindowBytes => Math.Min(GradientBytes, ShardWindows.Bytes);
+
+    /// <summary>The memory that doesn't grow with the shards. With FSDP, shard 0 keeps the whole weights, and joins the state for a checkpoint.</summary>
+    private long CommonBytes => SharedBytes + StateBytes + (WholeBytes > 0 ? WholeBytes + StateBytes : 0);
 
     private long ShardBytes => ChildBytes + GradientBytes + WindowBytes;
 
@@ -68,7 +74,7 @@ public sealed record StepMemory
     {
         if (Shards > 1)
         {
-            return SharedBytes + StateBytes + (CountShards(workers) * ShardBytes);
+            return CommonBytes + (CountShards(workers) * ShardBytes);
         }
 
         var copy = IsOnGpu ? StateBytes : 0;
@@ -88,7 +94,10 @@ public sealed record StepMemory
         // On the direct route, all buckets of a backward pass are under way at once, and two pieces arrive.
         var shards = (Shards + workers - 1) / workers;
         var exchange = ncclBytes > 0 ? UnwrappedBytes + (2 * WindowBytes) : Math.Min(UnwrappedBytes, WindowBytes);
-        return (shards * (childBytes + exchange)) + ncclBytes;
+
+        // The measured child is shard 0, so it has also had the whole weights.
+        var others = (shards - 1) * Math.Max(0, childBytes - WholeBytes);
+        return childBytes + others + (shards * exchange) + ncclBytes;
     }
 
     /// <summary>Returns the most memory that NCCL takes on each GPU of a trial with so many workers. 0 if they don't use it.</summary>
@@ -140,7 +149,7 @@ public sealed record StepMemory
     {
         if (Shards > 1)
         {
-            var shards = (limit - SharedBytes - StateBytes) / Math.Max(1, ShardBytes);
+            var shards = (limit - CommonBytes) / Math.Max(1, ShardBytes);
             return shards > 0 ? $"lower trial.shards.data to at most {shards} for each machine" : null;
         }
 

@@ -38,6 +38,16 @@ public sealed class StepMemoryTests
         Assert.Mentions(memory.FindShortage(24 * Gib, here, usesGrpc: false)!, $"{shards} shards", "at most 1 ");
     }
 
+    [Fact]
+    public void With_FSDP_only_shard_0_has_the_whole_weights()
+    {
+        var plain = _billion with { Shards = 8, GradientBytes = 0 };
+        var split = plain with { WholeBytes = 4 * Gib };
+        Assert.Equal(20 * Gib, split.CountBytes(8, usesGrpc: true) - plain.CountBytes(8, usesGrpc: true));
+        Assert.Equal(7 * Gib, split.CountDeviceBytes(7 * Gib, workers: 8, usesGrpc: true));
+        Assert.Equal((7 + 3) * Gib, split.CountDeviceBytes(7 * Gib, workers: 4, usesGrpc: true));
+    }
+
     /// <summary><c>test_nccl.py</c> compares the first five with NVIDIA's library.</summary>
     [Theory]
     [InlineData(2, "", "", 145)]

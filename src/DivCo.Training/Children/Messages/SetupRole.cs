@@ -23,7 +23,10 @@ internal static class SetupRole
 
     /// <summary>Makes a new child one of several shards of an iteration. Its later requests may then have a <see cref="CollectiveCall"/>.</summary>
     /// <param name="WindowFile">The file through which the bytes of collectives pass.</param>
-    public sealed record Join(SafeFileHandle WindowFile, int Shard, int Shards) : ChildRequest, IReplayed;
+    /// <param name="SharesDevice">True if other shards take turns on its device.</param>
+    public sealed record Join(SafeFileHandle WindowFile, int Shard, int Shards, bool SharesDevice)
+        : ChildRequest,
+            IReplayed;
 
     /// <summary>Creates a user's step. With its own Dataset, the child gets the <see cref="DatasetRole"/>.</summary>
     /// <param name="Arguments">The arguments of the step's constructor.</param>

@@ -65,7 +65,7 @@ internal sealed class ShardGroup : IDisposable
     {
         foreach (var (child, shard, window) in _children.Zip(OwnShards, _windows?.Files ?? []))
         {
-            child.Call(new SetupRole.Join(window.Handle, shard, Seat!.Shards));
+            child.Call(new SetupRole.Join(window.Handle, shard, Seat!.Shards, SharesDevice: _children.Count > 1));
         }
     }
 

@@ -3,6 +3,7 @@
 Only `apply`, `load` and `start_from` change the state. After an error, the server ends the child.
 """
 
+import contextlib
 import dataclasses
 import os
 import sys
@@ -46,6 +47,7 @@ from divco._child.training.step import Step, has_iteration
 from divco._child.training.updates.buffers import BufferChanges
 from divco._child.training.updates.losses import Losses
 from divco._child.training.updates.updates import Places, Updates
+from divco._child.training.whole_step import WholeStep
 from divco._core import messages, tensors
 from divco._core.batch import read_form
 from divco._core.errors import (
@@ -73,6 +75,7 @@ class _Opened:
     Attributes:
         buffers, places: Only for updates.
         common, equal_generators: Only for an iteration with several shards.
+        whole: Only used for a step with FSDP.
     """
 
     source: bundle.Bundle
@@ -87,6 +90,7 @@ class _Opened:
     places: dict[str, Places]
     common: list[str]
     equal_generators: list[object]
+    whole: WholeStep
 
 
 class Worker(messages.Child):
@@ -113,6 +117,7 @@ class Worker(messages.Child):
         self._checks: Checks | None = None
         self._state: StateFiles | None = None
         self._sampling: Session | None = None
+        self._sampled = contextlib.ExitStack()
         self._features: FeatureNet | None = None
         self._metric: Metric | None = None
 
@@ -165,9 +170,15 @@ class Worker(messages.Child):
         source.expect(self._known_reads, self._results, self._refusals)
         return [source.reads.read_again(read) for read in self._known_reads]
 
-    def join(self, *, window_file: int, shard: int, shards: int) -> None:
-        assert self._announce is not None
-        self._link = Link(window_file, shard, shards, self._announce)
+    def join(self, *, window_file: int, shard: int, shards: int, shares_device: bool = False) -> None:
+        announce = self._announce
+        assert announce is not None
+
+        def take_turns(call: messages.CollectiveCall) -> None:
+            self.device.make_room()
+            announce(call)
+
+        self._link = Link(window_file, shard, shards, take_turns if shares_device else announce)
 
     def open(
         self,
@@ -239,6 +250,7 @@ class Worker(messages.Child):
         Generators(device=device).seed(seed, "optimizers")
         with self.collectives.connected():
             common = take_first_weights(step, self.collectives)
+            step.split.gather_checksums(self.collectives)
         with source.watch(), redirection.applying(), self.collectives.connected():
             optimizers = self._create_optimizers(step)
         switches.enforce()
@@ -263,6 +275,7 @@ class Worker(messages.Child):
             places,
             common,
             equal,
+            WholeStep(step, constructor, loads_data=dataloader_workers is not None),
         )
         self.device.release_host_memory()
         versions = construction.list_versions(module, data)
@@ -329,7 +342,7 @@ class Worker(messages.Child):
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
         self._training = Trainer(training, carried, batches, os.dup(changes_file), self.device, self.collectives)
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._group_users)
-        self._state = StateFiles(self._training, state, self.device)
+        self._state = StateFiles(self._training, state, self.device, opened.whole)
 
     def begin_sampling(
         self,
@@ -344,20 +357,28 @@ class Worker(messages.Child):
     ) -> None:
         self._refuse_while_sampling()
         opened = require(self._opened, after="open")
-        checkpoint = None
-        if weights_file is not None:
-            live = self._state.live.lent.find_live(weights_file) if self._state else {}
-            weights = StoredFile(weights_file, entries["weights"])
-            optimizer = None if optimizer_file is None else StoredFile(optimizer_file, entries["optimizer"])
-            checkpoint = Checkpoint(weights, frozen, opened.first_buffers, live, optimizer, lost)
-        rows = self._dataset.rows if self._dataset else None
-        self._sampling = Session(opened.step, rows, self.device, opened.switches, checkpoint, step, self._carried)
+        with contextlib.ExitStack() as undo:
+            sampled, carried, first_buffers = opened.step, self._carried, opened.first_buffers
+            if sampled.split:
+                sampled = undo.enter_context(opened.whole.lending())
+                carried = None
+                first_buffers = copy_buffers(sampled)
+            checkpoint = None
+            if weights_file is not None:
+                live = carried.state.lent.find_live(weights_file) if carried else {}
+                weights = StoredFile(weights_file, entries["weights"])
+                optimizer = None if optimizer_file is None else StoredFile(optimizer_file, entries["optimizer"])
+                checkpoint = Checkpoint(weights, frozen, first_buffers, live, optimizer, lost)
+            rows = self._dataset.rows if self._dataset else None
+            self._sampling = Session(sampled, rows, self.device, opened.switches, checkpoint, step, carried)
+            self._sampled = undo.pop_all()
         self._sampling.served_form = read_form(form)
 
     def end_sampling(self) -> messages.EndedSampling:
         session = self.sampling
         self._sampling = None
-        session.close()
+        with self._sampled:
+            session.close()
         del session
         self.device.release_host_memory()
         return {"carried": self._carried.describe() if self._carried else None}

@@ -10,6 +10,7 @@ from torch import nn
 
 from divco._bundle import bundle
 from divco._child.evaluation.sampling import Checkpoint
+from divco._child.patches.without_fsdp import keeping_whole
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.state import found_state
 from divco._child.training.state.state import StoredFile, read_found, read_tree
@@ -67,7 +68,7 @@ class _Loader(LocalWorker):
     def run(self, trial: str, loading: Json) -> list[str]:
         """Creates the step, and gives it a checkpoint in the order of a `Session`. Returns warnings."""
         outline = loading["outline"]
-        with self.cleanup:
+        with keeping_whole(self._redirection.device), self.cleanup:
             self.expect(**loading["expect"])
             self.open(**loading["open"] | {"bundle_file": self._open_file(loading["bundle"])})
             module = self.step.module

@@ -12,7 +12,7 @@ from divco._child.data.host_copies import HostCopies
 from divco._child.data.rows import Rows
 from divco._child.process import channel
 from divco._child.training.exchange.link import Link
-from divco._child.training.state import shard_parts
+from divco._child.training.state import shard_parts, whole_files
 from divco._child.training.state.savepoint import Savepoint
 from divco._child.training.updates.updates import Updates
 from divco._client.local_worker import LocalWorker
@@ -59,7 +59,7 @@ class Replayer(LocalWorker):
             for message in recorded[first:]:
                 self._send(message)
 
-    def join(self, *, window_file: int, shard: int, shards: int) -> None:
+    def join(self, *, window_file: int, shard: int, shards: int, shares_device: bool = False) -> None:
         """In a recording, the file has the window's size, and then each collective's name and result."""
         results = self.cleanup.enter_context(open(os.dup(window_file), "rb"))
         window = tensors.create_memory_file()
@@ -83,7 +83,9 @@ class Replayer(LocalWorker):
         """Returns the names of the tensors that differ from those in a checkpoint's two files."""
         names = []
         weights, optimizer = map(read_file, files)
-        for file, own in zip(shard_parts.select(weights, optimizer, self._shard), self.state.live.list_files()[:2]):
+        live = self.state.live.list_files()[:2]
+        selected = whole_files.cut(self.step, shard_parts.select(weights, optimizer, self._shard), live)
+        for file, own in zip(selected, live):
             stored = tensors.checksum_each(file)
             found = {name: tensors.checksum(tensor.cpu()) for name, tensor in own.items()}
             names += [name for name in found | stored if found.get(name) != stored.get(name)]

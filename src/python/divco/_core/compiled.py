@@ -1,6 +1,6 @@
-"""Sees through the wrappers of torch.compile, so that compiling changes no name.
+"""Sees through the wrappers of torch.compile and of FSDP, so that neither changes a name.
 
-PyTorch puts `_orig_mod` into the path of all that a compiled module holds. Take names from here, not from PyTorch.
+PyTorch puts a key such as `_orig_mod` into the path of all that they hold. Take names from here, not from PyTorch.
 """
 
 import functools
@@ -14,16 +14,17 @@ MARKS = ("_compiled_call_impl", "_is_torch_compile")
 """The attributes that compiling leaves on the original module."""
 
 _ORIGINAL = "_orig_mod"
+_WRAPPED = "_fsdp_wrapped_module"
 
 
 def join(*parts: str) -> str:
     """Returns a dotted path as it would be if nothing were compiled."""
-    return ".".join(key for part in parts for key in part.split(".") if key not in ("", _ORIGINAL))
+    return ".".join(key for part in parts for key in part.split(".") if key not in ("", _ORIGINAL, _WRAPPED))
 
 
 def strip_key(key: Any) -> Any:
     """Like `join`, for any key of a dictionary. An EMA may keep its tensors by PyTorch's names of the weights."""
-    return join(key) if type(key) is str and _ORIGINAL in key else key
+    return join(key) if type(key) is str and (_ORIGINAL in key or _WRAPPED in key) else key
 
 
 def respell(keys: list[Any], like: Collection[Any]) -> list[Any]:
@@ -33,9 +34,12 @@ def respell(keys: list[Any], like: Collection[Any]) -> list[Any]:
 
 
 def unwrap(value: Any) -> Any:
-    """Returns the original of a compiled module, and any other value as it is."""
-    while issubclass(type(value), nn.Module) and _ORIGINAL in vars(value).get("_modules", ()):
-        value = value._modules[_ORIGINAL]
+    """Returns the module inside such wrappers, and any other value as it is."""
+    while issubclass(type(value), nn.Module):
+        children = vars(value).get("_modules", {})
+        if _ORIGINAL not in children and _WRAPPED not in children:
+            break
+        value = children[_ORIGINAL if _ORIGINAL in children else _WRAPPED]
     return value
 
 

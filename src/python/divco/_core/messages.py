@@ -218,6 +218,7 @@ class ChildMemory(TypedDict):
     module: int
     gradients: int
     unwrapped: int
+    whole: int
     own: int
     inherited: int
 
@@ -616,7 +617,7 @@ class SetupRole(Protocol):
 
     def expect(self, *, reads: list[StepRead], results: str | None, refusals: dict[str, str]) -> None: ...
 
-    def join(self, *, window_file: File, shard: int, shards: int) -> None: ...
+    def join(self, *, window_file: File, shard: int, shards: int, shares_device: bool) -> None: ...
 
     def list_reads(self) -> list[StepRead]: ...
 

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 import torch
 from torch import Tensor
 
-from divco._core import messages
+from divco._core import messages, split
 from divco._core.errors import StepError
 
 TYPES = {
@@ -63,7 +63,7 @@ def has_own_operators(tensor: Tensor) -> bool:
 
 def is_wrapper(value: object) -> bool:
     """Returns True for a tensor whose values are in other tensors, such as torchao's codes and scales."""
-    return hasattr(type(value), "__tensor_flatten__")
+    return hasattr(type(value), "__tensor_flatten__") and not split.is_split(value)
 
 
 def open_wrapper(wrapper: Any) -> tuple[dict[str, Tensor], object]:
@@ -75,7 +75,7 @@ def open_wrapper(wrapper: Any) -> tuple[dict[str, Tensor], object]:
 def unwrap(named: Mapping[str, Any]) -> dict[str, Tensor]:
     """Replaces each wrapper with its live plain tensors, which get names such as base.weight.scale.
 
-    A wrapper lacks most operators, and even its copies may share its memory.
+    A wrapper lacks most operators, and even its copies may share its memory. The part of a DTensor keeps its name.
     """
     plain = {}
     for name, tensor in named.items():
@@ -83,7 +83,7 @@ def unwrap(named: Mapping[str, Any]) -> dict[str, Tensor]:
             parts, _ = open_wrapper(tensor)
             plain.update(unwrap({f"{name}.{key}": part for key, part in parts.items() if isinstance(part, Tensor)}))
         else:
-            plain[name] = tensor
+            plain[name] = split.get_part(tensor)
     return plain
 
 
@@ -301,7 +301,7 @@ def flatten(tensor: Tensor) -> Tensor:
 
 def _condense(tensor: Tensor) -> Tensor:
     """Arranges a tensor's words in a table, and returns the sums of its rows and columns with the remaining bytes."""
-    if is_wrapper(tensor):
+    if is_wrapper(tensor) or split.is_split(tensor):
         parts = unwrap({"": tensor}).values()
         return torch.cat([flatten(_condense(part)).to(tensor.device) for part in parts])
     if _is_plain_on_host(tensor) and tensor.nbytes <= 16 * _COLUMNS:

@@ -15,6 +15,7 @@ from torch.nn.parallel import DistributedDataParallel
 from torch.utils.data import DataLoader, Dataset
 
 from divco._bundle.sources import is_own
+from divco._core import split
 from divco._core.compiled import unwrap
 from divco._state import objects
 
@@ -84,6 +85,8 @@ class _Search:
 
     def _list_parts(self, name: str, value: Any) -> list[tuple[str, Any]]:
         kind = type(value)
+        if split.is_internal(kind):
+            return []
         if kind is types.FunctionType:
             return [(name, vars(value).get("__wrapped__")), *self._list_used(value)]
         if kind is types.MethodType:
@@ -136,4 +139,6 @@ def _rank(name: str, network: nn.Module) -> tuple[bool, int, str]:
 
 def _is_weight(value: Any) -> bool:
     kind = type(value)
-    return issubclass(kind, nn.Parameter) or (issubclass(kind, Tensor) and value.is_leaf and value.requires_grad)
+    if issubclass(kind, nn.Parameter):
+        return not split.is_flat(value)
+    return issubclass(kind, Tensor) and value.is_leaf and value.requires_grad

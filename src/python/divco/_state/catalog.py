@@ -12,7 +12,7 @@ import numpy
 import torch
 from torch import Tensor, nn
 
-from divco._core import tensors
+from divco._core import split, tensors
 from divco._core.compiled import MARKS, unwrap
 from divco._state import objects, values
 from divco._state.places import PER_SHARD, REPLICATED
@@ -44,6 +44,7 @@ class Catalog:
         links: The objects that a state refers to, but doesn't hold: layers, weights, optimizers, functions and so on.
         hidden: The attributes that a state leaves alone, by the id of their object.
         wrappers: The compiled modules in the state, by the ids of their originals. A state only names the originals.
+        splits: The link of a weight for each way in which FSDP has split some, by `split.describe_split`.
         is_complete: False for a module outside a training, which may lack links such as the optimizers.
     """
 
@@ -53,6 +54,7 @@ class Catalog:
         self.links = Names()
         self.hidden: dict[int, frozenset[str]] = {}
         self.wrappers: dict[int, nn.Module] = {}
+        self.splits: dict[object, str] = {}
         self._memories: set[int] = set()
         for factory in objects.FACTORIES:
             self.links.add(f"class {factory.__name__}", factory)
@@ -61,6 +63,8 @@ class Catalog:
             for key, tensor in [*layer.named_parameters(recurse=False), *layer.named_buffers(recurse=False)]:
                 self.links.add(f"{path}.{key}", tensor)
                 self._memories.add(_identify_memory(tensor))
+                if split.is_split(tensor):
+                    self.splits.setdefault(split.describe_split(tensor), self.links.by_id[id(tensor)])
 
     def unlink(self, buffer: object) -> None:
         """Lets a state hold the content of a buffer that the checkpoint's weights leave out."""
@@ -83,7 +87,7 @@ class Catalog:
     def enter(self, path: str, value: Any) -> list[tuple[str, Any]]:
         """Notes the attributes and items of an object, and returns them with their paths."""
         if isinstance(value, nn.Module):
-            self.hide(value, _HOOKS | {PER_SHARD, REPLICATED})
+            self.hide(value, _HOOKS | {PER_SHARD, REPLICATED, *filter(split.is_key, vars(value))})
         attributes = objects.read_attributes(value, self.get_hidden(value))
         parts: list[tuple[object, Any]] = list(attributes.items())
         if isinstance(value, objects.CONTAINERS):
@@ -122,7 +126,8 @@ class Catalog:
 
 
 def _identify_memory(tensor: Tensor) -> int:
-    return tensor.untyped_storage()._cdata if tensor.layout == torch.strided else id(tensor)
+    part: Tensor = split.get_part(tensor)
+    return part.untyped_storage()._cdata if part.layout == torch.strided else id(part)
 
 
 def _is_writable(array: Any) -> bool:

@@ -6,6 +6,7 @@ from typing import Any
 
 from torch import Tensor, nn
 
+from divco._core import split
 from divco._core.compiled import join, name_layers
 from divco._core.errors import ChangedError, StepError, format_names
 from divco._state import objects
@@ -145,7 +146,7 @@ class DeclaredState:
         """Moves the tensors as `Module.to` moves buffers. A constructor runs before the step has a device."""
         for originals in self._originals.values():
             for value in originals.objects.values():
-                if isinstance(value, Tensor):
+                if isinstance(value, Tensor) and not split.is_split(value):
                     value.data = value.data.to(self._catalog.device)
 
     def capture(self) -> Captured:

@@ -7,7 +7,7 @@ from typing import Any
 import numpy
 from torch import Tensor, nn
 
-from divco._core import tensors
+from divco._core import split, tensors
 from divco._core.compiled import respell
 from divco._state import objects
 from divco._state.captured import is_same_form
@@ -118,6 +118,8 @@ class Decoder:
     def _decode_tensor(self, node: Node, original: Any) -> Tensor:
         device = self._catalog.device if node["is_on_device"] else "cpu"
         stored = tensors.arrange(self._read(node["tensor"]).detach(), device, node["strides"])
+        like = self._catalog.links.objects.get(node["split"]) if "split" in node else None
+        stored = split.split_like(stored, original if split.is_split(original) else like)
         if not issubclass(type(original), Tensor):
             tensor = nn.Parameter(stored.clone(), False) if "is_parameter" in node else stored.clone()
         else:

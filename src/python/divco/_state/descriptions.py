@@ -18,7 +18,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from divco._core import tensors
+from divco._core import split, tensors
 from divco._core.compiled import join, unwrap
 from divco._state import objects
 from divco._state.catalog import LAYER_INTERNALS
@@ -104,7 +104,7 @@ def _list_parts(value: Any) -> Iterable[tuple[object, object]]:
         return []  # its attributes only name devices
     if isinstance(value, nn.Module):
         own = objects.read_variables(value) or _list_defaults(value) | vars(value)
-        plain = [(name, part) for name, part in own.items() if name not in LAYER_INTERNALS]
+        plain = [(name, part) for name, part in own.items() if name not in LAYER_INTERNALS and not split.is_key(name)]
         registered = [*value._modules.items(), *value._parameters.items(), *value._buffers.items()]
         return [*plain, *((name, part) for name, part in registered if part is not None)]
     if isinstance(value, dict):
@@ -157,7 +157,7 @@ def _describe_value(value: Any) -> str:
     if isinstance(value, (list, tuple)):
         return f"[{', '.join(map(_describe_value, value))}]" if _is_shape(value) else f"{len(value)} items"
     is_definition = isinstance(value, (type, types.FunctionType, types.BuiltinFunctionType, types.MethodType))
-    return getattr(value, "__name__", "") if is_definition else type(value).__name__
+    return getattr(value, "__name__", "") if is_definition else split.find_own_class(type(value)).__name__
 
 
 def _has_values(tensor: Tensor) -> bool:

@@ -6,6 +6,7 @@ None, numbers and strings stand for themselves. Any other value is a node with s
     same, index       the `id` of an earlier node, and the position in it if that node has packed items
     origin            the name of an object that a new step has too, and that is restored in place
     tensor            the name of the tensor with the values of a tensor or an array
+    split             for a DTensor, the link of a weight that's split like it
     class             the name of an object's class. The node has its `keys`, its `items`, and each `.attribute`
     is_unwrapped      marks the original of a module that the state otherwise holds in torch.compile's wrapper
     value             the name of an immutable type, with its `content`
@@ -23,7 +24,7 @@ import numpy
 import torch
 from torch import Tensor, nn
 
-from divco._core import tensors
+from divco._core import split, tensors
 from divco._core.compiled import unwrap
 from divco._core.errors import StepError
 from divco._state import objects
@@ -68,7 +69,8 @@ class Encoder:
     def list_objects(self) -> list[Any]:
         """Returns the mutable objects whose content has been encoded."""
         packed = [item for items, _ in self._packs for item in items.values()]
-        return [value for value, _ in self._seen.values()] + packed
+        seen = [value for value, _ in self._seen.values()]
+        return seen + [split.get_part(value) for value in seen if split.is_split(value)] + packed
 
     def encode(self, value: Any, path: str) -> Any:
         """Raises UnstorableError for a value that a checkpoint can't hold. `path` names it, and its tensors."""
@@ -191,11 +193,14 @@ class Encoder:
         return len(set(map(_read_form, items))) == 1 and all(map(Tensor.is_contiguous, items))
 
     def _encode_tensor(self, tensor: Tensor, path: str) -> Node:
+        like = self._catalog.splits.get(split.describe_split(tensor)) if split.is_split(tensor) else None
         node: Node = {
-            "tensor": self._keep(tensor, path),
+            "tensor": self._keep(split.take_part(tensor, self._catalog.links.objects[like]) if like else tensor, path),
             "is_on_device": tensor.device.type == self._catalog.device,
-            "strides": tensors.read_order(tensor),
+            "strides": None if like else tensors.read_order(tensor),
         }
+        if like:
+            node["split"] = like
         if isinstance(tensor, nn.Parameter):
             node["is_parameter"] = True
         if tensor.requires_grad and tensor.is_leaf:

@@ -20,6 +20,7 @@ import numpy
 import torch
 from torch.utils.data import DataLoader, Dataset
 
+from divco._core import split
 from divco._core.compiled import strip_key
 
 ATOMS = frozenset({type(None), bool, int, float, str})
@@ -71,6 +72,7 @@ def is_standard(module: object) -> bool:
 
 def name_class(kind: type) -> str:
     """The user's module has no part in the name, because a script has another name when it's imported."""
+    kind = split.find_own_class(kind)
     has_module = is_standard(kind.__module__) and kind.__module__ != "builtins"
     return f"{kind.__module__}.{kind.__qualname__}" if has_module else kind.__qualname__
 

@@ -57,7 +57,8 @@ class MadeUpSteps:
         for entry, group in groups:
             for dtype in _16_BITS:
                 alike = [weight for weight in dict.fromkeys(group) if weight in rounded and weight.dtype == dtype]
-                if alike and self._keeps_small_updates(entry, _choose_example(alike)):
+                is_whole = not any(rounded[weight] in self._training.step.split.pieces for weight in alike)
+                if alike and is_whole and self._keeps_small_updates(entry, _choose_example(alike)):
                     for weight in alike:
                         del rounded[weight]
 

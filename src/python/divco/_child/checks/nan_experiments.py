@@ -21,7 +21,7 @@ from divco._child.training.state.state import State
 from divco._child.training.step import CONSTANT, FIRST
 from divco._child.training.training import Training
 from divco._child.training.updates.updates import Updates
-from divco._core import messages
+from divco._core import messages, split
 from divco._state.encoding import PREFIX
 
 
@@ -109,7 +109,7 @@ def _find_first_fault(
 ) -> messages.ChildFinding | None:
     """Runs an iteration without earlier gradients and without a scale. Finds its first gradient that isn't finite."""
     weights = training.step.parameters
-    steps = GuardedSteps()
+    steps = GuardedSteps(training.step.split, training.collectives)
     spoiled: dict[str, Origin | None] = {}
 
     def look(names: Iterable[str]) -> None:
@@ -192,7 +192,7 @@ def _create_tracer(training: Training, state: State, seconds: float) -> Tracer:
 
 def _find_bad_gradient(weights: Mapping[str, Tensor], shards: int) -> dict[str, Tensor]:
     """Returns the gradient that makes the update's norm a NaN or an infinity, by its description, if there is one."""
-    gradients = {name: weight.grad.to_dense() for name, weight in weights.items() if weight.grad is not None}
+    gradients = {name: split.get_part(one.grad).to_dense() for name, one in weights.items() if one.grad is not None}
     if names := list(finite.read_grades(gradients)):
         return {f"the gradient of {names[0]}": gradients[names[0]]}
 

@@ -161,7 +161,10 @@ def _describe_iteration(training: Iteration) -> list[str]:
         f"checkpoints hold {', '.join(['the weights', 'pending gradients', *saved, *step.declared.paths])}",
     ]
     if training.collectives.shards > 1:
-        if step.leftovers and step.leftovers.wrappers:
+        if step.split:
+            networks = format_names(dict.fromkeys(map(find_attribute, step.split.pieces)))
+            lines.append(f"FSDP splits {networks}, so divco exchanges no gradients or buffers for the step")
+        elif step.leftovers and step.leftovers.wrappers:
             lines.append("the step has a DistributedDataParallel, so divco exchanges no gradients or buffers for it")
         if own := [name for name in step.parameters if name in step.separate]:
             lines.append(f"weights that divco neither averages nor compares (per_shard): {format_names(own)}")

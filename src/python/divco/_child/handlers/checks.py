@@ -24,6 +24,7 @@ from divco._child.process.device import Device
 from divco._child.training.construction import Constructor
 from divco._child.training.iterations.iteration import Iteration
 from divco._child.training.optimizers import Entry
+from divco._child.training.state import whole_files
 from divco._child.training.state.object_graph import find_view
 from divco._child.training.state.state import State, StoredFile
 from divco._child.training.updates.updates import Updates
@@ -70,11 +71,13 @@ class Checks(messages.ChecksRole):
     def measure_memory(self) -> messages.ChildMemory:
         self.device.release_host_memory()
         step = self.state.step
-        has_wrapper = step.leftovers and step.leftovers.wrappers
+        has_wrapper = step.leftovers and step.leftovers.has_wrapper
         averaged = [weight for name, weight in step.trained.items() if not has_wrapper and name not in step.separate]
+        whole = step.parameters if step.split else {}
         return {
             "module": sum(tensor.numel() * tensor.element_size() for tensor in step.tensors.values()),
-            "gradients": sum(weight.numel() for weight in step.trained.values()) * torch.float32.itemsize,
+            "gradients": sum(map(step.count_whole, step.trained)) * torch.float32.itemsize,
+            "whole": sum(step.count_whole(name) * one.element_size() for name, one in whole.items()),
             "unwrapped": sum(weight.numel() * weight.element_size() for weight in averaged),
             "own": host_memory.measure_own(forks.list_family(os.getpid())),
             "inherited": host_memory.measure_inherited(),
@@ -106,7 +109,7 @@ class Checks(messages.ChecksRole):
             is_new_child = is_new_child and self.state.changes.is_as_constructed()
             yield
             if call == Call(updates[-1]["name"], is_applying=True):
-                files[:] = map(tensors.describe_each, self.state.list_files()[:2])
+                files[:] = map(tensors.describe_each, whole_files.list_forms(self.state))
                 absent[:] = training.step.declared.explain_absent()
                 idle[:] = made_up.list_idle()
 

@@ -1,15 +1,18 @@
 """Answers the messages that save and replace the state: see StateRole.cs."""
 
-from collections.abc import Mapping
+import functools
+from collections.abc import Callable, Collection, Mapping
 
 from torch import Tensor
 
 from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
 from divco._child.training.iterations.agreement import refuse_drift
+from divco._child.training.state import whole_files
 from divco._child.training.state.shard_parts import Comparison
 from divco._child.training.state.start_from import Source, compare, start_from
 from divco._child.training.state.state import State, StoredFile
+from divco._child.training.whole_step import WholeStep
 from divco._core import messages, tensors
 from divco._core.errors import require
 from divco._state.found import FOUND
@@ -18,7 +21,8 @@ from divco._state.found import FOUND
 class StateFiles(messages.StateRole):
     """Moves the `live` state to and from the two files of a checkpoint."""
 
-    def __init__(self, trainer: Trainer, live: State, device: Device):
+    def __init__(self, trainer: Trainer, live: State, device: Device, whole: WholeStep):
+        self._whole = whole
         self._device = device
         self.live = live
         self._trainer = trainer
@@ -26,6 +30,7 @@ class StateFiles(messages.StateRole):
         self._collectives = trainer.collectives
         self._comparison: Comparison | None = None
         self._parts: dict[str, Tensor] = {}
+        self._wholes: whole_files.Wholes | None = None
 
     def inspect_state(self) -> messages.InspectedState:
         weights, optimizer, _ = self.live.list_files()
@@ -40,8 +45,13 @@ class StateFiles(messages.StateRole):
         }
 
     def gather_shards(self) -> None:
+        files = self.live.list_files()[:2]
+        gather_parts = functools.partial(require(self._comparison, after="inspect_state").gather_parts, files)
+        if self.live.step.split.pieces:
+            self._wholes, self._parts = self._gather_wholes(files, gather_parts)
+            return
         with self._collectives.connected():
-            self._parts = require(self._comparison, after="inspect_state").gather_parts(self.live.list_files()[:2])
+            self._parts = gather_parts()
 
     def list_shared_state(self) -> messages.SharedState:
         weights, optimizer = require(self._comparison, after="inspect_state").select_shared(self.live.list_files()[:2])
@@ -51,6 +61,10 @@ class StateFiles(messages.StateRole):
     def list_state(self) -> messages.ListedState:
         weights, optimizer, frozen = self.live.list_files()
         non_finite = self.live.list_non_finite(weights | optimizer)
+        if self.live.step.split.pieces:
+            wholes = self._take_wholes([weights, optimizer])
+            weights, optimizer = wholes.replace_parts(self.live.step, [weights, optimizer])
+            frozen |= wholes.frozen
         optimizer |= self._parts
         self._parts = {}
         self._listed = (weights, optimizer)
@@ -91,7 +105,9 @@ class StateFiles(messages.StateRole):
         self._trainer.training.optimizers.set_starts(starts)
         self._trainer.unread.clear()
         self.live.changes.first.restore()
-        self.live.load(*self._select_own(weights_file, optimizer_file, entries))
+        weights, optimizer = self._select_own(weights_file, optimizer_file, entries)
+        step = self.live.step
+        self.live.load(whole_files.select_weights(step, weights), whole_files.select_optimizer(step, optimizer))
 
     def list_tensors(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> list[messages.TensorShape]:
         return compare(self.live, StoredFile(optimizer_file, entries))
@@ -108,7 +124,7 @@ class StateFiles(messages.StateRole):
     ) -> messages.StartedState:
         self._trainer.training.optimizers.set_starts(starts)
         weights, optimizer = self._select_own(weights_file, optimizer_file, entries)
-        own = self.live.step.tensors
+        own = set(self.live.step.split.list_wholes(self.live.step.tensors))
         rows = {name: one for name, one in taken["rows"].items() if name in own and name in weights}
         return start_from(self.live, weights, optimizer, Source(step, rows, taken["new"], taken["is_fork"]))
 
@@ -116,6 +132,18 @@ class StateFiles(messages.StateRole):
         weights = StoredFile(weights_file, entries["weights"])
         optimizer = StoredFile(optimizer_file, entries["optimizer"])
         return StoredFile.select_shard(weights, optimizer, self._collectives.shard)
+
+    def _take_wholes(self, files: whole_files.Files) -> whole_files.Wholes:
+        """Without `gather_shards`, the server only wants to know the sizes, unless this is the only shard."""
+        wholes, self._wholes = self._wholes, None
+        if self._collectives.shards == 1:
+            wholes, _ = self._gather_wholes(files, lambda _: {})
+        return wholes or whole_files.create_blanks(self.live, files)
+
+    def _gather_wholes(
+        self, files: whole_files.Files, gather_parts: Callable[[Collection[str]], dict[str, Tensor]]
+    ) -> tuple[whole_files.Wholes, dict[str, Tensor]]:
+        return whole_files.gather(self.live, files, self._collectives, gather_parts, lambda: self._whole.checksums)
 
     def _inspect_shards(self, weights: dict[str, Tensor], optimizer: dict[str, Tensor]) -> messages.InspectedState:
         non_finite = self.live.list_non_finite(weights | optimizer)

@@ -13,7 +13,8 @@ from collections.abc import Iterator, Sequence
 import torch
 from torch import Tensor
 
-from divco._child.process import deterministic_operators, host_memory, remarks
+from divco._child.patches import deterministic_operators
+from divco._child.process import host_memory, remarks
 from divco._core import messages, shortages
 from divco._core.errors import PRIVATE_FILES, DeviceError, MissingError, ShortageError, StepError
 from divco._core.placement import VISIBLE_GPUS
@@ -121,6 +122,13 @@ class Device:
         """Gives up the host's memory that copies of tensors have used. A CPU keeps it, because each step needs it."""
         if self.is_gpu:
             host_memory.release()
+
+    def make_room(self) -> None:
+        """Gives up the GPU's cached memory, such as that of activations, if another shard couldn't get as much."""
+        if self.is_gpu and self._has_started:
+            free, _ = torch.cuda.mem_get_info()
+            if free < torch.cuda.memory_reserved() - torch.cuda.memory_allocated():
+                torch.cuda.empty_cache()
 
     def wait(self) -> None:
         """Waits until the device has finished its work."""

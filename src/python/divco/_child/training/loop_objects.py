@@ -56,7 +56,7 @@ def is_wrapper(optimizer: Optimizer) -> bool:
 def refuse_copy(step: Step, stranger: Tensor) -> None:
     """Raises StepError if a tensor that an optimizer has in place of a parameter is a copy of one."""
     for name, weight in step.parameters.items():
-        is_alike = weight.requires_grad and weight.shape == stranger.shape
+        is_alike = weight.requires_grad and weight.shape == stranger.shape and name not in step.split.pieces
         if is_alike and weight.any() and weight.cpu().equal(stranger.to("cpu", weight.dtype)):
             raise StepError(
                 f"an optimizer steps a copy of {name}, as CPUOffloadOptimizer does. Checkpoints wouldn't hold that "
@@ -78,7 +78,9 @@ def _refuse_strangers(step: Step, strangers: Mapping[int, Tensor], layers: list[
             left = {key: weight for key, weight in left.items() if key not in own}
             assignments.append(_format_assignment(step.module, path))
     fix = f"end {step.name}.__init__ with the line `{'; '.join(assignments)}`"
-    if left:
+    if left and step.split:
+        fix = "create the optimizer after FSDP has wrapped its networks, and assign those to self"
+    elif left:
         stranger = next(iter(left.values()))
         refuse_copy(step, stranger)
         fix = f"make its tensor {list(stranger.shape)} an nn.Parameter, and assign that to self"

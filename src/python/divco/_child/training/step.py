@@ -3,17 +3,22 @@
 import contextlib
 import dataclasses
 import functools
+import math
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
+from divco._child.patches.fsdp import Units
+from divco._child.training.split_weights import SplitWeights
+from divco._child.training.state import object_graph
 from divco._child.training.state.leftovers import Leftovers
 from divco._core import messages, tensors
 from divco._core.compiled import join, name_buffers, name_parameters, unwrap
 from divco._core.errors import StepError, format_names
 from divco._state.declared import DeclaredState, refuse_own_copies
+from divco._state.found import ROOT
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
 from divco.steps import After, Iteration, Update
 
@@ -90,6 +95,7 @@ class Step:
         networks: The trained weights of each network that an update names.
         unnamed: The weights that the user hasn't frozen, but that no update names.
         separate: The names of the tensors of which each shard has its own. For updates, only buffers can be.
+        split: The parameters of which FSDP gives each shard only a part. `tensors` has those parts.
         declared: The state outside the module's tensors. It exists after `declare_state`.
         steppers: The optimizers, schedulers and scalers. They exist after `declare_state`.
         leftovers: None unless the step has an iteration.
@@ -111,10 +117,12 @@ class Step:
         self.shards = 1 if self.iteration else shards
         self.leftovers: Leftovers | None = None
         self._refuse_lazy_tensors()
+        units = Units(object_graph.walk({ROOT: module}) if self.iteration else [])
         module.to(device)
 
         trained = list(dict.fromkeys(network for update in self.updates.values() for network in update.networks))
         self.parameters = _name(name_parameters(module), trained)
+        self.split = SplitWeights(module, self.parameters, units)
         listed = self._read_listed_rules()
         self.buffers = self._list_buffers(trained, listed)
         self.separate = {name for name, buffer in self.buffers.items() if buffer.rule == PER_SHARD}
@@ -148,6 +156,11 @@ class Step:
         """Those of `tensors` that belong to untrained parameters."""
         return tensors.unwrap(self._frozen)
 
+    def count_whole(self, name: str) -> int:
+        """Returns the elements of a parameter, with those that FSDP has given to other shards."""
+        pieces = self.split.pieces.get(name)
+        return sum(math.prod(piece.shape) for piece in pieces) if pieces else self.parameters[name].numel()
+
     def derive_networks(self, optimized: list[list[str]]) -> None:
         """Gives an iteration its networks, from the names of each optimizer's weights. Without any, all count."""
         networks: dict[str, dict[str, Tensor]] = {}
@@ -159,7 +172,7 @@ class Step:
             raise StepError(f"{self.name} has no weights; assign its networks to self in __init__")
         self.updates = {name: dataclasses.replace(one, networks=tuple(networks)) for name, one in self.updates.items()}
         self._set_networks(networks)
-        self.leftovers = Leftovers(self.module, self.parameters)
+        self.leftovers = Leftovers(self.module, self.parameters, self.split.units)
 
     def keep_assigned_buffers(self) -> None:
         """Copies what the user's code has assigned to buffers into their own tensors. One may have got another's."""

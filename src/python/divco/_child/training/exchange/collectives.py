@@ -28,6 +28,7 @@ from divco._core import tensors
 Combine = Callable[[Tensor, Tensor], Tensor]
 
 _SUMMED_AS_FLOAT32 = (torch.float32, torch.bfloat16, torch.float16, torch.complex64)
+_GATHERED = 1 << 25  # elements that a subgroup gathers at once from all shards
 
 
 @dataclasses.dataclass
@@ -146,6 +147,18 @@ class Collectives:
             else:
                 tensor.data.copy_(_reduce_tree(self.gather(name, tensor), combine))
 
+    def reduce_scatter(self, name: str, whole: Tensor, combine: Combine) -> Tensor:
+        """Returns this shard's equal part of what `reduce` gives, with the same bits, as a vector."""
+        is_sum = combine is torch.add and whole.dtype in _SUMMED_AS_FLOAT32 and not whole.is_complex()
+        with untraced():
+            if self.link and self.can_overlap and is_sum and whole.numel():
+                own = self.link.scatter_sum(_describe(name, whole), whole.detach().reshape(self.shards, -1))
+                if own is not None:
+                    return own
+            total = whole.detach().clone()
+            self.reduce(name, total, combine)
+            return total.reshape(self.shards, whole.numel() // self.shards)[self.shard]
+
     def gather(self, name: str, tensor: Tensor, source: int | None = None) -> list[Tensor]:
         """Returns the tensor of each shard, or only that of `source`. All must have one size and one type."""
         if self.shards == 1:
@@ -223,6 +236,40 @@ class Collectives:
             torch.sparse_coo_tensor(at.T, own, tensor.shape, device=tensor.device, check_invariants=True)
             for at, own in zip(indices, values)
         ]
+
+
+class Subgroup(Collectives):
+    """Some of the shards. It gathers from all, so the others must make the same call in their own groups.
+
+    Args:
+        label: Equal for groups that may call together. No two of those may share a shard.
+    """
+
+    def __init__(self, whole: Collectives, members: list[int], label: str):
+        super().__init__(len(members))
+        self.shard = members.index(whole.shard)
+        self._whole = whole
+        self._members = members
+        self._label = label
+
+    def gather_uneven(self, name: str, tensor: Tensor) -> list[Tensor]:
+        parts = self._whole.gather_uneven(f"{name} in {self._label}", tensor)
+        return [parts[member] for member in self._members]
+
+    def _add_up(self, name: str, vector: Tensor) -> None:
+        for piece in vector.split(_GATHERED // self._whole.shards):
+            piece.copy_(_reduce_tree(self.gather(name, piece), torch.add))
+
+    def _gather_bytes(self, name: str, tensor: Tensor, source: int | None) -> Tensor:
+        members = self._members if source is None else [self._members[source]]
+        data = tensors.flatten(tensor)
+        result = data.new_empty(len(members), len(data))
+        width = _GATHERED // self._whole.shards
+        for piece, target in zip(data.split(width), result.split(width, dim=1)):
+            gathered = self._whole.gather(f"{_describe(name, tensor)} in {self._label}", piece)
+            for row, member in zip(target, members):
+                row.copy_(gathered[member])
+        return result
 
 
 def complete(results: list[Tensor]) -> Future[list[Tensor]]:

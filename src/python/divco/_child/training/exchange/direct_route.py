@@ -141,6 +141,20 @@ class Route(messages.RouteRole):
             piece, parts = next_piece, next_parts
         self._gather(_add(self._order, parts), piece[0])
 
+    def queue_scattered_sum(self, parts: Tensor, own: Tensor) -> None:
+        """The first half of `queue_sum`, for one sum in each rank. The values travel in their own type.
+
+        Args:
+            parts: [ranks, length], this rank's share of the result of each rank.
+            own: [length], gets this rank's result, which is added up in float32.
+        """
+        width = _RECEIVED // (len(parts) * _ALIGNMENT) * _ALIGNMENT
+        for piece, total in zip(parts.split(width, dim=1), own.split(width)):
+            sent = piece.contiguous() if self._device.is_gpu else piece.clone(memory_format=torch.contiguous_format)
+            received = torch.empty_like(sent)
+            _follow(self._library.group.alltoall_base(received, sent, [], [], distributed.AllToAllOptions()))
+            total.copy_(_add(self._order, received.float().unbind()))
+
     def _list_widths(self, length: int) -> list[int]:
         """Returns the length of each rank's part of a piece."""
         size = len(self._counts)

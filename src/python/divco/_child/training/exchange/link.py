@@ -53,6 +53,15 @@ class Link:
             self._call("sum", name, piece.nbytes)
             piece.copy_(shared)
 
+    def scatter_sum(self, name: str, parts: Tensor) -> Tensor | None:
+        """Returns this shard's row of the sum of [shards, length]. None if only `add_up` can compute that."""
+        if not (self.route and self.route.carries(parts)):
+            return None
+        own = parts.new_empty(parts.shape[1])
+        with self._going_direct(self.route, name):
+            self.route.queue_scattered_sum(parts, own)
+        return own
+
     def gather(self, name: str, data: Tensor, source: int | None) -> Tensor:
         """Returns the bytes [shards, length] of all shards, or [1, length] of `source`. Their lengths must be equal."""
         result = data.new_empty(self._shards if source is None else 1, len(data))

@@ -1,9 +1,8 @@
-"""The default process group of an iteration, whose ranks are the shards. It opens no port."""
+"""The process groups of an iteration, whose ranks are the shards. They open no port."""
 
 import contextlib
 import functools
-import sys
-import traceback
+import math
 import weakref
 from collections.abc import Callable, Iterable
 from typing import Any, NoReturn
@@ -11,35 +10,27 @@ from unittest import mock
 
 import torch
 from torch import Tensor, distributed
-from torch.distributed import ReduceOp, distributed_c10d
+from torch.distributed import ReduceOp, device_mesh, distributed_c10d
 from torch.futures import Future
 
-from divco._child.training.exchange import parallel_modules
-from divco._child.training.exchange.collectives import Collectives, Combine, complete, untraced
+from divco._child.patches import fsdp, parallel_modules, refusals
+from divco._child.training.exchange.collectives import Collectives, Combine, Subgroup, complete, untraced
 from divco._child.training.exchange.link import locate_caller
 from divco._core import torchrun
 from divco._core.errors import StepError
 
 BACKEND = "divco"
-_ALONE = "divco-alone"
 
 _REDUCTIONS: dict[str, Combine] = {
     "SUM": torch.add,
     "AVG": torch.add,
+    "PREMUL_SUM": torch.add,
     "PRODUCT": torch.mul,
     "MIN": torch.minimum,
     "MAX": torch.maximum,
     "BAND": torch.bitwise_and,
     "BOR": torch.bitwise_or,
     "BXOR": torch.bitwise_xor,
-}
-
-_SPLITTING_MODULES = {
-    "torch.distributed.fsdp": "FSDP",
-    "torch.distributed.optim.zero_redundancy_optimizer": "ZeroRedundancyOptimizer",
-    "torch.distributed.pipelining": "pipeline parallelism",
-    "torch.distributed.device_mesh": "a DeviceMesh, as FSDP and tensor parallelism do",
-    "deepspeed": "DeepSpeed",
 }
 
 _collectives: "weakref.WeakKeyDictionary[ShardGroup, Collectives]" = weakref.WeakKeyDictionary()
@@ -51,14 +42,20 @@ _changes = contextlib.ExitStack()
 _replacements: dict[str, Callable[..., object]] = {}
 """The functions of torch.distributed that `launch` has replaced, by their names."""
 
+_subgroups: dict[str, "ShardGroup"] = {}
+"""Those with this shard, by their names."""
+
+_divisions: list[set[tuple[int, ...]]] = []
+"""The ranks of all subgroups. Those in one set have one size and share no shard, as along an axis of a mesh."""
+
 _c10d: Any = torch._C._distributed_c10d
 _ProcessGroup: Any = distributed.ProcessGroup  # PyTorch's stubs lack the forms that a group in Python gets
 
 
 def _refuse(feature: str) -> NoReturn:
     raise StepError(
-        f"{locate_caller()} uses {feature}, which divco's process group lacks. Each shard has the whole model, and "
-        "a group has all shards or one: use all_reduce, broadcast, a gather, scatter or barrier"
+        f"{locate_caller()} uses {feature}, which divco's process group lacks. All shards take part in each "
+        "collective: use all_reduce, broadcast, a gather, a scatter, all_to_all or barrier"
     )
 
 
@@ -69,22 +66,18 @@ def _lack(feature: str) -> Callable[..., NoReturn]:
 class ShardGroup(_ProcessGroup):  # type: ignore[misc]
     """The methods that torch.distributed and DDP call. Each list of tensors has one for each device, so only one."""
 
-    def __init__(self, collectives: Collectives):
+    def __init__(self, collectives: Collectives, name: str = BACKEND):
         super().__init__(collectives.shard, collectives.shards)
+        self._name = name
         _collectives[self] = collectives
 
     def getBackendName(self) -> str:
         return BACKEND
 
     def getGroupName(self) -> str:
-        return BACKEND
+        return self._name
 
     def size(self) -> int:
-        """Code that would split the model asks for this first, so it's refused here."""
-        callers = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_stack(sys._getframe())]
-        for module, feature in _SPLITTING_MODULES.items():
-            if any(caller.startswith(module) for caller in callers[:8]):
-                _refuse(feature)
         return _collectives[self].shards
 
     def allreduce(self, tensors: list[Tensor], opts: Any = None) -> Any:
@@ -103,8 +96,13 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
         return self.reduce_scatter_single(outputs[0], torch.stack(inputs[0]), opts)
 
     def reduce_scatter_single(self, output: Tensor, whole: Tensor, opts: Any = None) -> Any:
-        total = self._reduce("reduce_scatter", whole.detach().clone(), opts)
-        return _fill([output], [total.chunk(self.size())[self.rank()]])
+        operation = _name_reduction(opts)
+        if torch._C._len_torch_dispatch_stack():  # it shows the search for a NaN's origin where the result comes from
+            output.data.copy_(whole.detach().sum())
+        sent = whole.detach() * _read_factor(opts) if operation == "PREMUL_SUM" else whole
+        own = _collectives[self].reduce_scatter(f"reduce_scatter with {operation}", sent, _REDUCTIONS[operation])
+        with untraced():
+            return _fill([output], [self._finish(own, operation)])
 
     def broadcast(self, tensors: list[Tensor], opts: Any = None) -> Any:
         return _fill(tensors, [self._receive("broadcast", tensors[0], opts.rootRank if opts else 0)])
@@ -120,7 +118,11 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
         return _fill(outputs[0], gather("all_gather", inputs[0].flatten()))
 
     def all_gather_single(self, output: Tensor, own: Tensor, opts: Any = None) -> Any:
-        return _fill([output], [torch.stack(_collectives[self].gather("all_gather", own))])
+        parts = _collectives[self].gather("all_gather", own)
+        if not output.is_contiguous():
+            return _fill([output], [torch.stack(parts)])
+        _fill(list(output.data.view(len(parts), own.numel())), parts)
+        return _to_work(complete([output]))
 
     def all_gather_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor], opts: Any = None) -> Any:
         """torch.compile and the functional collectives use the coalesced forms."""
@@ -144,6 +146,21 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
         parts = _collectives[self].gather("all_to_all", torch.stack(inputs))
         return _fill(outputs, [part[self.rank()] for part in parts])
 
+    def all_to_all_single(
+        self, output: Tensor, own: Tensor, received: list[int], sent: list[int], _: Any = None
+    ) -> Any:
+        """Each shard gathers all that is sent, and keeps its share."""
+        collectives = _collectives[self]
+        if not received and not sent:
+            parts = collectives.gather("all_to_all_single", own)
+            shares = [part.reshape(self.size(), own.numel() // self.size())[self.rank()] for part in parts]
+            return _fill([output], [torch.cat(shares)])
+
+        rows = torch.tensor(sent or [len(own) // self.size()] * self.size(), device="cpu")
+        sizes = collectives.gather("all_to_all_single with sizes", rows * math.prod(own.shape[1:]))
+        parts = collectives.gather_uneven("all_to_all_single with sizes", own.flatten())
+        return _fill([output], [torch.cat([part.split(one.tolist())[self.rank()] for part, one in zip(parts, sizes)])])
+
     def barrier(self, opts: Any = None) -> Any:
         _collectives[self].gather("barrier", torch.empty(0, dtype=torch.uint8, device="cpu"))
         return _fill([], [])
@@ -151,6 +168,7 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
     allreduce_coalesced = allreduce
 
     # Their names in older versions of PyTorch.
+    alltoall_base = all_to_all_single
     _allgather_base = all_gather_single
     _reduce_scatter_base = reduce_scatter_single
     allgather_into_tensor_coalesced = all_gather_single_coalesced
@@ -158,13 +176,17 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
 
     send = _lack("send")
     recv = recv_anysource = _lack("recv")
-    alltoall_base = all_to_all_single = _lack("all_to_all_single")
     gather_single = _lack("gather_single")
     allgather_coalesced = _start_coalescing = _lack("coalesced collectives")
 
     def _reduce(self, name: str, tensor: Tensor, opts: Any) -> Tensor:
         operation = _name_reduction(opts)
+        if operation == "PREMUL_SUM":
+            tensor.data.mul_(_read_factor(opts))
         _collectives[self].reduce(f"{name} with {operation}", tensor, _REDUCTIONS[operation])
+        return self._finish(tensor, operation)
+
+    def _finish(self, tensor: Tensor, operation: str) -> Tensor:
         rounding = None if tensor.is_floating_point() or tensor.is_complex() else "trunc"  # as in NCCL
         return tensor.data.div_(self.size(), rounding_mode=rounding) if operation == "AVG" else tensor
 
@@ -175,32 +197,26 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
         return received
 
 
-class _GroupOfOne(ShardGroup):
-    """The subgroup with only this shard, which needs no exchange."""
-
-    def getGroupName(self) -> str:
-        return _ALONE
-
-
 def launch(collectives: Collectives, device: str) -> None:
     """Makes this process a rank as torchrun starts it, until `uninstall`. Call it before the user's code is imported.
 
-    It sets torchrun's variables, and replaces the functions that create and end groups.
+    It sets torchrun's variables, replaces the functions that create and end groups, and refuses some libraries.
     """
     uninstall()
     _changes.enter_context(torchrun.setting_variables(collectives.shard, collectives.shards))
+    _changes.enter_context(refusals.refusing(locate_caller))
     replacements: dict[str, Callable[..., object]] = {
         "init_process_group": lambda *_, **__: install(collectives, device),
         "destroy_process_group": lambda *_, **__: None,
         "monitored_barrier": lambda group=None, *_, **__: distributed.barrier(group),
         "new_group": _find_group,
-        "split_group": _lack("a subgroup"),
+        "split_group": _lack("split_group instead of new_group"),
     }
     _replacements.update(replacements)
     _changes.callback(_replacements.clear)
     for name in replacements:
         chosen = _choose(name, getattr(distributed_c10d, name))
-        for owner in (distributed, distributed_c10d):
+        for owner in (distributed, distributed_c10d, device_mesh):
             _changes.enter_context(mock.patch.object(owner, name, chosen, create=True))
 
 
@@ -211,8 +227,10 @@ def install(collectives: Collectives, device: str) -> None:
     world = distributed_c10d._world
     _changes.callback(setattr, world, "default_pg", world.default_pg)
     world.default_pg = _register(ShardGroup(collectives), range(collectives.shards))
-    _register(_GroupOfOne(Collectives(shards=1)), [collectives.shard])
+    _changes.callback(_subgroups.clear)
+    _changes.callback(_divisions.clear)
     _changes.enter_context(parallel_modules.adapting(device))
+    _changes.enter_context(fsdp.adapting(device))
 
 
 def uninstall() -> None:
@@ -255,16 +273,45 @@ def _find_group(ranks: Iterable[int] | None = None, *_: object, **__: object) ->
     members = everybody if ranks is None else sorted(ranks)
     if members == everybody:
         return distributed.group.WORLD
-    if len(members) != 1 or members[0] not in everybody:
-        _refuse("a subgroup")
-    if members != [distributed.get_rank()]:
+    if not members or len(set(members) & set(everybody)) < len(members):
+        raise ValueError(f"new_group: expected different ranks below {len(everybody)} (shards.data), found {members}")
+    label = _label_group(tuple(members))
+    if distributed.get_rank() not in members:
         return distributed.GroupMember.NON_GROUP_MEMBER
-    return _c10d._resolve_process_group(_ALONE)
+
+    name = f"{BACKEND}-{'-'.join(map(str, members))}"
+    if name not in _subgroups:
+        whole = _collectives[distributed.group.WORLD]  # type: ignore[index]
+        collectives = Subgroup(whole, members, label) if len(members) > 1 else Collectives(shards=1)
+        _subgroups[name] = _register(ShardGroup(collectives, name), members)
+    return _subgroups[name]
+
+
+def _label_group(members: tuple[int, ...]) -> str:
+    """Puts a group into the first division of the shards that has room for it, and returns that division's name.
+
+    The server compares the names in each collective. So a shard never gets what another has meant for another group.
+    """
+
+    def has_room(division: set[tuple[int, ...]]) -> bool:
+        return all(len(group) == len(members) and set(group).isdisjoint(members) for group in division)
+
+    own = next((one for one in _divisions if members in one), None) or next(filter(has_room, _divisions), None)
+    if own is None:
+        _divisions.append(own := set())
+    own.add(members)
+    return f"groups of {len(members)} (division {_divisions.index(own) + 1})"
 
 
 def _name_reduction(opts: Any) -> str:
     operation = opts.reduceOp if opts else ReduceOp.SUM
-    return next((name for name in _REDUCTIONS if operation == getattr(ReduceOp, name)), None) or _refuse("PREMUL_SUM")
+    return next(name for name in _REDUCTIONS if operation == getattr(ReduceOp.RedOpType, name))
+
+
+def _read_factor(opts: Any) -> Any:
+    """Returns the number or the tensor by which PREMUL_SUM multiplies. FSDP uses it for another divisor."""
+    _, factor = opts.reduceOp.__getstate__()
+    return factor
 
 
 def _fill(targets: list[Tensor], values: list[Tensor]) -> Any:

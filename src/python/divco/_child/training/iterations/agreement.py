@@ -21,7 +21,7 @@ def take_first_weights(step: Step, collectives: Collectives) -> list[str]:
 
     Returns the names of those that divco keeps equal.
     """
-    if collectives.link is None or find_wrappers(step.module):
+    if collectives.link is None or step.split or find_wrappers(step.module):
         return []
 
     own = {name: tensor for name, tensor in step.tensors.items() if name not in step.separate}
@@ -53,8 +53,9 @@ def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:
     """
     leftovers = require(step.leftovers, after="open")
     weights = {name: weight for name, weight in step.parameters.items() if name not in step.separate}
-    unsent = {} if leftovers.wrappers else _list_unsent(step)
-    own = tensors.checksum_each(weights | unsent) if is_finite else None
+    weights = {name: weight for name, weight in weights.items() if name not in step.split.pieces}
+    unsent = {} if leftovers.has_wrapper else _list_unsent(step)
+    own = tensors.checksum_each(weights | unsent | _list_parts(step)) if is_finite else None
     shards = collectives.gather_json("the comparison of weights", own)
     if None in shards:
         return
@@ -62,12 +63,27 @@ def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:
     drifted = _list_differing(shards)
     if names := [name for name in drifted if name in weights]:
         raise _refuse_weights(step, leftovers, names)
-    if names := [name.rpartition(" [")[0] for name in drifted]:
+    names = [name.rpartition(" [")[0] for name in drifted]
+    if parts := [name for name in names if name in step.split.pieces]:
+        raise StepError(
+            f"several shards have the same part of {parts[0]}, but with different values, so each has a model of its "
+            "own. Create the weights with one seed in all shards, or give FullyShardedDataParallel "
+            "sync_module_states=True. Change them only in ways that are equal in those shards"
+        )
+    if names:
         raise StepError(
             f"the shards have different values of the buffer {format_names(names)}, which divco took for a constant "
             f"or a cache. If each should keep its own, list it in per_shard. To give all of them the values of shard "
             f"0, as DDP does, {_advise(step, REPLICATED, names)}"
         )
+
+
+def _list_parts(step: Step) -> dict[str, Tensor]:
+    """Returns the parts of the split weights by name and range. With hybrid FSDP, several shards have one range."""
+    return {
+        f"{name} {[(piece.first, piece.count) for piece in pieces]}": step.split.get_part(name)
+        for name, pieces in step.split.pieces.items()
+    }
 
 
 def _list_unsent(step: Step) -> dict[str, Tensor]:
@@ -108,9 +124,9 @@ def _refuse_weights(step: Step, leftovers: Leftovers, names: list[str]) -> StepE
             "The iteration probably bypasses its DistributedDataParallel, as a call of its attribute module does, "
             "or steps the optimizer after no_sync. Call the wrapper itself"
         )
-    elif leftovers.wrappers:
+    elif leftovers.has_wrapper:
         cause = (
-            "It's in no DistributedDataParallel, and divco averages nothing in a step that has one. "
+            "It's in no DistributedDataParallel or FSDP, and divco averages nothing in a step that has one. "
             "Wrap its network too, or call all_reduce on its gradient"
         )
     else:

@@ -9,15 +9,20 @@ import torch
 from torch import Tensor
 from torch.amp.grad_scaler import GradScaler
 
+from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.iterations.step_calls import StepCall
 from divco._child.training.optimizers import Entry, skipping
 from divco._child.training.results import Record
+from divco._child.training.split_weights import SplitWeights
+from divco._core import split
 
 
 class GuardedSteps:
     """The optimizers' steps in one iteration. It neither copies nor changes a gradient."""
 
-    def __init__(self) -> None:
+    def __init__(self, weights: SplitWeights, collectives: Collectives):
+        self._split = weights
+        self._collectives = collectives
         self._norms: dict[str, dict[str, Tensor]] = {}
         """For each network, the latest norm of the part that each optimizer has."""
         self._rates: dict[str, Tensor | float] = {}
@@ -50,7 +55,7 @@ class GuardedSteps:
         if not norms:
             return call.run()
         total = sum(norms[1:], norms[0])
-        if total.is_cuda and entry.can_skip_on_device:
+        if total.is_cuda and entry.can_skip_on_device and not self._is_split(entry):
             is_bad = ~(total < math.inf)
             self._note_step(entry, is_bad)
             with skipping(entry.optimizer, is_bad):
@@ -79,15 +84,40 @@ class GuardedSteps:
 
     def _measure(self, entry: Entry) -> list[Tensor]:
         """Notes and returns the norm for each of an optimizer's networks that has a gradient."""
-        norms = []
-        for network, part in entry.parts.items():
-            if gradients := [gradient for weight in part.weights if (gradient := weight.grad) is not None]:
-                norms.append(_measure_norm(gradients))
-                self._norms.setdefault(network, {})[entry.name] = norms[-1]
-        return norms
+        norms = self._measure_split(entry) if self._is_split(entry) else _measure_networks(entry)
+        for network, norm in norms.items():
+            self._norms.setdefault(network, {})[entry.name] = norm
+        return list(norms.values())
+
+    def _is_split(self, entry: Entry) -> bool:
+        return not self._split.pieces.keys().isdisjoint(entry.weights)
+
+    @torch.no_grad()
+    def _measure_split(self, entry: Entry) -> dict[str, Tensor]:
+        """All shards get the norms of the whole gradients. Otherwise, only some of them might skip the step."""
+        squares = []
+        for part in entry.parts.values():
+            by_copies: dict[int, list[Tensor]] = {}
+            for weight in part.weights:
+                if weight.grad is not None:
+                    copies = self._split.copies.get(self._split.get_name(weight), self._collectives.shards)
+                    by_copies.setdefault(copies, []).append(split.get_part(weight.grad))
+            own = [_measure_norm(gradients).float().square() / copies for copies, gradients in by_copies.items()]
+            squares.append(sum(own, torch.zeros((), dtype=torch.float32, device=part.weights[0].device)))
+        total = torch.stack(squares)
+        self._collectives.reduce(f"the step of the optimizer of {entry.name}", total, torch.add)
+        return dict(zip(entry.parts, total.sqrt()))
 
     def _note_step(self, entry: Entry, is_skipped: Tensor | bool, has_overflowed: Tensor | bool = False) -> None:
         self._steps.append({"networks": list(entry.parts), "is_skipped": is_skipped, "has_overflowed": has_overflowed})
+
+
+def _measure_networks(entry: Entry) -> dict[str, Tensor]:
+    norms = {}
+    for network, part in entry.parts.items():
+        if gradients := [gradient for weight in part.weights if (gradient := weight.grad) is not None]:
+            norms[network] = _measure_norm(gradients)
+    return norms
 
 
 @torch.no_grad()

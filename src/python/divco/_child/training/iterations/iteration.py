@@ -14,15 +14,16 @@ from divco._child.training.iterations.guarded_steps import GuardedSteps
 from divco._child.training.iterations.step_calls import OnStep, StepCalls
 from divco._child.training.results import Outcome, Record, average, name_terms
 from divco._child.training.training import Training
+from divco._core import split
 from divco._core.batch import create_batch
-from divco._core.errors import require
+from divco._core.errors import StepError, require
 
 
 @dataclasses.dataclass
 class Iteration(Training):
     """The training of a step with @divco.iteration. Each call changes the state, and a failure loses that state.
 
-    A step with a wrapper of DDP decides by itself what its shards exchange. Any other gets all that DDP would do.
+    A step with DDP or FSDP decides by itself what its shards exchange. Any other gets all that DDP would do.
 
     Attributes:
         common: The result of `take_first_weights`.
@@ -34,8 +35,14 @@ class Iteration(Training):
     def __post_init__(self) -> None:
         [self.name] = self.step.updates
         self._calls = StepCalls(self.step, self.optimizers)
+        for entry in self.optimizers.entries:
+            if entry.is_schedule_free and not self.step.split.pieces.keys().isdisjoint(entry.weights):
+                raise StepError(
+                    f"the optimizer of {entry.name} has other weights for evaluation, which divco can't save while "
+                    "FSDP splits them; use another optimizer"
+                )
         leftovers = require(self.step.leftovers, after="open")
-        shared = [] if leftovers.wrappers else self.common  # create_optimizers may have added a wrapper
+        shared = [] if leftovers.has_wrapper else self.common  # create_optimizers may have added a wrapper
         weights = {name: self.step.parameters[name] for name in shared if name in self.step.parameters}
         buffers = [self.step.buffers[name] for name in shared if name in self.step.buffers]
         self._mean = GradientMean(weights, self.collectives, leftovers)
@@ -43,7 +50,7 @@ class Iteration(Training):
 
     def run(self, step: int, rows: Mapping[str, Any], is_past_end: bool = False) -> tuple[Outcome, Record]:
         """Trains one step with the random numbers that `draw_for` has chosen."""
-        steps = GuardedSteps()
+        steps = GuardedSteps(self.step.split, self.collectives)
         outcome = self.call(step, rows, steps, is_past_end)
         return outcome, steps.create_record(outcome.means)
 
@@ -64,6 +71,7 @@ class Iteration(Training):
         position = self.positions.find(self.name, step)
         with self.collectives.stepping(), interruption.allowed():
             with (
+                self.step.split.settling(self.name),
                 torch.enable_grad(),
                 self._mean.following_passes(),
                 self._broadcast.following_networks(),
@@ -75,6 +83,7 @@ class Iteration(Training):
             self.step.keep_assigned_buffers()
             if not is_past_end:
                 self._broadcast.end_iteration()
+            result = _gather(result) if self.step.split else result
         return self._read_outcome(result)
 
     @torch.no_grad()
@@ -83,3 +92,10 @@ class Iteration(Training):
         terms = name_terms(self.name, result)
         means = {name: average(terms[name]) for name in sorted(terms, key=lambda name: name != self.name)}
         return Outcome({}, means, [], [], means.get(self.name))
+
+
+def _gather(result: Any) -> Any:
+    """Replaces each DTensor with its value, such as the norm from `clip_grad_norm_`. That may be a collective."""
+    if isinstance(result, Mapping):
+        return {name: _gather(term) for name, term in result.items()}
+    return result.full_tensor() if split.is_split(result) else result

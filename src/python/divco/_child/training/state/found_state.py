@@ -20,6 +20,7 @@ from divco._child.training.state import object_graph
 from divco._child.training.state.attributes import Attribute
 from divco._child.training.state.changes import VARIABLE, Changes, list_variables
 from divco._child.training.step import Step, is_inside
+from divco._core import split
 from divco._state.found import ROOT, FoundValues, Home, StoredValues, locate
 
 _KEPT_CATALOGS = 8
@@ -54,7 +55,7 @@ class FoundState:
         self._create_values = functools.lru_cache(_KEPT_CATALOGS)(self._create_values_anew)
 
         # Nothing could undo the first rehearsal that changes a huge average, so such tensors count from the start.
-        shapes = {weight.shape for weight in step.trained.values()}
+        shapes = {split.get_part(weight).shape for weight in step.trained.values()}
         self._averages = changes.list_uncopied(lambda _, one: isinstance(one, Tensor) and one.shape in shapes)
 
     def capture(self, without: Collection[Attribute] = ()) -> Saved:
@@ -115,7 +116,7 @@ class FoundState:
             return True
         if not issubclass(type(home.owner), nn.Module) or home.is_in("_parameters") or home.is_in("_buffers"):
             return attribute.path is not None
-        is_pytorchs = type(home.owner).__module__.startswith("torch.") or home.key == "training"
+        is_pytorchs = split.find_own_class(type(home.owner)).__module__.startswith("torch.") or home.key == "training"
         return attribute.path is not None and not is_pytorchs
 
     def _locate(self, name: str, is_buffer: bool = False) -> Home | None:

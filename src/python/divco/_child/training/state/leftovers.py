@@ -7,7 +7,9 @@ import torch
 from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 
+from divco._child.patches.fsdp import Units
 from divco._child.training.state import object_graph
+from divco._core import split
 from divco._core.compiled import name_layers
 
 GRADIENTS = "gradients"
@@ -17,12 +19,16 @@ GRADIENTS = "gradients"
 class Leftovers:
     """Create it when the step is constructed. Flags and modes are stored only where they have changed since."""
 
-    def __init__(self, module: nn.Module, parameters: Mapping[str, Tensor]):
+    def __init__(self, module: nn.Module, parameters: Mapping[str, Tensor], units: Units):
         self._weights = [(name, weight, weight.requires_grad) for name, weight in parameters.items()]
         self._layers = [(path, layer, layer.training) for path, layer in name_layers(module).items()]
         self.wrappers = find_wrappers(module)
         """Each remembers whether its next call broadcasts the buffers."""
 
+        self.has_wrapper = bool(self.wrappers or units)
+        """True if the step has DDP or FSDP, and so decides by itself what its shards exchange."""
+
+        self._flags = [(key, owner, name, getattr(owner, name)) for key, (owner, name) in units.flags.items()]
         self.unsynced: set[str] = set()
         """The weights that backward passes have reached under `no_sync`, since the last mean."""
 
@@ -31,14 +37,18 @@ class Leftovers:
 
         Nothing shows whether a later iteration adds to a gradient or clears it, so all of them count.
         """
+        flags = {key: getattr(owner, name) for key, owner, name, first in self._flags if getattr(owner, name) != first}
         return {
-            GRADIENTS: {name: _pack(weight.grad) for name, weight, _ in self._weights if weight.grad is not None},
+            GRADIENTS: {
+                name: _pack(weight.grad, weight) for name, weight, _ in self._weights if weight.grad is not None
+            },
             "unsynced": dict.fromkeys(sorted(self.unsynced), True),
             "broadcasts": {path: one.require_forward_param_sync for path, one in self.wrappers.items()},
             "requires_grad": {
                 name: not first for name, weight, first in self._weights if weight.requires_grad != first
             },
             "training": {path: not first for path, layer, first in self._layers if layer.training != first},
+            **({"fsdp": flags} if flags else {}),
         }
 
     def install(self, captured: Mapping[str, Mapping[str, Any]]) -> None:
@@ -53,6 +63,8 @@ class Leftovers:
             mode = bool(captured["training"].get(path, first))
             if layer.training != mode:
                 layer.training = mode
+        for key, owner, name, flag in self._flags:
+            setattr(owner, name, captured.get("fsdp", {}).get(key, flag))
 
 
 def find_wrappers(module: nn.Module) -> dict[str, DistributedDataParallel]:
@@ -61,13 +73,15 @@ def find_wrappers(module: nn.Module) -> dict[str, DistributedDataParallel]:
     return {path: one for path, one in reached if issubclass(type(one), DistributedDataParallel)}
 
 
-def _pack(gradient: Tensor) -> Tensor | list[Any]:
-    return [gradient._indices(), gradient._values(), gradient.is_coalesced()] if gradient.is_sparse else gradient
+def _pack(gradient: Tensor, weight: Tensor) -> Any:
+    if gradient.is_sparse:
+        return [gradient._indices(), gradient._values(), gradient.is_coalesced()]
+    return split.take_part(gradient, weight)
 
 
-def _unpack(packed: Tensor | list[Any] | None, weight: Tensor) -> Tensor | None:
+def _unpack(packed: Tensor | list[Any] | None, weight: Tensor) -> Any:
     if not isinstance(packed, list):
-        return packed
+        return split.split_like(packed, weight)
     indices, values, is_coalesced = packed
     return torch.sparse_coo_tensor(
         indices, values, weight.shape, device=values.device, check_invariants=True, is_coalesced=is_coalesced

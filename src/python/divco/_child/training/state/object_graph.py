@@ -17,7 +17,7 @@ import torch
 from torch import Tensor, nn
 
 from divco._bundle.bundle import is_own
-from divco._core import tensors
+from divco._core import split, tensors
 from divco._core.compiled import unwrap
 from divco._state import objects
 
@@ -118,7 +118,9 @@ def list_scopes(roots: Mapping[str, object]) -> dict[str, object]:
 def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
     kind = type(value)
     if issubclass(kind, nn.Parameter):  # some averages, masks and scales are kept on the weights themselves
-        return [(path, vars(value))]
+        return [] if split.is_flat(value) else [(path, vars(value))]
+    if split.is_split(value):
+        return [(path, split.get_part(value))]
     if issubclass(kind, (*GENERATORS, *ARRAYS)):
         return [(path, vars(value))] if tensors.is_wrapper(value) and not value.is_nested else []
     if issubclass(kind, dict):
@@ -193,7 +195,7 @@ def _is_special(key: object) -> bool:
 
 def _is_opaque(kind: type) -> bool:
     module = str(kind.__module__)
-    return module.partition(".")[0] in _OPAQUE_PACKAGES or module.startswith(_OPAQUE_MODULES)
+    return module.partition(".")[0] in _OPAQUE_PACKAGES or module.startswith(_OPAQUE_MODULES) or split.is_internal(kind)
 
 
 @functools.cache
@@ -383,7 +385,7 @@ def _copy_array(path: str, array: Any) -> Change:
 
 def stamp_each(values: Mapping[_Key, Any]) -> dict[_Key, str]:
     """Returns a text for each tensor, array or iterator, which changes with its content. A GPU waits only once."""
-    contents = {key: _choose_content(value) for key, value in values.items()}
+    contents = {key: _choose_content(split.get_part(value)) for key, value in values.items()}
     checksums = tensors.checksum_each({key: one for key, one in contents.items() if isinstance(one, Tensor)})
     return {key: one if isinstance(one, str) else checksums[key] for key, one in contents.items()}
 

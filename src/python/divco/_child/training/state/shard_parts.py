@@ -5,7 +5,7 @@ such as +shard3.weights.G.norm.running_mean. An empty +shard3.no-weights.NAME ma
 """
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import TypeVar
 
 import torch
@@ -46,13 +46,18 @@ class Comparison:
             {name: one for name, one in file.items() if f"{kind}.{name}" in shared} for kind, file in zip(_FILES, files)
         ]
 
-    def gather_parts(self, files: Sequence[Mapping[str, Tensor]]) -> dict[str, Tensor]:
-        """Returns what shard 0 adds to the optimizer's file. All shards must call it, but the others get nothing."""
+    def gather_parts(self, files: Sequence[Mapping[str, Tensor]], unsent: Collection[str] = ()) -> dict[str, Tensor]:
+        """Returns what shard 0 adds to the optimizer's file. All shards must call it, but the others get nothing.
+
+        Args:
+            unsent: The names of weights that the checkpoint leaves out.
+        """
+        skipped = {f"{_FILES[0]}.{name}" for name in unsent}
         first, *others = self._listings
         own = _join(files)
         parts: dict[str, Tensor] = {}
         for shard, listing in enumerate(others, 1):
-            forms = {key: entry[0] for key, entry in listing.items() if entry != first.get(key)}
+            forms = {key: entry[0] for key, entry in listing.items() if entry != first.get(key) and key not in skipped}
             received = self._receive(shard, forms, own)
             received |= {f"no-{key}": _create_bytes(0) for key in first if key not in listing}
             if self._collectives.shard == 0:
@@ -75,6 +80,11 @@ class Comparison:
             received[key] = torch.empty(form["shape"], dtype=tensors.TYPES[form["dtype"]], device="cpu")
             tensors.flatten(received[key]).copy_(piece)
         return received
+
+
+def name_part(shard: int, position: int, name: str) -> str:
+    """Returns the name under which `gather_parts` returns a tensor of a shard's first or second file."""
+    return f"{_PREFIX}{shard}.{_FILES[position]}.{name}"
 
 
 def select(weights: Mapping[str, _T], optimizer: Mapping[str, _T], shard: int) -> list[dict[str, _T]]:

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor
 
 from divco._child.training.optimizers import AVERAGE, Entry
-from divco._child.training.state import constants, found_state
+from divco._child.training.state import constants, found_state, whole_files
 from divco._child.training.state.continued_schedules import SourceSchedule, count_on, restart
 from divco._child.training.state.leftovers import GRADIENTS
 from divco._child.training.state.state import (
@@ -25,8 +25,8 @@ from divco._child.training.state.state import (
     read_tree,
 )
 from divco._child.training.step import Step, find_attribute
-from divco._core import messages, tensors
-from divco._core.errors import StepError
+from divco._core import messages, split, tensors
+from divco._core.errors import StepError, format_names
 from divco._state import merging
 from divco._state.encoding import PREFIX
 from divco._state.found import ROOT, StoredValues
@@ -59,24 +59,40 @@ def compare(state: State, optimizer: StoredFile) -> list[messages.TensorShape]:
     frozen |= step.frozen.keys()
     networks = {name: network for network, weights in step.networks.items() for name in weights}
     checksums = tensors.checksum_each({name: one for name, one in step.tensors.items() if name in tree["frozen"]})
+
+    # Shard 0 alone doesn't know the checksums of whole weights. `start_from` compares those later.
+    for whole in tree["frozen"].keys() & step.split.list_wholes(step.split.pieces):
+        checksums[whole] = step.split.checksums.get(whole, tree["frozen"][whole])
     return [
         {
-            "name": name,
-            "shape": list(tensor.shape),
+            "name": whole,
+            "shape": shape,
             "network": networks.get(name),
             "is_frozen": name in frozen,
             "has_average": name in state.optimizers.averages,
-            "was_trained": name in was_trained,
-            "matches_checksum": checksums[name] == tree["frozen"][name] if name in checksums else None,
+            "was_trained": whole in was_trained,
+            "matches_checksum": checksums[whole] == tree["frozen"][whole] if whole in checksums else None,
         }
         for name, tensor in step.tensors.items()
+        for whole, shape in _list_shapes(step, name, tensor).items()
     ]
+
+
+def _list_shapes(step: Step, name: str, tensor: Tensor) -> dict[str, list[int]]:
+    """Returns the shapes of the whole tensors for which a tensor of the step stands."""
+    return {piece.name: piece.shape for piece in step.split.pieces.get(name, [])} or {name: list(tensor.shape)}
 
 
 def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source: Source) -> messages.StartedState:
     """Takes parts of another trial's checkpoint into a new state. Its settings stay this trial's."""
     tree = _read_source_tree(state, optimizer)
-    chosen = constants.choose(state.step, state.constructor, [optimizer, weights], tree)
+    _check_split(state.step, tree, source)
+    weights = whole_files.select_weights(state.step, weights, source.taken)
+    optimizer = whole_files.select_optimizer(state.step, optimizer)
+    source = _select_parts(state.step, source)
+    wholes = set(state.step.split.list_wholes(state.step.split.pieces))
+    unsplit = {name: checksum for name, checksum in tree["frozen"].items() if name not in wholes}
+    chosen = constants.choose(state.step, state.constructor, [optimizer, weights], tree | {"frozen": unsplit})
     taken = {name: rows for name, rows in source.taken.items() if name not in chosen.own}
     with torch.no_grad(), state.optimizers.keeping_groups():
         for name in chosen.own.keys() & state.step.tensors.keys():
@@ -102,11 +118,58 @@ def start_from(state: State, weights: StoredFile, optimizer: StoredFile, source:
     return {"restarted": restarted, "new_state": new_state, "kept": kept, "replaced": replaced}
 
 
+def _check_split(step: Step, tree: Mapping[str, Any], source: Source) -> None:
+    """Raises StepError if FSDP keeps this trial from taking what the server has chosen."""
+    wholes = [name for name in step.split.list_wholes(step.split.pieces) if name in source.taken]
+    if merged := [name for name in wholes if source.taken[name] is not None]:
+        raise StepError(f"start_from: FSDP splits {merged[0]}, so its classes can't change; keep those of the source")
+
+    frozen = tree["frozen"]
+    if other := [
+        name for name in wholes if name in frozen and step.split.checksums.get(name, frozen[name]) != frozen[name]
+    ]:
+        raise StepError(
+            f"start_from: the constructor gives the frozen weights {format_names(other)} other values than the "
+            "source has. FSDP splits them, so divco can't tell which are meant; keep the source's seed, and the "
+            "arguments that create them"
+        )
+
+    trained = step.split.list_wholes(step.trained)
+    own = step.split.describe_layout()
+    stored = tree.get("layout", {})
+    continued = source.taken.keys() - source.new
+    if moved := [name for name in trained if name in continued and own.get(name) != stored.get(name)]:
+        raise StepError(
+            f"start_from: FullyShardedDataParallel splits {format_names(moved)} in another way than in the source, so "
+            "the optimizer's state doesn't fit. Keep the source's shards.data and its wrapping, or take only the "
+            "weights: export the source, and load them in the constructor before you wrap"
+        )
+
+
+def _select_parts(step: Step, source: Source) -> Source:
+    """Returns the decisions by the names of the step's own tensors. A flat parameter stands for several weights."""
+    live = step.tensors
+    taken = {name: rows for name, rows in source.taken.items() if name in live}
+    new = set(source.new)
+    for name in step.split.pieces:
+        wholes = step.split.list_wholes([name])
+        if not source.taken.keys().isdisjoint(wholes):
+            taken[name] = None
+        if new.issuperset(wholes):
+            new.add(name)
+        elif mixed := new.intersection(wholes):
+            raise StepError(
+                f"start_from: {format_names(sorted(mixed))} need a new state of their optimizer, but share the flat "
+                f"parameter {name} with weights that continue; wrap them by themselves"
+            )
+    return dataclasses.replace(source, taken=taken, new=sorted(new))
+
+
 def _take_found(step: Step, stored: StoredValues, has_same_weights: bool) -> list[str]:
     """Takes the source's undeclared state, unless it belongs to other tensors. Returns the paths that start anew."""
     values, left_out = found_state.find_values(step, stored)
     own, _ = values.encode()
-    shapes = {weight.shape for weight in step.trained.values()}
+    shapes = {split.get_part(weight).shape for weight in step.trained.values()}
     averages = {name for name, tensor in own.tensors.items() if tensor.shape in shapes and tensor.ndim > 0}
     has_all_averages = averages <= set(merging.list_tensors(list(stored.nodes.values())))
     is_taken = has_same_weights and has_all_averages and values.try_install(stored.nodes, stored.read)
@@ -242,6 +305,8 @@ def _take_learned(
 
 def _fit(value: Any, weight: Tensor, rows: messages.ClassRows | None) -> Any:
     """Returns a part of a weight's optimizer state for the new weight, which may have other classes."""
+    if split.is_split(weight):
+        return split.split_like(value, weight)
     if not isinstance(value, Tensor) or value.dim() != weight.dim() or value.dim() == 0:
         return value
     if rows is None and (value.shape != weight.shape or tensors.is_wrapper(value)):

@@ -25,7 +25,7 @@ from divco._child.training.state.leftovers import GRADIENTS
 from divco._child.training.state.object_graph import TensorCopy, find_view
 from divco._child.training.state.shard_states import ShardStates
 from divco._child.training.step import CONSTANT, Step
-from divco._core import messages, tensors
+from divco._core import messages, split, tensors
 from divco._core.compiled import join
 from divco._core.errors import ChangedError, StepError, format_names
 from divco._state import descriptions
@@ -33,6 +33,9 @@ from divco._state.captured import Captured, format_tree, parse_tree
 from divco._state.found import FOUND, StoredValues
 
 TREE = "state.json"
+SPLIT = "+split.json"
+"""Only for a step with FSDP: see `read_split`."""
+
 ITERATION = "+iteration"
 """The key of an iteration's leftovers and scalers. It also begins their tensors' names, as no attribute can."""
 
@@ -134,7 +137,8 @@ class LentCopy:
     def add(self, file: StoredFile, live: Mapping[str, Tensor]) -> None:
         file = file.keep_open(self._files)
         for name, tensor in live.items():
-            if name in file and (view := find_view(tensor)):
+            is_stored = name in file and file.entries[name]["shape"] == list(tensor.shape)  # it may be a part
+            if is_stored and (view := find_view(tensor)):
                 number, offset = file.locate(name)
                 self._places[view] = number, offset
                 self._live.setdefault(number, {})[name] = tensor.data
@@ -222,8 +226,12 @@ class State:
         return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
 
     def list_frozen(self) -> dict[str, str]:
-        """Returns the checksums of the tensors that still have the values that the step's code has given them."""
-        return {name: self.initial[name] for name in self.list_unchanged(self.initial)}
+        """Returns the checksums of the tensors that still have the values that the step's code has given them.
+
+        It leaves out split weights, because only all shards together know that.
+        """
+        whole = [name for name in self.initial if name not in self._step.split.pieces]
+        return {name: self.initial[name] for name in self.list_unchanged(whole)}
 
     def describe_attributes(self) -> dict[str, descriptions.Description]:
         """Describes the attributes that are still as the step was built, and so shouldn't differ in a loaded one."""
@@ -233,9 +241,12 @@ class State:
     def list_keys(self) -> dict[str, list[str]]:
         """Returns the keys that each tensor has in the module's state_dict, unless its only key is its name."""
         names = {id(tensor): name for name, tensor in self._step.tensors.items()}
-        keys: dict[str, list[str]] = {name: [] for name in names.values()}
-        for key, value in tensors.unwrap(self._step.module.state_dict(keep_vars=True)).items():
-            if id(value) in names:
+        keys: dict[str, list[str]] = {name: [] for name in self._step.split.list_wholes(names.values())}
+        with self._step.split.showing_weights() as flattened:
+            listed = tensors.unwrap(self._step.module.state_dict(keep_vars=True))
+        names |= flattened
+        for key, value in listed.items():
+            if names.get(id(value)) in keys:
                 keys[names[id(value)]].append(join(key))
         # A hook may put copies of parameters into the state_dict. Only a buffer can be left out of it.
         return {name: own for name, own in keys.items() if own != [name] and (own or name in self._step.buffers)}
@@ -244,7 +255,7 @@ class State:
         """Returns the state of the optimizers and schedulers, and the declared state with shard 0's values."""
         declared = self._step.declared.capture()
         encoder = serialization.Encoder(self._step.device, self.wrappers)
-        optimizers = {entry.name: _encode_optimizer(entry, encoder) for entry in self._optimizers.entries}
+        optimizers = {entry.name: _encode_optimizer(entry, self._step, encoder) for entry in self._optimizers.entries}
         controls = self._optimizers.controls
         tree = {"optimizers": optimizers, "declared": declared.tree, "controls": list(controls)}
         if self._step.leftovers:
@@ -279,12 +290,15 @@ class State:
         frozen = self.list_frozen()
         live = self._step.tensors
         whole = self._step.parameters.keys() | self._step.buffers.keys()  # a scale alone would spoil other codes
-        small = _choose_small({name: live[name] for name in frozen if name in whole})
+        small = choose_small({name: live[name] for name in frozen if name in whole})
         weights = {name: tensor for name, tensor in live.items() if name in small or name not in frozen}
         weights |= {name + AVERAGE: one for name, one in self._optimizers.read_evaluation_weights().items()}
         captured = self.capture()
         others = self.shards.capture_others()
-        facts = {"frozen": frozen, "trained": list(self._step.trained), "creation": self.creation}
+        trained = self._step.split.list_wholes(self._step.trained)
+        facts = {"frozen": frozen, "trained": trained, "creation": self.creation}
+        if layout := self._step.split.describe_layout():
+            facts["layout"] = layout
         text = format_tree(captured.tree | others.tree | facts)
         tree = torch.frombuffer(bytearray(text), dtype=torch.uint8)
         found = self.found.capture().list_file_tensors()
@@ -332,8 +346,9 @@ class State:
     def _check(self, weights: StoredFile, tree: Mapping[str, Any]) -> None:
         live = self._step.tensors
         frozen = tree["frozen"]
-        left_out = [name for name in frozen if name in live and name not in weights]
-        if changed := [name for name in left_out if self.initial.get(name) != frozen[name]]:
+        wholes = self._step.split.checksums
+        left_out = [name for name in frozen if (name in live or name in wholes) and name not in weights]
+        if changed := [name for name in left_out if wholes.get(name, self.initial.get(name)) != frozen[name]]:
             raise ChangedError(f"the frozen tensors {format_names(changed)} have other values")
         for name, tensor in live.items():
             # Frozen networks that only measure may come and go. The proof shows whether an update uses them.
@@ -362,7 +377,7 @@ def _describe_creation(step: Step, optimizers: Optimizers, constructor: Construc
         if entry.network is None:
             encoder = serialization.Encoder(step.device, serialization.Wrappers())
             context = [entry.weights, entry.start, entry.intervals]
-            tree = _encode_optimizer(entry, encoder) | {"context": context}
+            tree = _encode_optimizer(entry, step, encoder) | {"context": context}
             checksums[entry.name] = Captured(tree, encoder.tensors).checksum()
             hyperparameters |= _list_hyperparameters(entry)
             rates[entry.name] = [float(group.get("initial_lr") or group.get("lr") or 0) for group in entry.first_groups]
@@ -397,7 +412,7 @@ def _format_numbers(value: object) -> list[str]:
     return [f"{value:.9g}"] if isinstance(value, (int, float)) and not isinstance(value, bool) else []
 
 
-def _choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
+def choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
     """Returns the frozen tensors that fit into `FROZEN_BYTES`, the smallest first.
 
     Those of one size are all in or all out. So a large model doesn't fill the room with a few of its many matrices.
@@ -418,7 +433,23 @@ def _choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
 
 def read_tree(optimizer: StoredFile) -> dict[str, Any]:
     """Returns the JSON text of the optimizer's file: that of `State.capture`, "frozen", "trained" and "creation"."""
-    text = optimizer.read(TREE)
+    tree = _read_json(optimizer, TREE)
+    if SPLIT in optimizer:
+        tree["frozen"] |= read_split(optimizer)["frozen"]
+    return tree
+
+
+def read_split(optimizer: StoredFile) -> dict[str, dict[str, str]]:
+    """Returns what shard 0 has noted when it joined the parts of FSDP.
+
+    "frozen" has the checksums of the whole weights that are unchanged. "like" has the name of a weight for each whole
+    tensor in this file, which was split in the same way.
+    """
+    return _read_json(optimizer, SPLIT) if SPLIT in optimizer else {"frozen": {}, "like": {}}
+
+
+def _read_json(file: StoredFile, name: str) -> dict[str, Any]:
+    text = file.read(name)
     return parse_tree(bytes(tensors.view_memory(text)))
 
 
@@ -431,14 +462,14 @@ def _sort(mapping: Mapping[Any, Any]) -> dict[Any, Any]:
     return dict(sorted(mapping.items(), key=lambda item: str(item[0])))
 
 
-def _encode_optimizer(entry: Entry, encoder: serialization.Encoder) -> dict[str, Any]:
+def _encode_optimizer(entry: Entry, step: Step, encoder: serialization.Encoder) -> dict[str, Any]:
     saved = dict(entry.optimizer.state_dict())
     states = dict(saved.pop("state", {}))
     by_weight = {}
     for position, name in enumerate(entry.weights):
         state = states.pop(position, None)
         if state:
-            by_weight[name] = encoder.encode(_sort(state), name)
+            by_weight[name] = encoder.encode(_take_parts(_sort(state), name, step.parameters[name]), name)
 
     groups = [_sort(group) for group in saved.pop("param_groups", [])]
     if entry.network is not None:
@@ -457,6 +488,18 @@ def _encode_optimizer(entry: Entry, encoder: serialization.Encoder) -> dict[str,
         "scheduler_kinds": list_kinds(entry.schedulers),
         "learned": learned,
     }
+
+
+def _take_parts(state: dict[str, Any], name: str, weight: Tensor) -> dict[str, Any]:
+    """Returns an optimizer's state for a weight with the parts of its DTensors. `load_optimizer` reverses that."""
+    if not split.is_split(weight):
+        return state
+    if plain := [key for key, value in state.items() if split.fits(value, weight)]:
+        raise StepError(
+            f"the optimizer keeps {plain[0]} of the split weight {name} as a plain tensor, which divco can't join; "
+            "create it with torch.zeros_like(weight), as PyTorch's optimizers do"
+        )
+    return {key: split.take_part(value, weight) for key, value in state.items()}
 
 
 def list_kinds(schedulers: list[Any]) -> list[str]:
@@ -480,6 +523,10 @@ def load_schedulers(entry: Entry, states: list[dict[str, Any]]) -> None:
 
 
 def load_optimizer(entry: Entry, step: Step, rest: dict[str, Any], states: Mapping[str, dict[str, Any]]) -> None:
+    states = {
+        name: {key: split.split_like(one, step.parameters[name]) for key, one in state.items()}
+        for name, state in states.items()
+    }
     by_position = {position: states[name] for position, name in enumerate(entry.weights) if name in states}
     entry.optimizer.load_state_dict(rest | {"state": rest["state"] | by_position})
 

@@ -1,0 +1,333 @@
+"""Tests iterations with FSDP: their variants in forks, and each path through the real program once."""
+
+import functools
+import os
+import pathlib
+
+import divco
+import fsdp_steps as steps
+import pytest
+import stand_in
+import torch
+from assertions import assert_equal, assert_mentions
+from divco._child.patches.without_fsdp import keeping_whole
+from divco._core.errors import ChangedError, StepError
+from forked_shards import Shard, run_shards, run_with_gloo
+from shard_steps import ROWS, STEPS
+from stand_in import send
+from test_shards import read_state, train
+from torch import distributed, nn
+from torch.distributed import fsdp
+
+slow = functools.partial(pytest.param, marks=pytest.mark.slow)
+
+
+@pytest.fixture
+def in_forks(monkeypatch, unchecked_rows):
+    """The search for generators reads every imported module, which takes a third of a fork's time."""
+    monkeypatch.setattr("divco._child.training.seeds._search_modules", list)
+
+
+@pytest.fixture
+def no_room_for_frozen(monkeypatch):
+    monkeypatch.setattr("divco._child.training.state.state.FROZEN_BYTES", 0)
+
+
+def save(trial):
+    return trial.save() if trial.shards == 1 else trial.save_all()
+
+
+def select_weights(state):
+    """Returns the weights by the keys of `state_dict`. That gives buffers another type than FSDP computes with."""
+    return {key.replace("._checkpoint_wrapped_module", ""): one for key, one in state.items() if "scale" not in key}
+
+
+def train_to(step, create, shards=2):
+    """Returns the checkpoint of a step."""
+    return run_shards(shards, lambda seat: save(Shard(seat, create).train(step)))[0]
+
+
+@pytest.mark.usefixtures("in_forks")
+class TestVariants:
+    @pytest.mark.parametrize(
+        ("create", "shards"),
+        [
+            (steps.Shadows, 2),
+            (steps.Flat, 2),
+            slow(steps.Second, 1),
+            slow(steps.Second, 2),
+            slow(steps.SecondAccumulates, 2),
+            slow(steps.FromMeta, 2),
+            slow(steps.Hybrid, 4),
+            slow(steps.First, 1),
+            slow(steps.First, 2),
+            slow(steps.FirstAccumulates, 2),
+            slow(steps.FirstHybrid, 4),
+        ],
+    )
+    def test_checkpoints_and_samples_have_the_bits_of_gloo_and_new_shards_continue_exactly(self, create, shards):
+        def train_whole(seat):
+            trial = Shard(seat, create).train(4, audits=[0, 1, 2])
+            middle = save(trial)
+            if middle:
+                trial.measure(middle)
+            last = save(trial.train(STEPS))
+            assert trial.remark is None
+            return middle, last, last and trial.measure(last)["error"]
+
+        middle, last, error = run_shards(shards, train_whole)[0]
+        expected, expected_error = run_with_gloo(shards, lambda: steps.train_with_gloo(create))[0]
+        assert_equal(select_weights(last[0]), select_weights(expected))
+        assert error == expected_error
+
+        resumed = run_shards(shards, lambda seat: save(Shard(seat, create).load(4, middle).train(STEPS)))[0]
+        assert_equal(resumed, last)
+
+    @pytest.mark.slow
+    @pytest.mark.parametrize("is_first", [False, True])
+    def test_a_script_has_the_usual_names(self, is_first):
+        def work(seat):
+            trial = Shard(seat, functools.partial(steps.main, is_first)).train(2, audits=[1])
+            checkpoint = trial.save_all()
+            return checkpoint and (checkpoint[0], trial.measure(checkpoint), trial.remark)
+
+        weights, _, remark = run_shards(2, work)[0]
+        expected = steps.Network(3).state_dict(prefix="model.")
+        assert {name: one.shape for name, one in weights.items()} == {name: one.shape for name, one in expected.items()}
+        assert remark is None
+
+    @pytest.mark.parametrize("create", [steps.First, slow(steps.Second)])
+    def test_all_shards_skip_a_step_and_report_the_whole_norm(self, create):
+        class Spoiled(create):
+            def clip(self):
+                norm = super().clip()
+                if self.is_spoiled and distributed.get_rank() == 1:
+                    next(weight for weight in self.student.parameters() if weight.grad is not None).grad.div_(0)
+                return norm
+
+            def compute_loss(self, batch, fake, real):
+                self.is_spoiled = int(batch["step"]) == 1
+                return super().compute_loss(batch, fake, real)
+
+        for records in run_shards(2, lambda seat: Shard(seat, Spoiled).train(2).records):
+            assert [record["optimizer_steps"][0]["is_skipped"] for record in records] == [False, True]
+            assert records[0]["norms"]["student"] == pytest.approx(0.1, rel=1e-4)
+
+
+@pytest.mark.usefixtures("in_forks", "no_room_for_frozen")
+class TestFrozenWeights:
+    @pytest.mark.parametrize(
+        ("create", "is_stored"), [(steps.Second, False), slow(steps.Flat, False), slow(steps.FromMeta, True)]
+    )
+    def test_a_checkpoint_only_has_those_that_no_constructor_gives(self, create, is_stored):
+        def work(seat):
+            trial = Shard(seat, create).train(2)
+            middle = trial.save_all()
+            last = trial.train(3).save_all()
+            return middle, last, last and trial.measure(last)
+
+        middle, last, measured = run_shards(2, work)[0]
+        assert ("teacher.first.weight" in middle[0]) == is_stored
+        assert "average.first.weight" in middle[0]
+        assert [name for name in middle[1] if "teacher" in name] == []
+
+        def resume(seat):
+            trial = Shard(seat, create).load(2, middle).train(3)
+            checkpoint = trial.save_all()
+            return checkpoint, checkpoint and trial.measure(checkpoint)
+
+        resumed, measured_again = run_shards(2, resume)[0]
+        assert_equal(resumed, last)
+        assert measured_again == measured
+
+    @pytest.mark.slow
+    def test_other_values_in_one_part_are_noticed(self):
+        class Changed(steps.Second):
+            def create_networks(self):
+                super().create_networks()
+                self.teacher.first.weight[-1] = 0
+
+        checkpoint = train_to(1, steps.Second)
+
+        def work(seat):
+            with pytest.raises(ChangedError, match="teacher.first.weight"):
+                Shard(seat, Changed).load(1, checkpoint)
+
+        run_shards(2, work)
+
+
+def start(seat, create, checkpoint, step):
+    """Returns a trial that takes all tensors of a checkpoint, as the server would choose them."""
+    trial = Shard(seat, create)
+    state = trial.worker.state
+    with stand_in.create_files(2) as files:
+        weights, optimizer = map(stand_in.write_file, files, checkpoint)
+        listed = send(state.list_tensors, optimizer_file=files[1], entries=optimizer)
+        assert {one["name"]: one["shape"] for one in listed} == {one["name"]: one["shape"] for one in weights}
+        assert False not in [one["matches_checksum"] for one in listed]
+        send(
+            state.start_from,
+            weights_file=files[0],
+            optimizer_file=files[1],
+            entries={"weights": weights, "optimizer": optimizer},
+            starts={},
+            step=step,
+            taken={"rows": dict.fromkeys(checkpoint[0]), "new": [], "is_fork": True},
+        )
+    trial.step = step
+    return trial
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("in_forks")
+class TestStartFrom:
+    @pytest.mark.parametrize("create", [steps.Shadows, steps.FirstAccumulates, steps.Flat])
+    def test_a_fork_has_the_bits_of_its_source(self, create):
+        source = train_to(2, create)
+        forked = run_shards(2, lambda seat: save(start(seat, create, source, 2).train(4)))[0]
+        assert_equal(forked[0], train_to(4, create)[0])
+
+    @pytest.mark.parametrize(
+        ("old", "new", "shards"),
+        [(steps.Second, steps.Second, 3), (steps.Second, steps.Whole, 1), (steps.Whole, steps.Second, 2)],
+    )
+    def test_the_second_fsdp_takes_and_gives_the_whole_state(self, old, new, shards):
+        def select(checkpoint):
+            weights, optimizer = checkpoint
+            return weights | {name: optimizer[name] for name in optimizer if name.startswith(("student", "+iteration"))}
+
+        source = train_to(2, old)
+        started = run_shards(shards, lambda seat: save(start(seat, new, source, 2)))[0]
+        assert "student.first.weight.exp_avg" in select(source)
+        assert_equal(select(started), select(source))
+
+    def test_the_first_fsdp_refuses_other_parts(self):
+        source = train_to(2, steps.First)
+        with pytest.raises(AssertionError, match="start_from: FullyShardedDataParallel splits student.*shards.data"):
+            run_shards(3, lambda seat: start(seat, steps.First, source, 2))
+
+
+class LeavesUnreduced(steps.Second):
+    def prepare(self):
+        self.critic.set_requires_gradient_sync(False)
+
+
+class LeavesUnsynced(steps.First):
+    def train_critic(self, *arguments):
+        with self.critic.no_sync():
+            self.critic(arguments[1]).sum().backward()
+
+
+class CountsOnWrapper(steps.First):
+    def move_average(self):
+        self.average.calls = 1
+
+
+class SplitsColumns(steps.Second):
+    def create_networks(self):
+        super().create_networks()
+        self.extra = fsdp.fully_shard(nn.Linear(2, 2, False), shard_placement_fn=lambda _: distributed.tensor.Shard(1))
+
+
+class Offloads(steps.Second):
+    def wrap(self, network):
+        return super().wrap(network, offload_policy=fsdp.CPUOffloadPolicy(pin_memory=False))
+
+
+class NeedsParts(steps.Second):
+    def prepare(self):
+        self.student.last.bias.to_local()
+
+
+class ForgetsCritic(steps.Second):
+    def wrap(self, network):
+        return network if network is self.critic else super().wrap(network)
+
+
+class SeedsEachCopy(steps.Hybrid):
+    def create_networks(self):
+        torch.manual_seed(distributed.get_rank())
+        super().create_networks()
+
+
+@pytest.mark.usefixtures("in_forks")
+class TestRefusals:
+    @pytest.mark.parametrize(
+        ("create", "words"),
+        [
+            (LeavesUnreduced, ["step.critic", "set_requires_gradient_sync(True)"]),
+            slow(LeavesUnsynced, ["step.critic", "no_sync"]),
+            slow(CountsOnWrapper, ["calls", "step.average", "attribute module"]),
+            slow(SplitsColumns, ["extra.weight", "shard_placement_fn"]),
+            slow(Offloads, ["step.student", "offload_policy"]),
+            slow(NeedsParts, ["FSDP switched off", "to_local", "isinstance"]),
+            slow(ForgetsCritic, ["critic.first.weight", "Wrap its network"]),
+            slow(SeedsEachCopy, ["student.first", "one seed"]),
+        ],
+    )
+    def test_the_error_names_the_cause_and_the_fix(self, create, words):
+        def work(seat):
+            trial = Shard(seat, create).train(1)
+            if checkpoint := trial.save_all():
+                trial.measure(checkpoint)
+
+        with pytest.raises(AssertionError, match=StepError.__name__) as failure:
+            run_shards(2, work)
+        assert_mentions(str(failure.value).rpartition(f"{StepError.__name__}: ")[2], *words)
+
+
+class TestWithoutFsdp:
+    def test_a_wrapper_on_meta_gets_values_and_the_usual_keys(self):
+        with torch.device("meta"):
+            network = nn.Sequential(nn.Linear(2, 3))
+        with keeping_whole("cpu"):
+            wrapper = fsdp.FullyShardedDataParallel(network)
+        plain = nn.Sequential(nn.Linear(2, 3))
+        wrapper.load_state_dict(plain.state_dict())
+        assert_equal(wrapper.state_dict(), plain.state_dict())
+        assert wrapper.module is network
+
+    def test_other_methods_than_forward_get_the_mixed_precision_too(self):
+        class Encoder(nn.Linear):
+            def encode(self, rows):
+                return rows @ self.weight
+
+        with keeping_whole("cpu"):
+            network = fsdp.fully_shard(Encoder(2, 2), mp_policy=fsdp.MixedPrecisionPolicy(torch.bfloat16))
+            fsdp.register_fsdp_forward_method(network, "encode")
+        assert network.encode(torch.ones(2)).dtype == torch.bfloat16
+        assert network.weight.dtype == torch.float32
+
+
+def load_sweep(trial):
+    return divco.Sweep(pathlib.Path("results", trial.id).parent)[0]
+
+
+@pytest.mark.long
+class TestProgram:
+    def test_a_kill_on_the_direct_route_keeps_the_bits_of_gloo(self, server):
+        expected, _ = run_with_gloo(2, lambda: steps.train_with_gloo(steps.Shadows))[0]
+        os.mkdir("kill")
+        trial = train(server, steps.Shadows, route="direct", arguments={"kill": os.path.abspath("kill")})
+        assert not os.path.exists("kill")
+        assert not trial.inexact
+        assert_equal(read_state(trial)[0], expected)
+
+        loaded = load_sweep(trial).load(at_step=STEPS)
+        assert_equal(dict(loaded.state_dict()), expected)
+        assert_equal(loaded.shadows, list(loaded.average.parameters()))
+        assert type(loaded.student).__name__ == "Network"
+        assert [load_sweep(trial).replay(STEPS, shard=shard).difference for shard in (0, 1)] == [None, None]
+
+    def test_flat_parameters_are_exported_loaded_forked_and_replayed(self, server):
+        expected, _ = run_with_gloo(2, lambda: steps.train_with_gloo(steps.Flat))[0]
+        trial = load_sweep(train(server, steps.Flat))
+        loaded = trial.load(at_step=STEPS)
+        assert_equal(select_weights(loaded.state_dict()), select_weights(expected))
+        assert loaded.average(torch.ones(ROWS, 3)).dtype == torch.bfloat16
+
+        plain = steps.Network(3)
+        trial.load_into(student=plain)
+        assert_equal(dict(plain.named_parameters()), select_weights(loaded.student.state_dict()))
+        assert trial.replay(STEPS, shard=1).difference is None
+        assert_equal(read_state(train(server, steps.Flat, start_from=f"{trial.id}@4"))[0], read_state(trial)[0])
