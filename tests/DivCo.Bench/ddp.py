@@ -1,7 +1,8 @@
 """Measures a transformer's step on several workers, on each route of divco and with DDP. Prints JSON.
 
-    PYTHONPATH=src/python python tests/DivCo.Bench/ddp.py [--gpus 0,1 | --cpus 4] [--runs 3] [--iteration] [--small]
+    PYTHONPATH=src/python python tests/DivCo.Bench/ddp.py [--gpus 0,1 | --cpus 4] [--iteration | --fsdp] [--small]
 
+With --fsdp, all sides split the model with fully_shard, and PyTorch's side is called FSDP instead of DDP.
 Without GPUs, each side has CPU workers, and DDP uses gloo. The sides take turns. The time is that on the clock,
 from the end of the warm-up to the end of the last step. It includes divco's audits and reports, but no checkpoint.
 """
@@ -22,6 +23,7 @@ import divco
 import torch
 from divco._program import find_program
 from torch import distributed, nn
+from torch.distributed import device_mesh, fsdp
 from torch.utils import data
 
 CHANNELS = 16
@@ -68,11 +70,15 @@ class Update(Denoiser):
 
 
 class Iteration(Denoiser):
-    """DDP runs this step too."""
+    """PyTorch's side runs this step too. `split_on` is the type of device for FSDP, if any."""
 
-    def __init__(self, size, has_bf16):
+    def __init__(self, size, has_bf16, split_on=None):
         super().__init__(size)
         self.has_bf16 = has_bf16
+        if split_on:
+            mesh = device_mesh.init_device_mesh(split_on, (distributed.get_world_size(),))
+            for module in [*self.net[1:-1], self.net]:
+                fsdp.fully_shard(module, mesh=mesh)
         self.optimizer = torch.optim.Adam(self.parameters(), 2e-4, fused=True)
 
     @divco.iteration
@@ -100,8 +106,8 @@ def train_ddp(rank, options, is_deterministic, folder):
     os.environ.update(GLOO_SOCKET_IFNAME="lo", NCCL_SOCKET_IFNAME="=lo")
     backend = "nccl" if options.gpus else "gloo"
     distributed.init_process_group(backend, f"file://{folder}/store", rank=rank, world_size=options.workers)
-    step = Iteration(options.size, options.precision == "bf16").to(device)
-    if not (options.small and options.gpus):  # a null GPU can't run DDP's collectives
+    step = Iteration(options.size, options.precision == "bf16", options.split_on).to(device)
+    if not (options.fsdp or (options.small and options.gpus)):  # a null GPU can't run DDP's collectives
         step.net = nn.parallel.DistributedDataParallel(step.net)
     rows = step.load_data()
     loader = data.DataLoader(rows, size["rows"], sampler=data.DistributedSampler(rows), pin_memory=bool(options.gpus))
@@ -128,7 +134,10 @@ def describe_step(options):
     file = os.path.abspath(__file__)
     arguments = {"size": options.size}
     if options.iteration:
-        return {"step": f"{file}:Iteration", "arguments": arguments | {"has_bf16": options.precision == "bf16"}}
+        arguments["has_bf16"] = options.precision == "bf16"
+        if options.fsdp:
+            arguments["split_on"] = options.split_on
+        return {"step": f"{file}:Iteration", "arguments": arguments}
     return {"step": f"{file}:Update", "arguments": arguments, "precision": options.precision}
 
 
@@ -181,9 +190,9 @@ def read_report_times(folder):
 
 def list_sides(options):
     """Returns a function and its last arguments for each side. One server needs no sockets on the route grpc."""
-    sides = {"DDP": (measure_ddp, False)}
+    sides = {options.peer: (measure_ddp, False)}
     if options.gpus:
-        sides["deterministic DDP"] = (measure_ddp, True)
+        sides[f"deterministic {options.peer}"] = (measure_ddp, True)
     sides["grpc, one server"] = (measure_divco, "grpc", 1)
     if options.workers > 1:
         sides["grpc, two servers"] = (measure_divco, "grpc", 2)
@@ -199,10 +208,15 @@ def parse_options():
     parser.add_argument("--cpus", type=int, choices=(2, 4, 8, 16), default=2, help="number of workers without GPUs")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--iteration", action="store_true", help="instead of an update; on CPUs, with a larger step")
+    parser.add_argument("--fsdp", action="store_true", help="that iteration, split by fully_shard")
     parser.add_argument("--small", action="store_true", help="only test this script; its times mean nothing")
     parser.add_argument("--short", action="store_true", help="on GPUs, a step that suits a T4")
     parser.add_argument("--divco", type=os.path.abspath, help="the program; default: that of the package")
     options = parser.parse_args()
+    options.iteration |= options.fsdp
+    options.peer = "FSDP" if options.fsdp else "DDP"
+    device_type = "cuda" if options.gpus else "cpu"
+    options.split_on = device_type if options.fsdp else None
     options.workers = len(options.gpus) or options.cpus
     size_on_cpus = "second" if options.iteration else "cpu"
     options.size = "gpu" if options.gpus else size_on_cpus
@@ -237,7 +251,7 @@ def main():
     options = parse_options()
     runs, failures = run_sides(options)
     medians = {side: statistics.median(run["seconds"] for run in runs[side]) for side in runs}
-    peers = [side for side in runs if side.endswith("DDP")]
+    peers = [side for side in runs if side.endswith(options.peer)]
     results = {}
     for side, seconds in medians.items():
         ratios = {peer: seconds / medians[peer] for peer in peers if side not in peers}

@@ -259,7 +259,7 @@ def main(is_first=False):
 
 
 def train_with_gloo(create):
-    """Trains one rank of the default process group with the seed 0. Returns the whole state, and the first row's error."""
+    """Trains one rank of the default process group with the seed 0. Returns the whole state, and one row's error."""
     rank = distributed.get_rank()
     seed_torch(0, "construction")
     step = create()

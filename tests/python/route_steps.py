@@ -101,3 +101,14 @@ class Iteration(torch.nn.Module):
         loss.backward()
         self.optimizer.step()
         return loss
+
+
+class Split(Iteration):
+    """Each version of FSDP splits one of its networks. The second one gathers and sums in bf16."""
+
+    def __init__(self):
+        super().__init__()
+        fsdp = importlib.import_module("torch.distributed.fsdp")
+        self.E = fsdp.FullyShardedDataParallel(self.E[:1], use_orig_params=True)
+        fsdp.fully_shard(self.G, mp_policy=fsdp.MixedPrecisionPolicy(torch.bfloat16, output_dtype=torch.float32))
+        self.optimizer = torch.optim.Adam(self.parameters(), foreach=False)

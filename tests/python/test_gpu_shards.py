@@ -4,6 +4,7 @@ import json
 import pathlib
 import re
 
+import fsdp_steps
 import pytest
 import shard_steps as steps
 import torch
@@ -53,6 +54,10 @@ class TestShards:
 
     @pytest.mark.parametrize("step", [steps.Recomputes, steps.Collects, steps.CodebookTwice])
     def test_the_direct_route_changes_no_bit(self, step, server):
+        assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
+
+    @pytest.mark.parametrize("step", [fsdp_steps.Shadows, fsdp_steps.Flat])
+    def test_fsdp_has_the_same_bits_on_the_direct_route(self, step, server):
         assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
 
     def test_local_rank_names_the_gpu_of_each_shard(self, server):

@@ -21,6 +21,7 @@ public sealed class GpuScriptTests
     [InlineData("step", "1-to-2: [0-9a-f]{16}")]
     [InlineData("route", "2-killed: [0-9a-f]{16}")]
     [InlineData("shards", "2: [0-9a-f]{16}")]
+    [InlineData("fsdp", "2: [0-9a-f]{16}")]
     [InlineData("memory", "(?s)host memory . [0-9.]+ bytes.*GPU memory . [0-9.]+ bytes")]
     [InlineData("ddp", "times DDP; [0-9.]+ times deterministic DDP; [0-9a-f]{16}(?s:.*)exact: false . [0-9.]+ ms")]
     public async Task A_part_for_a_step_in_Python_passes_and_fills_the_table(string part, string result)
