@@ -76,7 +76,7 @@ class Checks(messages.ChecksRole):
         whole = step.parameters if step.split else {}
         return {
             "module": sum(tensor.numel() * tensor.element_size() for tensor in step.tensors.values()),
-            "gradients": sum(map(step.count_whole, step.trained)) * torch.float32.itemsize,
+            "gradients": sum(part.numel() for part in tensors.unwrap(step.trained).values()) * torch.float32.itemsize,
             "whole": sum(step.count_whole(name) * one.element_size() for name, one in whole.items()),
             "unwrapped": sum(weight.numel() * weight.element_size() for weight in averaged),
             "own": host_memory.measure_own(forks.list_family(os.getpid())),
