@@ -95,5 +95,7 @@ def is_key(name: str) -> bool:
 
 
 def is_flat(tensor: Tensor) -> bool:
-    """Returns True for the parameter in which a FullyShardedDataParallel keeps its weights."""
-    return "_is_flat_param" in vars(tensor)
+    """Returns True for the parameter in which a FullyShardedDataParallel keeps its weights, and for its views."""
+    with torch._C.DisableTorchFunction():  # a lazy parameter refuses most uses
+        base = tensor._base
+    return "_is_flat_param" in vars(tensor if base is None else base)

@@ -139,6 +139,6 @@ def _rank(name: str, network: nn.Module) -> tuple[bool, int, str]:
 
 def _is_weight(value: Any) -> bool:
     kind = type(value)
-    if issubclass(kind, nn.Parameter):
-        return not split.is_flat(value)
-    return issubclass(kind, Tensor) and value.is_leaf and value.requires_grad
+    if not issubclass(kind, Tensor) or split.is_flat(value):
+        return False
+    return issubclass(kind, nn.Parameter) or (value.is_leaf and value.requires_grad)
