@@ -39,10 +39,19 @@ public static class PythonStepInputs
         {
             var survey = PythonStepData.CheckRows(step, config, limit);
             var loader = PythonStepLoader.Describe(config.Spec, step.Definition.Rows);
-            checkedData(new(survey, PythonStepData.CheckRanges(step, dataset: null), loader));
+            var warnings = PythonStepData.CheckRanges(step, dataset: null);
+            checkedData(new(survey, warnings, loader) { ValidationEvery = step.Definition.ValidationEvery });
         }
 
         return Observe(step, config, ListOfTrial(step, withWeights: false));
+    }
+
+    /// <summary>Returns the batch size of a trial's DataLoader, from a new child. Null if it has none.</summary>
+    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
+    public static int? ObserveBatchSize(TrainingConfig config, ChildHost host, CancellationToken cancel)
+    {
+        using var step = PythonStep.Open(config, host, loadsData: true, cancel);
+        return step.Definition.Rows?.Loader?.BatchSize;
     }
 
     /// <summary>Returns the files and variables that any trial of a sweep has read, and that differ now. Runs none of the user's code.</summary>

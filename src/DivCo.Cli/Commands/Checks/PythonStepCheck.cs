@@ -172,9 +172,33 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
         void AddData(PythonStepData data)
         {
-            file = LoaderCheck.Apply(file, trial, data.Loader);
+            file = CheckLoader(file, trial, data.Loader, cancel);
             file = file with { DatasetSurvey = file.DatasetSurvey ?? data.Survey };
+            file = file with { ValidationEvery = file.ValidationEvery ?? data.ValidationEvery };
             file = file.With([], data.Warnings.Select(warning => new Violation(field, warning)));
+        }
+    }
+
+    private static SweepFile CheckLoader(SweepFile file, TrialSpec trial, LoaderSpec? found, CancellationToken cancel)
+    {
+        return LoaderCheck.Apply(file, trial, found, ObserveBatchSize);
+
+        int? ObserveBatchSize(TrialSpec other)
+        {
+            using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+            deadline.CancelAfter(_datasetDeadline);
+            var host = CreateHost(gpu: null, CpuInstructions.Wanted, file.Spec.Resources) with
+            {
+                Kill = deadline.Token,
+            };
+            try
+            {
+                return PythonStepInputs.ObserveBatchSize(Parse(other), host, cancel);
+            }
+            catch (Exception e) when (e is ChildException or TrainingConfigException)
+            {
+                return null; // that trial will report its error
+            }
         }
     }
 
@@ -230,7 +254,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 _ when MetricNames.IsEvaluated(name) =>
                     $". For {name}, the data needs validation rows, and sample must return an image with the name and the shape of one in the batch",
                 _ when MetricNames.IsLoss(name) =>
-                    ". An update only has a loss if it returns a tensor with a gradient, or calls backward(). An iteration must return its loss, from its first call on",
+                    ". An update only has a loss if it returns a tensor with a gradient, or calls backward(). An iteration must return its loss, from its first call on. "
+                        + "For a metric that only some steps compute, give divco.Loop validate=, or give the step a method measure",
                 _ => "",
             };
             yield return new(SweepGoal.Field, $"the step doesn't report {name}; {choice}{advice}");
@@ -296,7 +321,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 Remarked = remark => file = file.With([], [new(field, remark)]),
                 Alerted = alert => Warn(terminal, alert),
                 DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, deviceCount),
-                PrefersNumWorkers = !resources.HasDataloaderWorkers,
                 Results = Results is null ? null : Path.GetFullPath(Results),
                 Kill = deadline.Kill,
                 Monitor = deadline.Monitor,
@@ -310,12 +334,13 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
             var isUnnamed =
                 file.WithoutStepGoals is { Metric: null, Metrics.Count: 0 } && rehearsal.Goals.Directions.Count == 0;
-            file = LoaderCheck.Apply(file, trial, rehearsal.Loader);
+            file = CheckLoader(file, trial, rehearsal.Loader, cancel);
             file = AddObservations(file, rehearsal.Observations, rehearsal.Goals);
             var name = UploadName.Split(trial.Step).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
             file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
             file = file with { SamplePasses = Math.Max(file.SamplePasses ?? 0, rehearsal.Passes) };
+            file = file with { ValidationEvery = file.ValidationEvery ?? rehearsal.ValidationEvery };
             file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal, isUnnamed);
             return file.With(
                 CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics)
@@ -398,6 +423,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             [.. samples.Metrics, .. losses],
             survey,
             samples.Passes ?? CheckpointSteps.AssumedPasses,
+            replica.ValidationEvery,
             replica.HasSampler,
             replica.Loader,
             observations,
@@ -431,6 +457,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         IReadOnlyList<string> Metrics,
         DataSurvey? Survey,
         int Passes,
+        int? ValidationEvery,
         bool HasSampler,
         LoaderSpec? Loader,
         StepObservations Observations,

@@ -33,6 +33,9 @@ internal sealed record PythonStepDefinition(
     /// <summary>Number of processes that read the step's own Dataset.</summary>
     public int DataloaderWorkers { get; init; }
 
+    /// <summary>Steps between two validations that are part of the training, as in Lightning. Null if only checkpoints are measured.</summary>
+    public int? ValidationEvery { get; init; }
+
     /// <summary>Returns the versions as one line, which is short enough for a trial's record.</summary>
     public string DescribeVersions()
     {
@@ -85,12 +88,14 @@ internal sealed record UpdateDefinition(
 /// <param name="HeldOut">Number of held-out rows.</param>
 /// <param name="HasSampler">True if a <c>batch_sampler</c> chooses the rows of each shard.</param>
 /// <param name="Fingerprint">A checksum of these numbers, the sampler's first batches and a few fixed rows.</param>
+/// <param name="Drawn">A checksum of the indexes in the sampler's first batches for all ranks, and in the validation.</param>
 /// <param name="Loader">Null unless the training rows come in a DataLoader.</param>
 internal sealed record RowsDefinition(
     int Count,
     int HeldOut,
     bool HasSampler,
     string Fingerprint,
+    string Drawn,
     LoaderDefinition? Loader
 );
 

@@ -17,6 +17,7 @@ from divco._child.checks import group_users
 from divco._child.checks.rehearsals import Rehearsals
 from divco._child.data import data_loader, rank_samplers
 from divco._child.data.host_copies import HostCopies
+from divco._child.data.loader_length import LengthCalls
 from divco._child.data.observing import describe_rows
 from divco._child.data.rows import Rows
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
@@ -64,6 +65,7 @@ from divco._core.errors import (
     suggest_fix,
     summarize,
 )
+from divco._core.fixed_data import FixedData
 from divco._core.placement import Redirection
 from divco._lightning.step import Length, LightningStep
 
@@ -107,6 +109,7 @@ class Worker(messages.Child):
         self.device = Device("cpu")
         self._opened: _Opened | None = None
         self._group_users: list[str] = []
+        self._length_calls = LengthCalls()
         self._known_reads: list[messages.StepRead] = []
         self._refusals: dict[str, str] = {}
         self._results: str | None = None
@@ -197,9 +200,8 @@ class Worker(messages.Child):
         is_exact: bool,
         device: messages.ChildDevice,
         dataloader_workers: int | None,
-        may_fork: bool,
+        may_fork: bool | None,
         cudnn_workspace_mib: int | None,
-        prefers_num_workers: bool = False,
     ) -> messages.PythonStepDefinition:
         self.device = self._create_device(device)
         limit_workspace(cudnn_workspace_mib)
@@ -212,7 +214,7 @@ class Worker(messages.Child):
             source, arguments, numbers, seed, device, precision, is_exact, switches, redirection, Length(steps, epochs)
         )
         self.collectives = Collectives(shards, self._link)
-        with self.collectives.connected():
+        with self.collectives.connected(), self._length_calls.watching():
             module = self._construct(constructor)
             if has_iteration(module) and source.names_local_rank():
                 redirection.is_needed |= self.collectives.shard > 0 or not self.device.is_gpu
@@ -225,8 +227,7 @@ class Worker(messages.Child):
         # Fork the loaders before CUDA starts.
         described_rows = None
         if dataloader_workers is not None:
-            if prefers_num_workers:
-                dataloader_workers = data_loader.choose_workers(data, dataloader_workers)
+            dataloader_workers, may_fork = data_loader.choose_workers(data, dataloader_workers, may_fork)
             copies = HostCopies(data) if self.device.is_gpu or redirection.is_needed else None
             with forks.leaving_out(construction.list_unused_weights(module, data) if self.device.is_gpu else []):
                 keeps_form = not getattr(module, "named_batches", False)
@@ -234,6 +235,7 @@ class Worker(messages.Child):
                     data, dataloader_workers, may_fork, batch_rows, is_exact, copies, keeps_form
                 )
                 rows.hide_epochs_from(module)
+                self._length_calls.trained = rows.data.batch_sampler
                 rank_samplers.check_ranks(rows.data.batch_sampler, shards)
                 self._dataset = OwnDataset(rows, seed, self.device, accumulation)
                 if is_exact and self.device.is_gpu:
@@ -288,6 +290,7 @@ class Worker(messages.Child):
             "rows": described_rows,
             "ranges": construction.read_ranges(module),
             "dataloader_workers": dataloader_workers or 0,
+            "validation_every": module.validation_every if isinstance(module, LightningStep) else None,
             "versions": versions,
             "libraries": construction.list_libraries(versions, source.list_libraries()),
         }
@@ -341,7 +344,9 @@ class Worker(messages.Child):
         rehearsals = Rehearsals(training, carried)
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
         self._training = Trainer(training, carried, batches, os.dup(changes_file), self.device, self.collectives)
-        self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._group_users)
+        self._checks = Checks(
+            self._training, state, rehearsals, opened.constructor, self.device, self._group_users, self._length_calls
+        )
         self._state = StateFiles(self._training, state, self.device, opened.whole)
 
     def begin_sampling(
@@ -469,7 +474,8 @@ class Worker(messages.Child):
         generators = Generators(_list_roots(step, opened.optimizers), self.device.name, opened.equal_generators)
         parts = (step, opened.seed, opened.is_exact, opened.optimizers, states, generators, opened.switches, positions)
         if opened.buffers is None:
-            return Iteration(*parts, self.collectives, opened.common)
+            sampler = self._dataset.rows.data.batch_sampler if self._dataset else None
+            return Iteration(*parts, self.collectives, opened.common, FixedData(sampler, may_read=True))
         slots = Slots(sums_file, slot_length, self.device)
         return Updates(*parts, Losses(step, loss_weights), opened.buffers, opened.places, slots)
 
@@ -522,6 +528,7 @@ def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
         "held_out": rows.held_out_count,
         "has_sampler": rows.has_sampler,
         "fingerprint": fingerprint,
+        "drawn": rows.checksum_drawn(),
         "loader": data_loader.describe(rows.data.batch_sampler, rows.batch_size) if rows.loader else None,
     }
 

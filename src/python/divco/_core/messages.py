@@ -104,6 +104,7 @@ class Reply(TypedDict):
     error: ChildError | None
     collective: CollectiveCall | None
     remarks: list[str]
+    is_progress: bool
 
 
 class RecordedMessage(TypedDict):
@@ -568,6 +569,7 @@ class RowsDefinition(TypedDict):
     held_out: int
     has_sampler: bool
     fingerprint: str
+    drawn: str
     loader: LoaderDefinition | None
 
 
@@ -582,6 +584,7 @@ class PythonStepDefinition(TypedDict):
     libraries: dict[str, str]
     ranges: dict[str, list[float]]
     dataloader_workers: int
+    validation_every: int | None
 
 
 class SetupRole(Protocol):
@@ -640,9 +643,8 @@ class SetupRole(Protocol):
         is_exact: bool,
         device: ChildDevice,
         dataloader_workers: int | None,
-        may_fork: bool,
+        may_fork: bool | None,
         cudnn_workspace_mib: int | None,
-        prefers_num_workers: bool,
     ) -> PythonStepDefinition: ...
 
     def open_features(

@@ -27,6 +27,7 @@ from divco._child.process import compilations, interruption
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
 from divco._child.training.optimizers import AVERAGE
+from divco._child.training.positions import list_wanted
 from divco._child.training.seeds import Generators
 from divco._child.training.state import found_state, object_graph
 from divco._child.training.state.attributes import Attribute
@@ -36,6 +37,7 @@ from divco._child.training.step import CONSTANT, Step
 from divco._core import messages, switches, tensors
 from divco._core.batch import FORM, Batch, Form, create_batch, create_number
 from divco._core.errors import ChangedError, CollateError, StepError, format_names, require
+from divco._lightning.step import LightningStep
 
 _PROBED_ROWS = 2
 _LONGEST_STRING = 10_000  # RowString.MaxLength
@@ -244,6 +246,9 @@ class Session(messages.SamplingRole):
     def measure_batch(
         self, *, rows_file: int, batch: messages.SampledRows, seed: int, number: int
     ) -> messages.Measures:
+        module = self._step.module
+        if isinstance(module, LightningStep) and module.reusable_metrics is not None:
+            return {"numbers": {}, "bad_places": {}}  # its Trainer has read these batches already
         with self._device.checking():
             parts = []
             for place, (part, size) in enumerate(self._read_measured(rows_file, batch)):
@@ -385,7 +390,8 @@ class Session(messages.SamplingRole):
         method = getattr(self._step.module, "sample", None)
         if not callable(method):
             return {}
-        takes_names = inspect.ismethod(method) and "names" in inspect.signature(method).parameters
+        is_function = inspect.ismethod(method) or inspect.isfunction(method)
+        takes_names = is_function and "names" in list_wanted(self._step, "sample", ["names"])
         keywords = {"names": names} if names and takes_names else {}
         results = name_results(self._step, "sample", self._call("sample", batch, **keywords))
         if not results:
