@@ -53,7 +53,7 @@ class TestVariants:
         ("create", "shards"),
         [
             (steps.Shadows, 2),
-            (steps.Flat, 2),
+            slow(steps.Flat, 2),
             slow(steps.Second, 1),
             slow(steps.Second, 2),
             slow(steps.SecondAccumulates, 2),
