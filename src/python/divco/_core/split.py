@@ -39,7 +39,7 @@ def take_part(value: Any, weight: Tensor) -> Any:
 
 def find_weight(part: Tensor) -> Tensor | None:
     """Returns the weight with which `take_part` has returned a tensor. None for any other tensor."""
-    weight: Tensor | None = _weights.get(part)  # type: ignore[no-untyped-call]
+    weight: Tensor | None = _weights.get(part)
     return weight
 
 

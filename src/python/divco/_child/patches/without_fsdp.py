@@ -180,7 +180,8 @@ def _replace_wrapper(device: str, managed: set[nn.Module], source: Any) -> conte
         for layer in layers if policy.buffer_dtype else []:
             cast_own_buffers(layer, policy.buffer_dtype)
         for inner in roots.keys() & claimed:
-            precision, precision.casts_inputs = roots.pop(inner)
+            nested, casts_inputs = roots.pop(inner)
+            nested.casts_inputs = casts_inputs
 
         wrapper.__class__ = Unsplit
         Unsplit.__init__(wrapper, module)
