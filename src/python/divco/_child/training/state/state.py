@@ -137,8 +137,7 @@ class LentCopy:
     def add(self, file: StoredFile, live: Mapping[str, Tensor]) -> None:
         file = file.keep_open(self._files)
         for name, tensor in live.items():
-            is_stored = name in file and file.entries[name]["shape"] == list(tensor.shape)  # it may be a part
-            if is_stored and (view := find_view(tensor)):
+            if name in file and (view := find_view(tensor)):
                 number, offset = file.locate(name)
                 self._places[view] = number, offset
                 self._live.setdefault(number, {})[name] = tensor.data
@@ -305,10 +304,15 @@ class State:
         return weights, captured.tensors | others.tensors | found | {TREE: tree}, frozen
 
     def borrow(self, weights: StoredFile, optimizer: StoredFile) -> None:
-        """Fills `lent` with files that have the result of `list_files`."""
+        """Fills `lent` with files that have the result of `list_files`, apart from the parts of split tensors.
+
+        The files have whole tensors under those names, and only zeros while the other shards don't run.
+        """
         averages = {name + AVERAGE: average for name, average in self._optimizers.averages.items()}
-        self.lent.add(weights, self._step.tensors | averages)
-        self.lent.add(optimizer, self.capture().tensors)
+        unsplit = {name: one for name, one in self._step.tensors.items() if name not in self._step.split.pieces}
+        captured = {name: one for name, one in self.capture().tensors.items() if split.find_weight(one) is None}
+        self.lent.add(weights, unsplit | averages)
+        self.lent.add(optimizer, captured)
 
     @torch.no_grad()
     def load(self, weights: StoredFile, optimizer: StoredFile) -> None:
