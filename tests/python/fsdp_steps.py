@@ -11,7 +11,9 @@ import torch
 from shard_steps import ROWS, STEPS, seed_torch
 from torch import distributed, nn
 from torch.distributed import fsdp
+from torch.distributed._composable.replicate_with_fsdp import replicate
 from torch.distributed.algorithms._checkpoint.checkpoint_wrapper import checkpoint_wrapper
+from torch.distributed.checkpoint import state_dict
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import FullyShardedDataParallel, MixedPrecisionPolicy, ShardingStrategy, fully_shard
 from torch.distributed.fsdp.wrap import ModuleWrapPolicy
@@ -229,6 +231,51 @@ class FirstHybrid(First):
         return FullyShardedDataParallel(
             network, device_id=torch.device("cpu"), device_mesh=mesh, sharding_strategy=strategy
         )
+
+
+class ForGpus(First):
+    """It has two options that PyTorch only supports on GPUs, and calls FSDP's static methods on a wrapper."""
+
+    options = First.options | {"sync_module_states": True}
+
+    def prepare(self):
+        with self.student.summon_full_params(self.student, offload_to_cpu=True):
+            self.register_buffer("first", self.student.first.weight.detach().clone())
+
+
+class Container(torch.optim.Optimizer):
+    """Stands for several optimizers, and has a `state_dict` in another form, as that of torchtitan."""
+
+    def __init__(self, optimizers):
+        super().__init__([weight for one in optimizers for weight in one.param_groups[0]["params"]], {})
+        self.optimizers = optimizers
+
+    def step(self):
+        for optimizer in self.optimizers:
+            optimizer.step()
+
+    def state_dict(self):
+        return {"moments": [list(one.state.values()) for one in self.optimizers]}
+
+
+class Contained(Second):
+    def __init__(self):
+        super().__init__()
+        self.for_student = Container([self.for_student])
+
+
+class Replicated(Second):
+    def wrap(self, network):
+        return replicate(network)
+
+
+class FromFirstRank(FromMeta):
+    """Only rank 0 has the pretrained weights, as in PyTorch's tutorial."""
+
+    def prepare(self):
+        pretrained = Whole().state_dict() if distributed.get_rank() == 0 else {}
+        options = state_dict.StateDictOptions(full_state_dict=True, broadcast_from_rank0=True)
+        state_dict.set_model_state_dict(self, pretrained, options=options)
 
 
 class Whole(Second):

@@ -58,6 +58,9 @@ class TestVariants:
             slow(steps.Second, 2),
             slow(steps.SecondAccumulates, 2),
             slow(steps.FromMeta, 2),
+            slow(steps.FromFirstRank, 2),
+            slow(steps.Contained, 2),
+            slow(steps.Replicated, 2),
             slow(steps.Hybrid, 4),
             slow(steps.First, 1),
             slow(steps.First, 2),
@@ -95,6 +98,31 @@ class TestVariants:
         expected = steps.Network(3).state_dict(prefix="model.")
         assert {name: one.shape for name, one in weights.items()} == {name: one.shape for name, one in expected.items()}
         assert remark is None
+
+    def test_the_options_for_gpus_work_on_a_cpu(self):
+        def work(seat):
+            trial = Shard(seat, steps.ForGpus)
+            if checkpoint := trial.save_all():
+                trial.measure(checkpoint)
+            return checkpoint
+
+        weights, _ = run_shards(2, work)[0]
+        assert_equal(weights["first"], weights["student.first.weight"])
+
+    def test_the_origin_of_a_nan_is_found_through_split_gradients(self):
+        class Spoiled(steps.Second):
+            def compute_loss(self, batch, fake, real):
+                return (fake.abs() * (distributed.get_rank() != 1)).sqrt().mean()
+
+        def work(seat):
+            trial = Shard(seat, Spoiled)
+            place = {"step": 0, "next_step": 0, "update": "run", "shard": seat.shard}
+            return send(trial.worker.checks.examine, **place, batch=trial.find_batch(seat.shard), redraw=0, seconds=600)
+
+        innocent, guilty = run_shards(2, work)
+        assert (innocent["obstacle"], guilty["obstacle"]) == (None, None)
+        assert guilty["finite_calls"] < innocent["finite_calls"]
+        assert_mentions(guilty["fault"]["origin"]["event"], "SqrtBackward0", "division by 0")
 
     @pytest.mark.parametrize("create", [steps.First, slow(steps.Second)])
     def test_all_shards_skip_a_step_and_report_the_whole_norm(self, create):

@@ -197,6 +197,12 @@ class TestRanks:
         [first], [second] = read_lists(DataLoader(stream, num_workers=1), range(2), shards=2)
         assert abs(first + 1 - second) > 1e-6
 
+    @pytest.mark.parametrize(("shards", "has_remark"), [(1, True), (2, True), (4, False)])
+    def test_a_stream_for_another_number_of_ranks_gets_a_remark(self, shards, has_remark):
+        stream = Generated(lambda own: range(own.rank, 12, own.world_size), rank=0, world_size=4)
+        read_lists(stream, [0], shards=shards)
+        assert any("world_size=4" in remark for remark in remarks.take()) == has_remark
+
     def test_a_stream_that_ignores_the_rank_is_dealt_out(self):
         assert read_lists(Generated(lambda _: range(5)), range(6), shards=2) == [[0], [1], [2], [3], [4], [0]]
 
@@ -388,6 +394,19 @@ class TestLibraries:
         assert found[:24] != found[24:]
         with open_stream(loader, shards=2) as resumed:
             assert read(resumed, [13])[0]["x"].tolist() == found[39:42]
+
+    @pytest.mark.needs("datasets")
+    def test_take_and_skip_keep_their_examples_in_each_epoch(self):
+        import datasets
+
+        shuffled = datasets.Dataset.from_dict({"x": range(24)}).to_iterable_dataset(4).shuffle(seed=0, buffer_size=9)
+        order = [example["x"] for example in shuffled]
+        data = divco.Data(shuffled.skip(6).shuffle(seed=0, buffer_size=9), validation=shuffled.take(6))
+        with open_stream(data, seed=1, batch_rows=18) as dataset:
+            first, second = (batch["x"].tolist() for batch in read(dataset, range(2)))
+            assert [example["x"] for example in dataset.rows.data.validation] == order[:6]
+        assert sorted(first) == sorted(second) == sorted(order[6:])
+        assert first != second
 
 
 @pytest.mark.long

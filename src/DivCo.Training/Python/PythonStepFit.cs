@@ -73,7 +73,8 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
             {
                 throw new TrainingConfigException(
                     $"trial.step: the stream of shard {shard} has other examples than that of shard 0, but each worker must be able to read those of all shards. "
-                        + "Give each the whole stream, and let its __iter__ split it by torch.distributed.get_rank(), or by its attributes rank and world_size."
+                        + "Give each the whole stream, and let its __iter__ split it by torch.distributed.get_rank(), or by its attributes rank and world_size. "
+                        + "Create it with one seed in all shards, as in WebDataset(urls, seed=0)."
                 );
             }
 

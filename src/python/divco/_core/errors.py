@@ -145,8 +145,10 @@ def suggest_fix(error: BaseException) -> str | None:
         return "this code runs on the CPU, as all of a Dataset does; use no generator or stream of CUDA in it"
     if isinstance(error, UnboundLocalError) and (variable := re.search(r"'(\w+)'", str(error))):
         return f"if {variable[1]} belongs to the enclosing function, begin the inner one with `nonlocal {variable[1]}`"
-    if "Default process group has not been initialized" in str(error):
+    if re.search("Default process group has not been initialized|variable RANK expected", str(error)):
         return "only a step with @divco.iteration has a process group, from its __init__ on"
+    if "must be enabled for async save" in str(error):
+        return "only the iteration's own thread may call collectives; use save instead of async_save"
     if "does not require grad" in str(error) and any(frame.name == "grad" for frame in frames):
         return (
             "an update freezes the networks that it doesn't train, so their results need no gradient. For a gradient "

@@ -9,7 +9,12 @@ import torch
 from torch import Tensor
 from torch.utils.weak import WeakIdKeyDictionary
 
-_INTERNALS = ("torch.distributed.device_mesh", "torch.distributed.fsdp._", "torch.distributed.tensor.")
+_INTERNALS = (
+    "torch.distributed._composable.replicate_with_fsdp",
+    "torch.distributed.device_mesh",
+    "torch.distributed.fsdp._",
+    "torch.distributed.tensor.",
+)
 
 _weights = WeakIdKeyDictionary()
 """For each result of `take_part`, the weight that's split in the same way."""
@@ -79,9 +84,9 @@ def split_like(value: Any, weight: Any) -> Any:
 
 
 def find_own_class(kind: type) -> type:
-    """Returns the class that a module had before `fully_shard`, and any other class as it is."""
+    """Returns the class that a module had before `fully_shard` or `replicate`, and any other class as it is."""
     bases = kind.__bases__
-    return bases[1] if len(bases) == 2 and bases[0].__name__ == "FSDPModule" else kind
+    return bases[1] if len(bases) == 2 and bases[0].__name__ in ("FSDPModule", "ReplicateModule") else kind
 
 
 def is_internal(kind: type) -> bool:

@@ -28,7 +28,7 @@ from torch.utils.weak import WeakIdKeyDictionary
 from divco._bundle.sources import is_own
 from divco._child.training import finite
 from divco._child.training.exchange.gradient_sums import as_real
-from divco._core import messages
+from divco._core import messages, split
 from divco._core.compiled import name_layers
 from divco._core.errors import PRIVATE_FILES
 
@@ -262,7 +262,12 @@ def _is_traced(value: object) -> bool:
 
 
 def _list_tensors(value: object) -> list[Tensor]:
-    return [leaf for leaf in tree_leaves(value) if _is_traced(leaf)]
+    return [leaf for leaf in _list_leaves(value) if _is_traced(leaf)]
+
+
+def _list_leaves(value: object) -> list[Any]:
+    """A shard's part stands for a DTensor. Reading a whole one would be a collective."""
+    return [split.get_part(leaf) for leaf in tree_leaves(value)]
 
 
 def _list_sources(name: str, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> list[Tensor]:
@@ -301,7 +306,7 @@ def _measure(tensor: Tensor) -> tuple[int, float]:
 
 
 def _has_zero(arguments: object) -> bool:
-    numbers = [leaf for leaf in tree_leaves(arguments) if isinstance(leaf, (Tensor, int, float))]
+    numbers = [leaf for leaf in _list_leaves(arguments) if isinstance(leaf, (Tensor, int, float))]
     return any(not (number.to_dense().all() if isinstance(number, Tensor) else number) for number in numbers)
 
 

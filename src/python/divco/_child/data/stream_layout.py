@@ -18,7 +18,7 @@ from divco._child.data import web_datasets, whole_batches
 from divco._child.data.batch_parts import copy_row
 from divco._child.data.loaders import Loaders
 from divco._child.data.rows import checksum_batch
-from divco._child.data.streams import Collate, Conditions, Passes, Stream, is_stream
+from divco._child.data.streams import Collate, Conditions, Passes, Stream, is_stream, list_rank_holders
 from divco._child.process import remarks
 from divco._child.process.device import Device
 from divco._core import messages, tensors
@@ -195,7 +195,19 @@ def _read_first(stream: Stream, rows: int, most_bytes: int) -> _Beginning:
     first.is_repeatable = first.begins_like(_read_beginning(stream, _COMPARED_ROWS))
     if stream.conditions.is_exact and not first.is_repeatable:
         raise refuse_unrepeatable(stream, "its first batches")
+    _remark_on_other_ranks(stream)
     return first
+
+
+def _remark_on_other_ranks(stream: Stream) -> None:
+    """It's no refusal, because such attributes may also belong to a config that the stream doesn't follow."""
+    shards = stream.conditions.shards
+    for holder, count, _ in list_rank_holders(stream.loader):
+        if (ranks := vars(holder)[count]) != shards:
+            remarks.add(
+                f"has a {type(holder).__name__} with {count}={ranks} in its {stream.field} stream, but shards.data is "
+                f"{shards}. If that splits the examples, those of the other ranks never come; give both one value"
+            )
 
 
 def refuse_unrepeatable(stream: Stream, batches: str) -> StepError:

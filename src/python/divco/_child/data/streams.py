@@ -19,7 +19,7 @@ from torch import distributed, nn
 from torch.utils.data import DataLoader, IterableDataset, default_collate
 from torch.utils.data._utils import worker
 
-from divco._child.data import epochs, rank_samplers, web_datasets
+from divco._child.data import epochs, hugging_face, rank_samplers, web_datasets
 from divco._child.data.batch_parts import copy_row
 from divco._child.process import forks
 from divco._child.training.seeds import Generators
@@ -130,18 +130,21 @@ class Passes:
         for loader in _list_loaders(self.loader):
             _prepare(loader)
 
-        self._all = Generators({"stream": self.loader})
-        self._shared = Generators({"stream": stream.loader})
+        fixed = hugging_face.list_fixed_generators([self.loader, stream.loader])
+        self._all = Generators({"stream": self.loader}, fixed=fixed)
+        self._shared = Generators({"stream": stream.loader}, fixed=fixed)
         self._global = Generators()
-        self._rank_holders = _list_rank_holders(self.loader, stream.conditions.shards)
+        holders = list_rank_holders(self.loader)
+        self._rank_holders = [one for one in holders if vars(one[0])[one[1]] == stream.conditions.shards]
         self._group = distributed.ProcessGroup(rank, ranks) if distributed.is_initialized() else None  # type: ignore[call-arg]
 
     def iterate(self, epoch: int) -> Iterator[Any]:
         """Yields the batches of one pass. Raises RowError if the user's code fails."""
         address = (self._seed, "stream", epoch)
         self._all.seed(*address)
+        followers = itertools.filterfalse(hugging_face.has_fixed_order, epochs.find_followers(self.loader))
         with self._imitating_rank():
-            epochs.set_epoch(epochs.find_followers(self.loader), epoch)
+            epochs.set_epoch(followers, epoch)
 
         batches = itertools.chain.from_iterable([self.loader])  # __iter__ may draw too
         for number in itertools.count():
@@ -214,13 +217,13 @@ def _prepare(loader: DataLoader[Any]) -> None:
         loader.multiprocessing_context = "fork"
 
 
-def _list_rank_holders(loader: DataLoader[Any], shards: int) -> list[tuple[object, str, str]]:
-    """Returns each object that has noted a shard's rank, with its attributes for the number of ranks and the rank."""
+def list_rank_holders(loader: DataLoader[Any]) -> list[tuple[object, str, str]]:
+    """Returns each object that has noted one of several ranks, with its attributes for their number and the rank."""
     holders: list[tuple[object, str, str]] = []
-    for _, value in object_graph.walk({"stream": loader}) if shards > 1 else ():
+    for _, value in object_graph.walk({"stream": loader}):
         is_instance = not issubclass(type(value), (type, types.ModuleType)) and object_graph.read_attributes(value)
         names = rank_samplers.find_rank_attributes(value) if is_instance and hasattr(value, "__dict__") else None
-        if names and vars(value)[names[0]] == shards:
+        if names and vars(value)[names[0]] > 1:
             holders.append((value, *names))
     return holders
 

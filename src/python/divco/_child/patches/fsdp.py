@@ -9,7 +9,7 @@ import inspect
 import itertools
 import sys
 import weakref
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 from unittest import mock
 
@@ -23,6 +23,7 @@ from divco._core.compiled import unwrap
 from divco._core.errors import StepError, format_names
 
 _FIRST_VERSION = "torch.distributed.fsdp.fully_sharded_data_parallel"
+_STATE_DICTS = "torch.distributed.checkpoint.state_dict"
 _GROUP_FLAGS = ("reduce_grads", "all_reduce_grads", "reshard_after_backward", "gradient_divide_factor")
 
 _wrappers: "weakref.WeakSet[nn.Module]" = weakref.WeakSet()
@@ -47,11 +48,25 @@ def adapting(device: str) -> Iterator[None]:
     with (
         mock.patch.object(DeviceMesh, "__init__", create_own_mesh),
         imports.patching({_FIRST_VERSION: functools.partial(_adapt_wrapper, device)}),
+        imports.patching({_STATE_DICTS: functools.partial(_adapt_loading, device)}),
     ):
         yield
 
 
-def _adapt_wrapper(device: str, module: Any) -> contextlib.AbstractContextManager[Any]:
+def _adapt_loading(device: str, module: Any) -> contextlib.AbstractContextManager[Any]:
+    """Names the group's device for `broadcast_from_rank0`. Other code would then look for NCCL or gloo in the group."""
+
+    def load_here(load: Callable[..., Any], *arguments: Any, **keywords: Any) -> Any:
+        with mock.patch.object(type(distributed.group.WORLD), "_device_types", [torch.device(device)]):
+            return load(*arguments, **keywords)
+
+    names = ("_load_model_state_dict", "_load_optim_state_dict")
+    loads: dict[str, Any] = {name: functools.partial(load_here, getattr(module, name)) for name in names}
+    return mock.patch.multiple(module, **loads)
+
+
+@contextlib.contextmanager
+def _adapt_wrapper(device: str, module: Any) -> Iterator[None]:
     wrap = module.FullyShardedDataParallel.__init__
 
     @functools.wraps(wrap)
@@ -71,7 +86,23 @@ def _adapt_wrapper(device: str, module: Any) -> contextlib.AbstractContextManage
         if isinstance(wrapper, module.FullyShardedDataParallel):  # unless FSDP is switched off
             _wrappers.add(wrapper)
 
-    return mock.patch.object(module.FullyShardedDataParallel, "__init__", wrap_here)
+    with (
+        mock.patch.object(module.FullyShardedDataParallel, "__init__", wrap_here),
+        _allowing_cpu() if device == "cpu" else contextlib.nullcontext(),
+    ):
+        yield
+
+
+@contextlib.contextmanager
+def _allowing_cpu() -> Iterator[None]:
+    """Lets code for GPUs run on a CPU. There, `offload_to_cpu` would free its result, and crash the process."""
+    handles = sys.modules["torch.distributed.fsdp._flat_param"].FlatParamHandle
+    checks = sys.modules["torch.distributed.fsdp._init_utils"]
+    with (
+        mock.patch.object(handles, "to_cpu", lambda _: contextlib.nullcontext()),
+        mock.patch.object(checks, "_check_module_states_for_sync_module_states", lambda _: None),  # it refuses CPUs
+    ):
+        yield
 
 
 class Units:

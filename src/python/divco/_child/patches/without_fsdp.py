@@ -49,6 +49,11 @@ class Unsplit(nn.Module):
     def register_comm_hook(self, *_: object, **__: object) -> None:
         pass
 
+    def summon_full_params(self, *_: object, **__: object) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext()
+
+    state_dict_type = summon_full_params
+
     def __getattr__(self, name: str) -> Any:
         try:
             return super().__getattr__(name)
@@ -133,8 +138,9 @@ def _do_nothing(*_: object, **__: object) -> None:
 
 @contextlib.contextmanager
 def _replace_function(device: str, managed: set[nn.Module], source: Any) -> Iterator[None]:
-    """`fully_shard` is a decorator's closure around the real function. All names of it share that one's cell."""
+    """Replaces `fully_shard`, and `replicate`, which is FSDP with whole copies."""
     contract = importlib.import_module("torch.distributed._composable.contract")
+    copies = importlib.import_module("torch.distributed._composable.replicate_with_fsdp")
     methods = [name for name in vars(source.FSDPModule) if not name.startswith("_") or name.startswith("_set_")]
 
     def fully_shard(given: Any, *, mp_policy: Any = None, ignored_params: Any = None, **_: object) -> Any:
@@ -149,13 +155,22 @@ def _replace_function(device: str, managed: set[nn.Module], source: Any) -> Iter
                 vars(module).pop(key, None)
         return given
 
-    decorated = source.fully_shard
+    with (
+        _replace_decorated(source.fully_shard, fully_shard),
+        _replace_decorated(copies.replicate, fully_shard),
+        mock.patch.object(source, "FSDPModule", _Unit),
+    ):
+        yield
+
+
+@contextlib.contextmanager
+def _replace_decorated(decorated: Any, replacement: Callable[..., Any]) -> Iterator[None]:
+    """`decorated` is a decorator's closure around the real function. All names of it share that one's cell."""
     cell = decorated.__closure__[decorated.__code__.co_freevars.index("func")]
     original = cell.cell_contents
-    cell.cell_contents = fully_shard
+    cell.cell_contents = replacement
     try:
-        with mock.patch.object(source, "FSDPModule", _Unit):
-            yield
+        yield
     finally:
         cell.cell_contents = original
 

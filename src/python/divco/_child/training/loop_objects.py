@@ -1,7 +1,7 @@
 """Finds the optimizers, schedulers and scalers of an iteration, wherever its step keeps them."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, ValuesView
 from typing import Any, TypeVar
 
 from torch import Tensor, nn
@@ -15,6 +15,7 @@ from divco._child.training.step import Step, is_inside
 from divco._core.errors import StepError
 
 _T = TypeVar("_T")
+_GROUPS = (list, tuple, ValuesView)
 
 
 def find(step: Step, returned: list[Returned]) -> tuple[list[Returned], list[GradScaler]]:
@@ -29,6 +30,7 @@ def find(step: Step, returned: list[Returned]) -> tuple[list[Returned], list[Gra
         # A script's variables may belong to another training.
         if is_inside(path, "self") or not known.isdisjoint(map(id, list_weights(optimizer))):
             optimizers.append(optimizer)
+    optimizers = [one for one in optimizers if not is_container(one)]
     optimizers = [one for one in optimizers if "state" in vars(one) or not is_wrapper(one)]
 
     weights = [weight for optimizer in optimizers for weight in list_weights(optimizer)]
@@ -51,6 +53,12 @@ def list_weights(optimizer: Optimizer) -> list[Tensor]:
 def is_wrapper(optimizer: Optimizer) -> bool:
     """Returns True for an optimizer that calls another one, such as SAM, Lookahead or that of Accelerate."""
     return any(isinstance(value, Optimizer) for value in vars(optimizer).values())
+
+
+def is_container(optimizer: Optimizer) -> bool:
+    """Returns True for an optimizer that stands for a list of others, as in torchtitan. Those have all the state."""
+    groups = [value.values() if isinstance(value, dict) else value for value in vars(optimizer).values()]
+    return any(isinstance(group, _GROUPS) and isinstance(next(iter(group), None), Optimizer) for group in groups)
 
 
 def refuse_copy(step: Step, stranger: Tensor) -> None:

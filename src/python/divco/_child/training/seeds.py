@@ -22,8 +22,14 @@ class Generators:
     Each one's path selects its stream, so two generators never draw the same numbers.
     """
 
-    def __init__(self, roots: Mapping[str, object] | None = None, device: str = "cpu", equal: Collection[object] = ()):
-        """All shards of an iteration get the same numbers from the generators in `equal`."""
+    def __init__(
+        self,
+        roots: Mapping[str, object] | None = None,
+        device: str = "cpu",
+        equal: Collection[object] = (),
+        fixed: Collection[object] = (),
+    ):
+        """All shards of an iteration get the same numbers from the generators in `equal`. `fixed` ones are left out."""
         found = [("random", random._inst), ("torch", torch.default_generator)]
         if numpy is not None:
             found.append(("numpy", numpy.random.mtrand._rand))
@@ -31,6 +37,7 @@ class Generators:
             torch.cuda.init()
             found.append(("cuda", torch.cuda.default_generators[0]))
         reached = [(path, value) for path, value in object_graph.walk(roots or {}) if _is_generator(value)]
+        reached = [(path, value) for path, value in reached if not any(value is one for one in fixed)]
         self._own = {id(value) for _, value in reached} - {id(value) for _, value in found}
         self._equal = set(map(id, equal))
         if roots is not None:

@@ -14,7 +14,7 @@ from torch.amp import GradScaler
 from torch.optim import Optimizer
 from torch.optim.optimizer import _global_optimizer_pre_hooks
 
-from divco._child.training.loop_objects import is_wrapper, list_weights
+from divco._child.training.loop_objects import is_container, is_wrapper, list_weights
 from divco._child.training.optimizers import Entry, Optimizers
 from divco._child.training.step import Step
 from divco._core.errors import StepError, format_names
@@ -97,7 +97,7 @@ class StepCalls:
             self._on_step = on_step
 
     def _note(self, optimizer: Optimizer, *_: object) -> None:
-        if torch.compiler.is_compiling():
+        if torch.compiler.is_compiling() or is_container(optimizer):
             return
         entry = self._entries.get(id(optimizer))
         if entry is None:
