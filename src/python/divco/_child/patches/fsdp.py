@@ -99,8 +99,8 @@ def _allowing_cpu() -> Iterator[None]:
     handles = sys.modules["torch.distributed.fsdp._flat_param"].FlatParamHandle
     checks = sys.modules["torch.distributed.fsdp._init_utils"]
     with (
-        mock.patch.object(handles, "to_cpu", lambda _: contextlib.nullcontext()),
-        mock.patch.object(checks, "_check_module_states_for_sync_module_states", lambda _: None),  # it refuses CPUs
+        mock.patch.multiple(handles, to_cpu=lambda _: contextlib.nullcontext()),
+        mock.patch.multiple(checks, _check_module_states_for_sync_module_states=lambda _: None),  # it refuses CPUs
     ):
         yield
 
