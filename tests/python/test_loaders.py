@@ -339,10 +339,22 @@ class TestProcesses:
 
         assert run_in_fork(run_child) == (-signal.SIGTERM,) * 4
 
-    def test_the_processes_of_a_loader_end_with_it(self):
+    def test_the_processes_of_a_loader_end_with_it(self, monkeypatch):
+        """A loader that finds its connection closed ends by itself, and its processes are then nobody's."""
         reading, writing = os.pipe()
-        run_in_fork(lambda: subprocess.Popen(["sleep", "1000"], stdout=writing).pid)
+        loaders = Loaders(lambda _: subprocess.Popen(["sleep", "1000"], stdout=writing).pid, 1)
+        loaders.get("the test", HOST)
         os.close(writing)
+        [loader] = loaders._loaders
+        kill = forks.kill
+
+        def kill_late(process):
+            if loader.connection.fileno() < 0:
+                os.waitid(os.P_PID, process, os.WEXITED | os.WNOWAIT)
+            return kill(process)
+
+        monkeypatch.setattr(forks, "kill", kill_late)
+        loaders.close()
         with open(reading) as pipe:
             assert multiprocessing.connection.wait([pipe], PATIENCE_SECONDS)
 

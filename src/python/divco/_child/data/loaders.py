@@ -272,8 +272,9 @@ def _send(loader: _Loader, request: Hashable) -> None:
 
 def _stop(loader: _Loader) -> str:
     """Ends a loader, and returns its signal or its exit code."""
-    loader.connection.close()
-    return forks.kill(loader.process)
+    # The connection is closed last. Otherwise the loader would end by itself, and its processes couldn't be found.
+    with loader.connection:
+        return forks.kill(loader.process)
 
 
 def _read_safely(read: Callable[[Any], Any], request: Hashable) -> PackedBatch:
