@@ -31,6 +31,9 @@ from torch.utils.data import DataLoader, IterableDataset
 AHEAD = 3
 """The batches that the server plans after the present one."""
 
+WARM_UP = 130
+"""A child keeps up to 128 recent batches. Only after these does it need no new memory, as in most of a training."""
+
 FILES = 16
 FILE_EXAMPLES = 64
 
@@ -100,9 +103,14 @@ def compare(loader, options):
 
     examples = options.batches * options.batch_size
     theirs, ours = [], []
-    for _ in range(options.rounds):
-        theirs.append(examples / time_batches(loader, 2 * AHEAD, options.batches))
-        ours.append(examples / time_batches(read_like_a_trial(layout, 0), 2 * AHEAD, options.batches))
+    their_batches = iter(loader)
+    prefetched = AHEAD + 2 * loader.num_workers + 1  # each side reads ahead while the other is timed
+    with contextlib.closing(read_like_a_trial(layout, 0)) as our_batches:
+        time_batches(our_batches, WARM_UP, 0)
+        for _ in range(options.rounds):
+            theirs.append(examples / time_batches(their_batches, prefetched, options.batches))
+            ours.append(examples / time_batches(our_batches, prefetched, options.batches))
+    del their_batches
     ratios = [own / other for own, other in zip(ours, theirs)]
 
     # Both trials continue in the middle between two restarts.
@@ -127,8 +135,8 @@ def main():
     parser.add_argument("--workers", type=int, nargs="+", default=[0, 2])
     parser.add_argument("--size", type=int, default=128, help="pixels on each side of an example")
     parser.add_argument("--batch-size", type=int, default=32)
-    parser.add_argument("--batches", type=int, default=60, help="in each round")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--batches", type=int, default=30, help="in each round")
+    parser.add_argument("--rounds", type=int, default=9)
     parser.add_argument("--resume-step", type=int, default=400, help="a multiple of --restart")
     parser.add_argument("--restart", type=int, default=50)
     options = parser.parse_args()
