@@ -33,12 +33,15 @@ class OnLocalRank(Single):
 class Counted(nn.Module):
     """It writes down the counters of its GPU. Each of its four matrices fills a bucket."""
 
-    def __init__(self, folder, wraps):
+    def __init__(self, folder, wrapper=None):
         super().__init__()
         importlib.import_module("divco._child.training.iterations.gradient_mean")._BUCKET_BYTES = MATRIX_BYTES
         self.folder = folder
         self.net = nn.Sequential(nn.Linear(2, WIDTH), *(nn.Linear(WIDTH, WIDTH) for _ in range(4)))
-        if wraps:
+        if wrapper == "fsdp":
+            for module in [*self.net, self.net]:
+                importlib.import_module("torch.distributed.fsdp").fully_shard(module)
+        if wrapper == "ddp":
             self.net = DistributedDataParallel(self.net, device_ids=[0], bucket_cap_mb=MATRIX_BYTES / 2**20)
         self.optimizer = torch.optim.Adam(self.parameters(), fused=True)
 

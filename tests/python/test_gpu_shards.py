@@ -1,7 +1,6 @@
 """Tests iterations with several shards on null GPUs. GpuRouteTests compares their hashes on up to eight."""
 
 import json
-import pathlib
 import re
 
 import fsdp_steps
@@ -34,13 +33,28 @@ def no_problems(shared_folder):
     assert re.findall('"kind":"(?:refused|no_values|race)".*', log) == []
 
 
+def train_directly(server, step, **settings):
+    """After a fault of the route, a trial would continue over gRPC with the same bits."""
+    trial = train(server, step, route="direct", **settings)
+    assert "direct route" not in trial.remark
+    return trial
+
+
+def count_a_step(server, folder, wrapper):
+    """Returns the counters of shard 0's GPU before a step, at the end of its backward pass, and after it."""
+    train_directly(server, Counted, steps=8, arguments={"folder": str(folder), "wrapper": wrapper})
+    return [json.loads((folder / f"{moment}.json").read_text()) for moment in ("start-5", "pass-5", "start-6")]
+
+
 class TestShards:
-    @pytest.mark.parametrize("is_wrapped", [False, True])
-    def test_gradients_leave_during_the_pass_and_avoid_the_host(self, is_wrapped, server, shared_folder):
-        train(server, Counted, route="direct", steps=8, arguments={"folder": str(shared_folder), "wraps": is_wrapped})
-        start, in_pass, end = (
-            json.loads(pathlib.Path(f"{moment}.json").read_text()) for moment in ("start-5", "pass-5", "start-6")
-        )
+    def test_fsdp_sends_no_more_than_the_rings_of_nccl(self, server, shared_folder):
+        """Of two GPUs, each sends half of a matrix in both gathers, and in the sum."""
+        start, _, end = count_a_step(server, shared_folder, "fsdp")
+        assert (end["peer_bytes"] - start["peer_bytes"]) / MATRIX_BYTES == pytest.approx(4 * 3 / 2, rel=0.02)
+
+    @pytest.mark.parametrize("wrapper", [None, "ddp"])
+    def test_gradients_leave_during_the_pass_and_avoid_the_host(self, wrapper, server, shared_folder):
+        start, in_pass, end = count_a_step(server, shared_folder, wrapper)
         copies = ("up_pinned", "up_pageable", "down_pinned", "down_pageable")
         assert sum(end[name] - start[name] for name in copies) < 1024  # the rows and the record
         assert end["waits"] - start["waits"] == 1
@@ -49,19 +63,19 @@ class TestShards:
 
     def test_sync_batch_norm_in_a_wrapper_sees_the_whole_batch(self, server):
         whole = train(server, steps.Normalized, shards=1, workers=1, batch_size=2 * steps.ROWS)
-        sharded = train(server, steps.Normalized, route="direct")
+        sharded = train_directly(server, steps.Normalized)
         torch.testing.assert_close(read_state(sharded)[0], read_state(whole)[0])
 
     @pytest.mark.parametrize("step", [steps.Recomputes, steps.Collects, steps.CodebookTwice])
     def test_the_direct_route_changes_no_bit(self, step, server):
-        assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
+        assert_equal(read_state(train_directly(server, step)), read_state(train(server, step, workers=1)))
 
     @pytest.mark.parametrize("step", [fsdp_steps.Shadows, fsdp_steps.Flat])
     def test_fsdp_has_the_same_bits_on_the_direct_route(self, step, server):
-        assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
+        assert_equal(read_state(train_directly(server, step)), read_state(train(server, step, workers=1)))
 
     def test_local_rank_names_the_gpu_of_each_shard(self, server):
-        direct = train(server, OnLocalRank, route="direct")
+        direct = train_directly(server, OnLocalRank)
         assert_equal(read_state(direct), read_state(train(server, OnLocalRank, workers=1)))
 
     def test_a_kill_on_the_direct_route_changes_no_bit(self, server, shared_folder):

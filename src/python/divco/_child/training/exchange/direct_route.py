@@ -149,10 +149,11 @@ class Route(messages.RouteRole):
             own: [length], gets this rank's result, which is added up in float32.
         """
         width = _RECEIVED // (len(parts) * _ALIGNMENT) * _ALIGNMENT
+        rows = [1] * len(parts)  # without sizes, PyTorch takes it as an error that NCCL is still launching the exchange
         for piece, total in zip(parts.split(width, dim=1), own.split(width)):
             sent = piece.contiguous() if self._device.is_gpu else piece.clone(memory_format=torch.contiguous_format)
             received = torch.empty_like(sent)
-            _follow(self._library.group.alltoall_base(received, sent, [], [], distributed.AllToAllOptions()))
+            _follow(self._library.group.alltoall_base(received, sent, rows, rows, distributed.AllToAllOptions()))
             total.copy_(_add(self._order, received.float().unbind()))
 
     def _list_widths(self, length: int) -> list[int]:
