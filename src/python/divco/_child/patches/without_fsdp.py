@@ -15,26 +15,18 @@ import torch
 from torch import Tensor, nn
 from torch.distributed.utils import _apply_to_tensors, _replace_by_prefix
 
-from divco._child.patches import imports
 from divco._child.patches.fsdp import cast_own_buffers
 
-_PACKAGE = "torch.distributed.fsdp"
 _INNER = "_fsdp_wrapped_module."
 
 
-def keeping_whole(device: str) -> contextlib.AbstractContextManager[None]:
-    """Surrounds such a constructor. It also reaches code that has imported FSDP's names earlier."""
-    return imports.patching({_PACKAGE: functools.partial(_replace_both, device)})
-
-
 @contextlib.contextmanager
-def _replace_both(device: str, package: Any) -> Iterator[None]:
+def keeping_whole(device: str) -> Iterator[None]:
+    """Surrounds such a constructor. It also reaches code that has imported FSDP's names earlier."""
     managed: set[nn.Module] = set()
-    with contextlib.ExitStack() as undo:
-        undo.enter_context(_replace_wrapper(device, managed, package.fully_sharded_data_parallel))
-        if hasattr(package, "fully_shard"):  # since PyTorch 2.6
-            second = importlib.import_module(f"{_PACKAGE}._fully_shard._fully_shard")
-            undo.enter_context(_replace_function(device, managed, second))
+    first = importlib.import_module("torch.distributed.fsdp.fully_sharded_data_parallel")
+    second = importlib.import_module("torch.distributed.fsdp._fully_shard._fully_shard")
+    with _replace_wrapper(device, managed, first), _replace_function(device, managed, second):
         yield
 
 
