@@ -15,9 +15,9 @@ def list_fixed_generators(stream: object) -> list[object]:
     return [value for _, value in below if issubclass(type(value), object_graph.GENERATORS)]
 
 
-def has_fixed_order(follower: object) -> bool:
-    """Returns True if `set_epoch` would change which examples `take` and `skip` keep, or fail for that reason."""
-    return _is_of_package(follower) and bool(_list_subsets(follower))
+def has_fixed_order(stream: object) -> bool:
+    """Returns True if an epoch or a worker's number would change which examples `take` and `skip` keep."""
+    return _is_of_package(stream) and bool(_list_subsets(stream))
 
 
 def _list_subsets(stream: object) -> list[object]:

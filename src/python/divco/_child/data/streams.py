@@ -134,6 +134,7 @@ class Passes:
         self._all = Generators({"stream": self.loader}, fixed=fixed)
         self._shared = Generators({"stream": stream.loader}, fixed=fixed)
         self._global = Generators()
+        self._is_worker = stream.is_bare and not hugging_face.has_fixed_order(self.loader.dataset)
         holders = list_rank_holders(self.loader)
         self._rank_holders = [one for one in holders if vars(one[0])[one[1]] == stream.conditions.shards]
         self._group = distributed.ProcessGroup(rank, ranks) if distributed.is_initialized() else None  # type: ignore[call-arg]
@@ -181,7 +182,7 @@ class Passes:
                 world = distributed.distributed_c10d._world
                 undo.callback(setattr, world, "default_pg", world.default_pg)
                 world.default_pg = self._group
-            if self._stream.is_bare:
+            if self._is_worker:
                 info = worker.WorkerInfo(
                     id=0, num_workers=1, seed=torch.initial_seed() >> 1, dataset=self.loader.dataset
                 )
