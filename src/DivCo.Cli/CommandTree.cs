@@ -274,6 +274,16 @@ internal static class CommandTree
                 Arguments.Here,
             }.WithAction(invoke, DeviceCommands.ListAsync),
             new Subcommand(
+                "cordon",
+                Computes.Never,
+                "Take a server or a device out of service. Its trials move at their next step. For operators."
+            )
+            {
+                Arguments.CordonName,
+                Arguments.CordonReason,
+                Arguments.Lift,
+            }.WithAction(invoke, DeviceCommands.CordonAsync),
+            new Subcommand(
                 "verify",
                 Computes.Always,
                 "Check on this machine that any number of workers trains identical weights, with a few steps of the first trial."
@@ -299,11 +309,13 @@ internal static class CommandTree
                 Arguments.Hosts,
                 Arguments.Days,
             }.WithAction(invoke, CertsCommand.RunAsync),
-            new Subcommand("token", Computes.Never, "Create an API token and add its hash to the servers' token file.")
+            new Subcommand("token", Computes.Never, "Create an API token, or set the limits of a user or a team, in the servers' token file.")
             {
                 Arguments.TokenName,
                 Arguments.Role,
                 Arguments.TokenTeam,
+                Arguments.MaxPriority,
+                Arguments.MaxDevices,
                 Arguments.TokenDays,
                 Arguments.TokenFile,
             }.WithAction(invoke, TokenCommand.RunAsync),

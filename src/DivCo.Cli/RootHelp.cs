@@ -15,7 +15,7 @@ internal static class RootHelp
         ("Understand results", ["why", "history", "logs", "compare", "evaluate"]),
         ("Export results", ["download", "export", "checkpoints"]),
         ("Write sweep files", ["explain", "plan", "schema"]),
-        ("Servers", ["serve", "submit", "devices", "token", "certs"]),
+        ("Servers", ["serve", "submit", "devices", "cordon", "token", "certs"]),
         ("This machine", ["install-torch", "verify", "cache", "completion"]),
     ];
 
@@ -61,6 +61,8 @@ internal static class RootHelp
         ["server"] = "serve",
         ["gpus"] = "devices",
         ["gpu"] = "devices",
+        ["drain"] = "cordon",
+        ["uncordon"] = "cordon",
         ["estimate"] = "plan",
         ["test"] = "verify",
         ["fields"] = "explain",

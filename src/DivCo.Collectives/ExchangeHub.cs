@@ -17,6 +17,7 @@ public sealed class ExchangeHub
     private readonly RecentTrials<Mailbox[]> _mailboxesOfTrial = new(mailboxes =>
         mailboxes.Any(mailbox => mailbox.State == MailboxState.Open)
     );
+    private readonly RecentTrials<string> _identities = new(_ => false, limit: 4096);
     private TaskCompletionSource _joined = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _staleStreams;
     private int _parkedStreams;
@@ -41,6 +42,26 @@ public sealed class ExchangeHub
 
     /// <summary>Number of streams that wait for the receiving rank to join.</summary>
     public int ParkedStreams => Volatile.Read(ref _parkedStreams);
+
+    /// <summary>Notes which trial has an id now. If another one had it, the hub forgets that trial's quorums, so the epochs can begin again.</summary>
+    public void NoteIdentity(string trialId, string identity)
+    {
+        lock (_gate)
+        {
+            var known = _identities.Get(trialId);
+            if (known == identity)
+            {
+                return;
+            }
+
+            _identities.Set(trialId, identity);
+            if (known is not null)
+            {
+                _mailboxesOfTrial.Remove(trialId);
+                _offers.Forget(trialId);
+            }
+        }
+    }
 
     /// <summary>Joins a quorum as one of its ranks. Each rank can join only once. Returns immediately; peers may join later.</summary>
     /// <param name="quorum">The quorum to join. From now on, the hub refuses streams of the trial's older quorums.</param>

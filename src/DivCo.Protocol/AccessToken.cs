@@ -6,9 +6,8 @@ using System.Text.RegularExpressions;
 namespace DivCo.Protocol;
 
 /// <summary>
-/// Bearer tokens of the public API. A token file has a line for each token: <c>name role sha256:hex</c>, with <c>until=time</c> if the token expires,
-/// and <c>team=name</c> if its owner belongs to a team. The file contains hashes, not the tokens themselves. A hash without salt is enough, because a
-/// token of 32 random bytes can't be guessed.
+/// Bearer tokens of the public API. A token file has a line for each token: <c>name role sha256:hex</c>, with <c>until=time</c> if the token expires.
+/// The file contains hashes, not the tokens themselves. A hash without salt is enough, because a token of 32 random bytes can't be guessed.
 /// </summary>
 public static class AccessToken
 {
@@ -37,21 +36,9 @@ public static class AccessToken
 
     /// <summary>Returns the line for a token file.</summary>
     /// <param name="until">Expiry time. Fractions of a second are dropped. Null if the token never expires.</param>
-    /// <param name="team">Team of the token's owner. Null if the owner has no team.</param>
-    public static string CreateLine(
-        string name,
-        AccessRole role,
-        string token,
-        DateTimeOffset? until = null,
-        string? team = null
-    )
+    public static string CreateLine(string name, AccessRole role, string token, DateTimeOffset? until = null)
     {
         var line = $"{name} {role.ToString().ToLowerInvariant()} {Hash(token)}";
-        if (until is { } end)
-        {
-            line += $" until={end.UtcDateTime.ToString(TimeFormat)}";
-        }
-
-        return team is null ? line : $"{line} team={team}";
+        return until is { } end ? $"{line} until={end.UtcDateTime.ToString(TimeFormat)}" : line;
     }
 }

@@ -84,6 +84,9 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
 
     public async Task<ListDevicesResponse> ListDevices() => await Cluster.ListDevicesAsync(new(), Deadline);
 
+    public async Task<SetCordonResponse> SetCordon(SetCordonRequest request) =>
+        await Cluster.SetCordonAsync(request, Deadline);
+
     /// <summary>Stops a sweep or a trial with a checkpoint. Returns before it has stopped.</summary>
     /// <param name="id">Id of a sweep or a trial.</param>
     public async Task<Sweep> Stop(string id) => await Sweeps.StopAsync(new() { Id = id }, Deadline);

@@ -46,12 +46,33 @@ public sealed class CertsTests : IDisposable
     }
 
     [Fact]
-    public async Task The_line_of_a_token_names_the_team_of_its_owner()
+    public async Task Teams_and_limits_have_their_own_lines_and_change_without_a_new_token()
     {
         var file = Path.Combine(_folder, "tokens");
-        Assert.Equal(2, (await Divco.RunAsync("token", "bob", "--team", "Not a name", "--file", file)).Code);
-        Assert.Equal(0, (await Divco.RunAsync("token", "bob", "--team", "vision", "--file", file)).Code);
-        Assert.EndsWith(" team=vision", Assert.Single(File.ReadAllLines(file)), StringComparison.Ordinal);
+        var old = AccessToken.CreateLine("ann", AccessRole.Viewer, "hers");
+        File.WriteAllLines(file, ["# ours", $"{old} team=vision max-devices=200000"]);
+        var token = (await Run("bob", "--team", "vision", "--max-priority", "-1", "--max-devices", "8")).LastLine;
+        Assert.Equal("user bob team=vision max-devices=2", (await Run("bob", "--max-priority", "none", "--max-devices", "2")).LastLine);
+        Assert.Equal(0, (await Run("--team", "vision", "--max-devices", "32")).Code);
+        Assert.Equal(0, (await Run("ann", "--max-devices", "none")).Code);
+
+        Assert.Equal(2, (await Run("eve", "--team", "Not a name")).Code);
+        Assert.Equal(2, (await Run("eve", "--max-devices", "-1")).Code);
+        Assert.Equal(2, (await Run("bob", "--role", "operator", "--max-devices", "1")).Code);
+        Assert.Equal(2, (await Run("--max-devices", "1")).Code);
+        Assert.Equal(
+            [
+                "# ours",
+                old,
+                "user ann team=vision",
+                AccessToken.CreateLine("bob", AccessRole.Submitter, token),
+                "user bob team=vision max-devices=2",
+                "team vision max-devices=32",
+            ],
+            File.ReadAllLines(file)
+        );
+
+        Task<Divco> Run(params string[] words) => Divco.RunAsync(["token", .. words, "--file", file]);
     }
 
     [Fact]

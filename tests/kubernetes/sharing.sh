@@ -17,6 +17,7 @@ await_end() {
 
 install_groups() {
     follow "Create the Secrets" "s/namespace divco/namespace $team/"
+    divco token alice --max-priority 10 --file ~/divco-keys/tokens >/dev/null # the next section sends the file again
     follow "Add a user" 's/^divco token[^#]*/tokens[bob-lab]=$(&) /'
     follow "Choose the settings"
     cat >>values.yaml <<END

@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: "a trial is paused, because its checkpoints or metrics can't be written ({{ $value }} in total)"
           runbook: "Run divco why SWEEP to see the file and the error. Usually the results folder is read-only, over its quota or not mounted. Trials continue by themselves."
+      - alert: DivcoFolderHangs
+        expr: divco_folder_hanging > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the results folder hangs on the server at {{ $labels.instance }}"
+          runbook: "It has cordoned itself, and lifts that when the folder answers. If all servers say so, repair the file server. Otherwise check this machine's mount and network; if it's a control server, stop it."
 
       # Certificates. If one is valid for less than 120 days, it's probably renewed automatically, so it only counts in the last quarter of this time.
       - alert: DivcoCertificateExpires
@@ -116,6 +123,13 @@ groups:
         annotations:
           summary: "the server at {{ $labels.instance }} came back with fewer devices"
           runbook: "On the machine, run nvidia-smi and read the kernel's log; a GPU often returns after a reboot. If you took it away on purpose, the alert ends after a day."
+      - alert: DivcoCordoned
+        expr: sum by (namespace, divco_group) (divco_device_count{divco_state="cordoned"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "group {{ $labels.divco_group }} has cordoned devices ({{ $value }} in total)"
+          runbook: "Run divco devices to see why. Repair or free the GPU, or end an operator's cordon with divco cordon --lift NAME. During planned work, silence this alert."
 
       # Trials
       - alert: DivcoTrialStalled

@@ -40,10 +40,7 @@ internal static class DeviceCommands
             ("driver", device => device.Driver.Length > 0 ? $"CUDA {device.Driver}" : "-"),
             ("libtorch", device => device.Libtorch.Length > 0 ? device.Libtorch : "-")
         );
-        foreach (var device in devices.Where(device => device.QuarantineReason.Length > 0))
-        {
-            terminal.Out.WriteLine($"{device.Id} is quarantined, and will be tested again: {device.QuarantineReason}");
-        }
+        WriteCordons(answer.Cordons, terminal);
 
         if (devices.Select(device => device.HardwareClass).Except([""]).ToList() is { Count: > 1 } classes)
         {
@@ -65,6 +62,45 @@ internal static class DeviceCommands
 
         WriteQueue(answer, terminal);
         return ExitCode.Ok;
+    }
+
+    public static async Task CordonAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+    {
+        var request = new SetCordonRequest
+        {
+            Name = arguments.GetRequiredValue(Arguments.CordonName),
+            Reason = arguments.GetValue(Arguments.CordonReason) ?? "",
+            Lift = arguments.GetValue(Arguments.Lift),
+        };
+        using var connection = NearestServer.ConnectToAny(arguments, cancel);
+        var answer = await connection.SetCordon(request);
+        if (terminal.Json)
+        {
+            terminal.WriteJson(answer);
+            return;
+        }
+
+        WriteCordons(answer.Cordons, terminal);
+        if (answer.Cordons.Count == 0)
+        {
+            terminal.Out.WriteLine($"{request.Name} is in service");
+        }
+
+        if (!request.Lift && answer.TrialIds.Count > 0)
+        {
+            terminal.Out.WriteLine(
+                $"these trials leave at their next step, as divco devices shows: {string.Join(", ", answer.TrialIds)}"
+            );
+        }
+    }
+
+    private static void WriteCordons(IEnumerable<Cordon> cordons, Terminal terminal)
+    {
+        foreach (var cordon in cordons)
+        {
+            var end = cordon.ByOperator ? $"until 'divco cordon --lift {cordon.Name}'" : "until it works again";
+            terminal.Out.WriteLine($"{cordon.Name} is cordoned {end}: {cordon.Reason}");
+        }
     }
 
     private static void WriteQueue(ListDevicesResponse answer, Terminal terminal)
@@ -89,8 +125,9 @@ internal static class DeviceCommands
     private static string DescribeUse(Device device) =>
         device switch
         {
+            { TrialId.Length: > 0, CordonReason.Length: > 0 } => $"{device.TrialId} (cordoned)",
             { TrialId.Length: > 0 } => device.TrialId,
-            { QuarantineReason.Length: > 0 } => "quarantined",
+            { CordonReason.Length: > 0 } => "cordoned",
             _ => "free",
         };
 }

@@ -69,10 +69,10 @@ internal sealed class ForegroundSweep(
     private async Task StartAsync(ServerGroup servers)
     {
         using var connection = servers.Connect(cancel);
-        foreach (var device in (await connection.ListDevices()).Devices.Where(one => one.QuarantineReason.Length > 0))
+        foreach (var device in (await connection.ListDevices()).Devices.Where(one => one.CordonReason.Length > 0))
         {
             terminal.WriteInfo(
-                $"{device.Model} of {device.Silo} is quarantined, and will be tested again: {device.QuarantineReason}"
+                $"{device.Model} of {device.Silo} is cordoned until it works again: {device.CordonReason}"
             );
         }
 

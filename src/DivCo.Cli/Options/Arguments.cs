@@ -242,12 +242,12 @@ internal static class Arguments
     }.Must(host => Uri.CheckHostName(host) != UriHostNameType.Unknown, "must be a host name or an IP address");
 
     public static readonly Option<int> Days = Count("--days", "Days until the certificates expire", 3650, 365);
-    public static readonly Argument<string> TokenName = Checked(
-        "name",
-        "Name of the token's owner",
-        SweepId.IsValid,
-        $"not a valid name; use {SweepId.Allowed}"
-    );
+    public static readonly Argument<string?> TokenName = new("name")
+    {
+        Description = "Name of the user; without it, the limits are those of --team",
+        Arity = ArgumentArity.ZeroOrOne,
+        Validators = { result => CheckEach(result, SweepId.IsValid, $"not a valid name; use {SweepId.Allowed}") },
+    };
     public static readonly Option<AccessRole> Role = new Option<AccessRole>("--role")
     {
         Description = "viewer (read only), submitter (submit sweeps and change their own) or operator (everything)",
@@ -262,9 +262,31 @@ internal static class Arguments
     );
     public static readonly Option<string?> TokenTeam = new Option<string?>("--team")
     {
-        Description = "Team of the token's owner, which appears on sweeps and in metrics",
+        Description = "Team of the user, or none; its members share its limits, and it appears on sweeps and in metrics",
         HelpName = "team",
     }.Must(SweepId.IsValid, $"must be {SweepId.Allowed}");
+    public static readonly Option<string?> MaxPriority = Limit(
+        "--max-priority",
+        "Highest resources.priority of the user or the team, or none for the default: the team's, or else 0",
+        -1000,
+        1000
+    );
+    public static readonly Option<string?> MaxDevices = Limit(
+        "--max-devices",
+        "Most devices that the user or the team may use at a time, or none for no limit",
+        0,
+        1_000_000
+    );
+    public static readonly Argument<string> CordonName = new("name")
+    {
+        Description = "A server or a device, as divco devices prints it; in Kubernetes, a server has the name of its pod",
+    };
+    public static readonly Option<string?> CordonReason = new("--reason")
+    {
+        Description = "Why it's out of service, which every user can read",
+        HelpName = "text",
+    };
+    public static readonly Option<bool> Lift = new("--lift") { Description = "Put it back into service" };
     public static readonly Option<string> TokenFile = new("--file")
     {
         Description = "Token file of the servers, which contains only hashes",
@@ -343,6 +365,12 @@ internal static class Arguments
         });
         return option;
     }
+
+    private static Option<string?> Limit(string name, string description, int min, int max) =>
+        new Option<string?>(name) { Description = description, HelpName = "number" }.Must(
+            text => text == "none" || (int.TryParse(text, out var number) && number >= min && number <= max),
+            $"must be a whole number from {min} to {max}, or none"
+        );
 
     private static string ListSweepStates() => string.Join(", ", States.OfSweeps.Select(state => state.Describe()));
 

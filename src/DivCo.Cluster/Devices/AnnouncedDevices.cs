@@ -15,7 +15,7 @@ internal sealed class AnnouncedDevices(TimeProvider time)
     {
         foreach (var silo in leases.SelectMany(lease => lease.Devices).GroupBy(device => device.Silo))
         {
-            Announce(silo.Key, [.. silo]);
+            Announce(silo.Key, [.. silo.Select(device => device with { Cordon = null })]); // a lease's cordon may be lifted by now
         }
     }
 

@@ -95,7 +95,7 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
         foreach (var seat in Held)
         {
             var isOwn = Array.TrueForAll(seat.Slots, slot => slot.Taker is null || slot.Taker == this);
-            if (PauseReason is null && Seats.Count < workers && isOwn && !Seats.Contains(seat))
+            if (PauseReason is null && Seats.Count < workers && isOwn && !seat.IsStranded && !Seats.Contains(seat))
             {
                 Occupy(seat);
             }
@@ -146,6 +146,12 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
         {
             Preempt(quota.DescribeLimit());
         }
+    }
+
+    public void YieldToSweep()
+    {
+        Wait = DeviceWait.ForSweep(request);
+        Preempt($"limits.max_concurrent is {request.MaxConcurrent}");
     }
 
     public void Pause(string reason)

@@ -37,10 +37,10 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     /// <summary>Why the device's server can't train the built-in tasks, and what to do. Null if it can.</summary>
     public string? WithoutLibtorch { get; init; }
 
-    /// <summary>Why the device gets no trials now. Null if it's usable.</summary>
-    public string? QuarantineReason { get; init; }
+    /// <summary>Null if the device is usable. A silo only announces the device's own cordon, and the pool adds the others.</summary>
+    public Cordon? Cordon { get; init; }
 
-    /// <summary>True if the silo's process hasn't tested the device with success. It's then quarantined, and has no hardware class.</summary>
+    /// <summary>True if the silo's process hasn't tested the device with success. It's then cordoned, and has no hardware class.</summary>
     public bool IsUntested { get; init; }
 
     /// <summary>Memory of the GPU that other programs hold. 0 if they hold little or none.</summary>

@@ -46,7 +46,7 @@ internal sealed class DeviceFit
         && (!IsSuspect(device) || _sizesWithoutSuspects.GetValueOrDefault(GetPartition(device)) < Request.Min);
 
     private bool CanTrain(Device device) =>
-        device.QuarantineReason is null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device);
+        device.Cordon is null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device);
 
     private bool IsSuspect(Device device) => Request.Needs.Suspects.Contains(device.Id);
 
@@ -89,7 +89,7 @@ internal sealed class DeviceFit
         var own = Request.HardwareClass;
         var absent = _announced
             .Where(device =>
-                device.QuarantineReason is not null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device)
+                device.Cordon is not null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device)
             )
             .FirstOrDefault(device => device.IsUntested || own is null || GetClass(device) == own);
         var count = _sizes
@@ -124,7 +124,7 @@ internal sealed class DeviceFit
                 $"; {limit}",
             null when Request.Threads > 1 => $"; {ExplainThreads(Request.Threads)}",
             null => "",
-            _ => $"; {absent.Id} is quarantined: {absent.QuarantineReason}",
+            _ => $"; {absent.Cordon!.Name} is cordoned: {absent.Cordon.Reason}",
         };
 
     private string ExplainThreads(int threads)

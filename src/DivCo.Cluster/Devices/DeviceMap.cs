@@ -42,6 +42,15 @@ internal sealed class DeviceMap
             MarkNeeded(trial);
         }
 
+        // If a sweep's limit was lowered, its oldest trials train on.
+        foreach (var (index, trial) in holders.GroupBy(trial => trial.Request.Sweep).SelectMany(sweep => sweep.Index()))
+        {
+            if (index >= trial.Request.MaxConcurrent)
+            {
+                trial.YieldToSweep();
+            }
+        }
+
         return trials;
     }
 
@@ -209,7 +218,7 @@ internal sealed class DeviceMap
             Slot[] slots = [.. lease.ListHeld(device).Select(_slots.GetValueOrDefault).OfType<Slot>()];
             Array.ForEach(slots, slot => slot.Holder = trial);
 
-            // A trial may still save its state on a quarantined device. One that has restarted must suit it like a new one.
+            // A trial may still save its state on a cordoned device. One that has restarted must suit it like a new one.
             // An exclusive lease doesn't get it back, because other leases may still list devices of that server.
             if (
                 _slots.GetValueOrDefault(device.Id)?.Device is { } present
@@ -229,6 +238,12 @@ internal sealed class DeviceMap
         if (request.MustRunAlone && (isShort || trial.Held.SelectMany(trial.ListBlocked).Any(IsOfAnother)))
         {
             return $"it needs {DeviceWait.OwnServer}";
+        }
+
+        var cordons = trial.Held.SelectMany(seat => seat.Slots).Select(slot => slot.Device.Cordon);
+        if (cordons.MaxBy(cordon => cordon?.Cause) is { Cause: CordonCause.Operator } strongest)
+        {
+            return $"{strongest.Name} is cordoned: {strongest.Reason}";
         }
 
         if (!trial.Held.TrueForAll(seat => request.IsInGroups(seat.Device)))

@@ -68,15 +68,22 @@ internal sealed class DevicePool
     public void AnnounceQuotas(string server, Quota[] quotas)
     {
         _quotasByServer[server] = (quotas, _time.GetTimestamp());
-        var current = _quotasByServer
+        var announced = _quotasByServer
             .Values.Where(one => _time.GetElapsedTime(one.LastSeen) <= RenewalTimeout)
-            .SelectMany(one => one.Quotas)
-            .ToHashSet();
+            .SelectMany(one => one.Quotas);
+        var current = Quota.Replace(State.Quotas, announced);
         if (!current.SetEquals(State.Quotas))
         {
             State.Quotas = [.. current];
             NoteChange();
         }
+    }
+
+    /// <summary>Replaces the cordons of operators. The next turn stores them.</summary>
+    public void SetCordons(List<Cordon> cordons)
+    {
+        State.Cordons = cordons;
+        NoteChange();
     }
 
     /// <inheritdoc cref="IDevicePoolGrain.Shrink"/>

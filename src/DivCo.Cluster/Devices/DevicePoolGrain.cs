@@ -22,6 +22,7 @@ internal sealed class DevicePoolGrain(
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(1);
 
     private readonly AnnouncedDevices _announced = new(time);
+    private readonly HangingFolders _hangs = new(time);
     private readonly PoolGauges _gauges = new(ClusterTelemetry.Live, options.Settings.GroupSizes);
 
     private DevicePool _pool = null!;
@@ -45,11 +46,37 @@ internal sealed class DevicePoolGrain(
         return Task.CompletedTask;
     }
 
-    public Task Announce(string silo, IReadOnlyList<Device> devices)
+    public Task<Cordon[]> Announce(string silo, IReadOnlyList<Device> devices, bool folderHangs)
     {
+        _hangs.Report(silo, folderHangs, silos.Names);
         AdvanceTurnIf(_announced.Announce(silo, devices));
-        return Task.CompletedTask;
+        return Task.FromResult(
+            ListCordons(devices).Where(cordon => cordon.Overlaps(silo) || silos.Contains(cordon.Name)).ToArray()
+        );
     }
+
+    public async Task<string?> SetCordon(string name, string? reason)
+    {
+        var devices = ListDevices([]);
+        var (next, refusal) = CordonRules.Change([.. ListCordons(devices)], name, reason, [.. silos.Names], devices);
+        if (next is null)
+        {
+            return refusal;
+        }
+
+        var before = _pool.State.Cordons;
+        _pool.SetCordons(next);
+        await RunTurn(CancellationToken.None);
+        if (_obstacle is not null)
+        {
+            _pool.SetCordons(before);
+            return $"the device pool {_obstacle.Text}; try again later";
+        }
+
+        return null;
+    }
+
+    public Task<Cordon[]> ListCordons() => Task.FromResult(ListCordons(ListDevices([])).ToArray());
 
     public Task Close(string silo, IReadOnlyList<Device> devices)
     {
@@ -110,11 +137,19 @@ internal sealed class DevicePoolGrain(
 
     public Task<string> Version() => Task.FromResult(Product.Version);
 
+    /// <summary>Returns the cordons of operators, those of hanging folders, and the devices' own.</summary>
+    private IEnumerable<Cordon> ListCordons(IEnumerable<Device> devices) =>
+        _pool.State.Cordons.Concat(_hangs.Cordons).Concat(devices.Select(device => device.Cordon).OfType<Cordon>());
+
+    private List<Device> ListDevices() => ListDevices(_pool.State.Cordons.Concat(_hangs.Cordons));
+
     /// <summary>Returns the devices of living silos. The membership table reports a killed silo long before its announcement expires.</summary>
-    private List<Device> ListDevices()
+    /// <param name="cordons">The cordons to apply besides the devices' own.</param>
+    private List<Device> ListDevices(IEnumerable<Cordon> cordons)
     {
         var living = silos.Names.ToHashSet();
-        return [.. _announced.FindUsable(_pool.State).Where(device => living.Contains(device.Silo))];
+        var devices = _announced.FindUsable(_pool.State).Where(device => living.Contains(device.Silo));
+        return CordonRules.Apply(devices, cordons);
     }
 
     private void AdvanceTurnIf(bool hasNews)
@@ -129,7 +164,7 @@ internal sealed class DevicePoolGrain(
     private async Task RunTurn(CancellationToken cancellationToken)
     {
         CheckRenewals();
-        var devices = ListDevices();
+        var devices = ListDevices(_pool.State.Cordons.Concat(_hangs.Binding));
         var turn = _pool.Plan(devices);
         _rest = _period * ((devices.Count + turn.Assignments.Count) / LargePool);
         _obstacle = turn.MustBeStored ? await TryStore(turn) : null;
@@ -138,7 +173,7 @@ internal sealed class DevicePoolGrain(
             _pool.Publish(turn).ForEach(trial => GrainFactory.GetGrain<ILeaseHolder>(trial).Notify().Ignore());
         }
 
-        _gauges.Set(_pool.State, devices, turn.Assignments, _pool.ListQueue(PoolGauges.NamedWaiting).First);
+        _gauges.Set(_pool.State, CordonRules.Apply(devices, _hangs.Cordons), turn.Assignments, _pool.ListQueue(PoolGauges.NamedWaiting).First);
     }
 
     private void CheckRenewals()

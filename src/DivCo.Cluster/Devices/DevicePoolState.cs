@@ -3,7 +3,7 @@ using DivCo.Cluster.Options;
 namespace DivCo.Cluster.Devices;
 
 /// <summary>
-/// The stored state of the device pool: its leases and limits. Devices aren't stored, because silos repeat them.
+/// The stored state of the device pool: its leases, limits and cordons. Devices aren't stored, because silos repeat them.
 /// </summary>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)]
 public sealed record DevicePoolState
@@ -21,6 +21,9 @@ public sealed record DevicePoolState
 
     /// <summary>The last announced limits. They still hold while no server with a token file runs.</summary>
     public List<Quota> Quotas { get; set; } = [];
+
+    /// <summary>The cordons that operators have set. Servers repeat their own.</summary>
+    public List<Cordon> Cordons { get; set; } = [];
 
     internal DevicePoolState Copy() => this with { Leases = new(Leases) };
 

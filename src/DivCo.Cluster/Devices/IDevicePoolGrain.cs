@@ -9,7 +9,17 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     /// <summary>
     /// Announces a silo's devices. The announcement expires unless the silo repeats it within <see cref="DevicePool.RenewalTimeout"/>.
     /// </summary>
-    Task Announce(string silo, IReadOnlyList<Device> devices);
+    /// <param name="folderHangs">True if the silo's results folder doesn't answer.</param>
+    /// <returns>The cordons of all running servers, and of this silo's devices.</returns>
+    Task<Cordon[]> Announce(string silo, IReadOnlyList<Device> devices, bool folderHangs);
+
+    /// <summary>Sets or lifts an operator's cordon, and stores that. Returns the reason for a refusal, or null.</summary>
+    /// <param name="name">A server's name, or a device's id.</param>
+    /// <param name="reason">Null to lift the cordon.</param>
+    Task<string?> SetCordon(string name, string? reason);
+
+    /// <summary>Returns all cordons, including those that operators have set on servers that are gone.</summary>
+    Task<Cordon[]> ListCordons();
 
     /// <summary>Stops leasing these devices, because their silo has begun to shut down. Leases that have them keep them.</summary>
     [OneWay]
@@ -35,7 +45,7 @@ public interface IDevicePoolGrain : IGrainWithIntegerKey
     /// <param name="keepsPlace">True if the trial waits for other devices. Otherwise, its request ends too.</param>
     Task Release(string trialId, long token, bool keepsPlace);
 
-    /// <summary>Returns all devices, including those that are quarantined.</summary>
+    /// <summary>Returns all devices, including those that are cordoned.</summary>
     Task<IReadOnlyList<DeviceUse>> List();
 
     /// <summary>Returns at most so many of the trials that wait for devices.</summary>

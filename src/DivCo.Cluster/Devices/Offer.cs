@@ -31,6 +31,9 @@ internal sealed record Seat(Slot[] Slots, Cost Cost = default)
 
     public ServerSlots Server => Slots[0].Server;
 
+    /// <summary>True if the worker can't save its state, because the results folder hangs. It must hand the state to another seat.</summary>
+    public bool IsStranded => Device.Cordon?.Cause == CordonCause.Folder;
+
     public Contender? FindTaker() => Array.Find(Slots, slot => slot.Taker is not null)?.Taker;
 }
 

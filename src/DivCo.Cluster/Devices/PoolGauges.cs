@@ -28,7 +28,8 @@ internal sealed class PoolGauges(LiveGauges live, string? groupSizes = null)
         _heldBack.Set(waiting.Count - eligible);
 
         var devices = announced.CountBy(device => device.Group).ToDictionary();
-        var unleased = state.FindFree(announced).ToLookup(device => device.Group);
+        var free = state.FindFree(announced).Where(device => device.Cordon is null).ToLookup(device => device.Group);
+        var cordoned = announced.Where(device => device.Cordon is not null).ToLookup(device => device.Group);
         var demand = new WorkerGroups(announced, groupSizes).CountDemand(assignments, state.Quotas);
         foreach (var group in demand.Keys.Except(_groups.Keys).ToList())
         {
@@ -37,10 +38,13 @@ internal sealed class PoolGauges(LiveGauges live, string? groupSizes = null)
 
         foreach (var (group, gauges) in _groups)
         {
-            gauges.Free.Set(unleased[group].Count(device => device.QuarantineReason is null));
-            gauges.Quarantined.Set(unleased[group].Count(device => device.QuarantineReason is not null));
-            gauges.Leased.Set(devices.GetValueOrDefault(group) - unleased[group].Count());
-            gauges.Wanted.Set(demand.GetValueOrDefault(group)); // autoscalers read this metric
+            gauges.Free.Set(free[group].Count());
+            gauges.Cordoned.Set(cordoned[group].Count());
+            gauges.Leased.Set(devices.GetValueOrDefault(group) - free[group].Count() - cordoned[group].Count());
+
+            // Autoscalers read this metric. They count all running servers, so they must replace the cordoned devices.
+            var wanted = demand.GetValueOrDefault(group);
+            gauges.Wanted.Set(wanted == 0 ? 0 : wanted + cordoned[group].Count());
         }
 
         live.Set(Source, ListLeases(state.Copy(), announced).Concat(firstWaiting.SelectMany(ListValues)));
@@ -82,7 +86,7 @@ internal sealed class PoolGauges(LiveGauges live, string? groupSizes = null)
     {
         public GrainGauge Free { get; } = CreateDeviceGauge(group, "free");
 
-        public GrainGauge Quarantined { get; } = CreateDeviceGauge(group, "quarantined");
+        public GrainGauge Cordoned { get; } = CreateDeviceGauge(group, "cordoned");
 
         public GrainGauge Leased { get; } = CreateDeviceGauge(group, "leased");
 

@@ -91,7 +91,7 @@ internal sealed class QuotaLedger
         {
             _behind.Add(holder);
             _devicesBehind += holder.Request.LeastDevices;
-            Leased += holder.Held.Count * holder.Request.Threads;
+            Leased += holder.Held.Count(seat => !seat.IsStranded) * holder.Request.Threads;
         }
 
         public void Pass(Contender trial) => _devicesBehind -= _behind.Remove(trial) ? trial.Request.LeastDevices : 0;

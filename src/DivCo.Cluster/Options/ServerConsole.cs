@@ -26,6 +26,9 @@ internal static class ServerConsole
         // exception.
         logging.AddFilter("Polly", LogLevel.None);
 
+        // Each probe of a cordoned server would log a warning.
+        logging.AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.Error);
+
         return logging;
     }
 

@@ -6,8 +6,8 @@ using DivCo.Protocol;
 namespace DivCo.Cluster.Options;
 
 /// <summary>
-/// The file of valid tokens, stored as hashes. A line has a name, a role, a hash and optionally an expiry time, a team and limits.
-/// A line such as <c>team vision max-devices=32</c> limits a team.
+/// The file of valid tokens, stored as hashes. A token's line has a name, a role, a hash and optionally an expiry time.
+/// Limits have lines of their own, which outlive the tokens: <c>user bob team=vision max-devices=8</c>, or <c>team vision max-devices=32</c>.
 /// Empty lines and lines starting with # are ignored.
 /// </summary>
 internal sealed class TokenFile(
@@ -16,7 +16,9 @@ internal sealed class TokenFile(
     IReadOnlyList<(byte[] Hash, TokenHolder Holder)> known
 )
 {
-    private const string LimitExamples = "max-priority=0 or max-devices=8, each once";
+    /// <summary>The first words of the lines with limits.</summary>
+    public const string User = "user",
+        Team = "team";
 
     public string Name => name;
 
@@ -28,45 +30,43 @@ internal sealed class TokenFile(
 
     public bool HasErrors { get; private init; }
 
+    /// <summary>Names the users whose team or limits are on their token's line, as earlier builds had them. Null if there are none.</summary>
+    public string? Warning { get; private init; }
+
+    public static string[] Split(string line) =>
+        line.Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+
+    /// <summary>Returns true for the line of a user or a team. The hash tells it from that of a token with the name user or team.</summary>
+    public static bool HasLimits(string[] words) => words is [User or Team, _, ..] && !words.Any(AccessToken.IsHash);
+
+    /// <summary>Returns the words of a token's line that belong on its user's line.</summary>
+    public static string[] ListMisplaced(string[] words) =>
+        words is [[not '#', ..], _, var hash, .. var options] && AccessToken.IsHash(hash)
+            ? Array.FindAll(options, option => option.Split('=')[0] is Team or "max-priority" or "max-devices")
+            : [];
+
     /// <returns>The tokens of the valid lines, and the errors of the other lines.</returns>
     public static (TokenFile Tokens, IReadOnlyList<string> Errors) Parse(string name, IReadOnlyList<string> lines)
     {
         List<string> errors = [];
         List<(byte[] Hash, TokenHolder Holder)> tokens = [];
-        HashSet<string> names = [],
-            inDoubt = [];
-        Dictionary<string, Quota?> teams = [];
+        HashSet<string> names = [];
+        HashSet<(string Kind, string? Name)> inDoubt = [];
+        Dictionary<(string Kind, string Name), Limits> limits = [];
+        List<string> misplaced = [];
         foreach (var (number, line) in lines.Index())
         {
-            var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+            var words = Split(line);
             if (words.Length == 0 || words[0][0] == '#')
             {
                 continue;
             }
 
-            if (words is ["team", var team, .. var limits] && !limits.Any(AccessToken.IsHash))
+            var fault = HasLimits(words) ? AddLimits(words[0], words[1], words[2..]) : AddToken(words);
+            if (fault is not null)
             {
-                teams[team] = teams.ContainsKey(team)
-                    ? null
-                    : limits.Aggregate((Quota?)new($"team {team}", NameList.Empty), AddLimit);
-                if (teams[team] is null)
-                {
-                    errors.Add($"{name}, line {number + 1}: expected one line for team {team}, with {LimitExamples}");
-                }
-
-                continue;
+                errors.Add($"{name}, line {number + 1}: {fault}; run 'divco token' to write a valid line");
             }
-
-            var (holder, fault) = ParseLine(words);
-            if (names.Add(words[0]) && holder is not null)
-            {
-                tokens.Add((Encoding.ASCII.GetBytes(words[2]), holder));
-                continue;
-            }
-
-            inDoubt.Add(words[0]);
-            fault ??= $"{words[0]} already has a line";
-            errors.Add($"{name}, line {number + 1}: {fault}; run 'divco token' to write a valid line");
         }
 
         if (tokens.Count == 0 && errors.Count == 0)
@@ -75,47 +75,78 @@ internal sealed class TokenFile(
         }
 
         // A second line for a name may be meant to replace the first one, with a lower role or another token.
-        tokens.RemoveAll(token => inDoubt.Contains(token.Holder.Name));
-        tokens.RemoveAll(token => teams.TryGetValue(token.Holder.Team ?? "", out var quota) && quota is null);
-        var quotas = ListQuotas(tokens.ConvertAll(token => token.Holder), teams);
-        return (new TokenFile(name, lines, tokens) { Quotas = quotas, HasErrors = errors.Count > 0 }, errors);
-    }
-
-    private static List<Quota> ListQuotas(List<TokenHolder> holders, Dictionary<string, Quota?> teams)
-    {
-        var ofTeams =
-            from members in holders.GroupBy(holder => holder.Team ?? "", holder => holder.OwnerName)
-            let quota = teams.GetValueOrDefault(members.Key)
-            where quota is not null
-            select quota with
-            {
-                Users = new([.. members]),
-            };
-        return [.. holders.Select(holder => holder.Quota).OfType<Quota>(), .. ofTeams];
-    }
-
-    /// <summary>Returns null if the word is no valid limit, or repeats one.</summary>
-    private static Quota? AddLimit(Quota? quota, string word) =>
-        (quota, word.Split('=')) switch
+        tokens = tokens.ConvertAll(token => (token.Hash, token.Holder with { Team = limits[(User, token.Holder.Name)].Team }));
+        tokens.RemoveAll(token => inDoubt.Contains((User, token.Holder.Name)) || inDoubt.Contains((Team, token.Holder.Team)));
+        var file = new TokenFile(name, lines, tokens)
         {
-            ({ MaxPriority: null }, ["max-priority", var text]) when int.TryParse(text, out var priority) => quota with
-            {
-                MaxPriority = priority,
-            },
-            ({ MaxDevices: null }, ["max-devices", var text])
-                when int.TryParse(text, out var devices) && devices >= 0 => quota with
-            {
-                MaxDevices = devices,
-            },
-            _ => null,
+            Quotas = [.. ListQuotas(limits)],
+            HasErrors = errors.Count > 0,
+            Warning = misplaced is [var first, ..]
+                ? $"the token file has the team or the limits of {string.Join(", ", misplaced)} on a token's line, so a new token would lose them; "
+                    + $"move them to a line such as 'user {first} team=vision max-devices=8'; 'divco token' does that whenever it writes the file"
+                : null,
         };
+        return (file, errors);
+
+        string? AddToken(string[] words)
+        {
+            var user = words[0];
+            var moved = ListMisplaced(words);
+            var (holder, fault) = ParseLine(Array.FindAll(words, word => !moved.Contains(word)));
+            if (!names.Add(user) || holder is null)
+            {
+                inDoubt.Add((User, user));
+                return fault ?? $"{user} already has a token";
+            }
+
+            tokens.Add((Encoding.ASCII.GetBytes(words[2]), holder));
+            misplaced.AddRange(moved is [] ? [] : [user]);
+            return AddLimits(User, user, moved);
+        }
+
+        string? AddLimits(string kind, string owner, string[] options)
+        {
+            limits.TryAdd((kind, owner), new Limits());
+            foreach (var option in options)
+            {
+                if (limits[(kind, owner)].Add(option, mayHaveTeam: kind == User) is not { } next)
+                {
+                    inDoubt.Add((kind, owner));
+                    var word = option.Contains('=', StringComparison.Ordinal) ? $"'{option}'" : "a word"; // it may be a token
+                    return $"{word} is not a new limit of {kind} {owner}; expected max-priority=1, max-devices=8 or a user's team=vision, each once";
+                }
+
+                limits[(kind, owner)] = next;
+            }
+
+            return null;
+        }
+    }
+
+    private static IEnumerable<Quota> ListQuotas(Dictionary<(string Kind, string Name), Limits> limits)
+    {
+        var users = limits.Where(entry => entry.Key.Kind == User).ToList();
+        foreach (var ((_, user), own) in users)
+        {
+            // Priorities above 0 need a permission, which the team may have instead.
+            var ofTeam = limits.GetValueOrDefault((Team, own.Team ?? ""))?.MaxPriority;
+            var quota = own.ToQuota(user, [user]);
+            yield return own.MaxPriority is null && ofTeam is null ? quota with { MaxPriority = 0 } : quota;
+        }
+
+        foreach (var ((_, team), shared) in limits.Where(entry => entry.Key.Kind == Team))
+        {
+            var members = users.Where(user => user.Value.Team == team).Select(user => user.Key.Name);
+            yield return shared.ToQuota($"team {team}", members);
+        }
+    }
 
     /// <returns>The holder of a valid line, or else the error.</returns>
     private static (TokenHolder? Holder, string? Fault) ParseLine(string[] words)
     {
         if (words is not [var name, var word, var hash, .. var options])
         {
-            return (null, "expected a name, a role, a hash and optionally until=<time> and team=<name>");
+            return (null, "expected a name, a role, a hash and optionally until=<time>");
         }
 
         if (AccessToken.ParseRole(word) is not { } role)
@@ -131,32 +162,10 @@ internal sealed class TokenFile(
             );
         }
 
-        var holder = new TokenHolder(name, role);
-        foreach (var option in options)
-        {
-            holder = option.Split('=') switch
-            {
-                ["until", var text] when holder.Until is null && ParseTime(text) is { } time => holder with
-                {
-                    Until = time,
-                },
-                ["team", var team] when holder.Team is null && SweepId.IsValid(team) => holder with { Team = team },
-                _ when AddLimit(holder.Quota ?? new(name, new([holder.OwnerName])), option) is { } quota => holder with
-                {
-                    Quota = quota,
-                },
-                _ => null,
-            };
-            if (holder is null)
-            {
-                return (
-                    null,
-                    $"'{option}' is not an expiry time, a team or a limit; write until=2027-01-31T00:00:00Z, team=vision, {LimitExamples}"
-                );
-            }
-        }
-
-        return (holder, null);
+        var until = options is [var only] && only.Split('=') is ["until", var text] ? ParseTime(text) : null;
+        return options is [_, ..] && until is null
+            ? (null, $"'{options[^1]}' is not the token's only expiry time; expected until=2027-01-31T00:00:00Z")
+            : (new TokenHolder(name, role, until), null);
     }
 
     private static DateTimeOffset? ParseTime(string text) =>
@@ -177,5 +186,25 @@ internal sealed class TokenFile(
         }
 
         return found;
+    }
+
+    private sealed record Limits(string? Team = null, int? MaxPriority = null, int? MaxDevices = null)
+    {
+        /// <summary>Returns null if the word is no valid limit, or repeats one.</summary>
+        public Limits? Add(string word, bool mayHaveTeam)
+        {
+            var sides = word.Split('=');
+            int? number = int.TryParse(sides[^1], out var parsed) ? parsed : null;
+            return sides switch
+            {
+                ["team", var team] when mayHaveTeam && Team is null && SweepId.IsValid(team) => this with { Team = team },
+                ["max-priority", _] when MaxPriority is null && number is not null => this with { MaxPriority = number },
+                ["max-devices", _] when MaxDevices is null && number >= 0 => this with { MaxDevices = number },
+                _ => null,
+            };
+        }
+
+        public Quota ToQuota(string title, IEnumerable<string> users) =>
+            new(title, new([.. users.Select(TokenHolder.ToOwnerName)])) { MaxPriority = MaxPriority, MaxDevices = MaxDevices };
     }
 }

@@ -11,9 +11,8 @@ internal sealed record TokenHolder(string Name, AccessRole Role, DateTimeOffset?
     public const string Local = "local",
         Anyone = "anyone";
 
-    /// <summary>The holder's own limits. Null if there are none.</summary>
-    public Quota? Quota { get; init; }
-
     /// <summary>The name under which the holder owns sweeps. It never equals that of a caller without a token.</summary>
-    public string OwnerName => Name is Local or Anyone ? $"{Name} (token)" : Name;
+    public string OwnerName => ToOwnerName(Name);
+
+    public static string ToOwnerName(string user) => user is Local or Anyone ? $"{user} (token)" : user;
 }

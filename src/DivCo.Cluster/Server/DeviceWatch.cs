@@ -3,13 +3,13 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
 
 namespace DivCo.Cluster.Server;
 
-/// <summary>A service that watches this server's workers for hangs, and tests its GPUs again while they are quarantined.</summary>
+/// <summary>A service that watches this server's workers for hangs, and tests its GPUs again while they are cordoned.</summary>
 internal sealed class DeviceWatch(
     LocalDevices devices,
+    ResultsWatch results,
     ServerOptions options,
     ServerRestart restart,
     IHostApplicationLifetime lifetime,
@@ -29,7 +29,6 @@ internal sealed class DeviceWatch(
 
         using var timer = new PeriodicTimer(_watchPeriod, time);
         var last = time.GetTimestamp();
-        var probe = Task.CompletedTask;
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             var elapsed = time.GetElapsedTime(last);
@@ -37,18 +36,13 @@ internal sealed class DeviceWatch(
             foreach (var session in devices.Sessions)
             {
                 // A worker that waits for the file system can't stop either, but its device is fine, and a restart wouldn't help.
-                var isExcused = session.IsStalled && !probe.IsCompleted;
+                var isExcused = session.IsStalled && results.IsLate;
                 session.Watch(options.Patience, isExcused ? TimeSpan.Zero : elapsed);
             }
 
             foreach (var device in devices.Members.Where(member => member.Gpu is null))
             {
                 device.RestartIfRetired(TestInChild);
-            }
-
-            if (probe.IsCompleted && devices.Sessions.Any(session => session.IsStalled))
-            {
-                probe = FolderProbe.WaitForAnswerAsync(options.Results);
             }
         }
     }

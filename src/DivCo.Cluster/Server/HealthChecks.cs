@@ -1,4 +1,5 @@
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -28,6 +29,32 @@ internal sealed class SiloHealth(
             _ => $"this silo hasn't reached the cluster's device pool for {timeout.TotalSeconds} s",
         };
         return Task.FromResult(problem is null ? HealthCheckResult.Healthy() : HealthCheckResult.Unhealthy(problem));
+    }
+}
+
+/// <summary>
+/// Degraded while the server or one of its devices is cordoned. That answer still counts as ready, so a cordon never blocks an upgrade, the drain
+/// of a node, or the API that lifts it. Only a hanging folder makes a server without the API unhealthy. The answer needs no login, so it has no reasons.
+/// </summary>
+internal sealed class CordonHealth(DeviceAnnouncer announcer, ResultsWatch results, ServerOptions options) : IHealthCheck
+{
+    public const string Name = "cordon";
+
+    public Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default
+    )
+    {
+        if (results.Hangs)
+        {
+            var status = options.Role == ServerRole.Silo ? HealthStatus.Unhealthy : HealthStatus.Degraded;
+            return Task.FromResult(new HealthCheckResult(status, "this server is cordoned while its results folder hangs"));
+        }
+
+        var names = string.Join(", ", announcer.Cordons.Select(cordon => cordon.Name).Distinct());
+        return Task.FromResult(
+            names == "" ? HealthCheckResult.Healthy() : HealthCheckResult.Degraded($"cordoned: {names}; divco devices shows why")
+        );
     }
 }
 
@@ -115,7 +142,9 @@ internal sealed class ReadinessPublisher(
 
     public Task PublishAsync(HealthReport report, CancellationToken cancellationToken)
     {
-        var reason = HealthText.FindReason(report, ServerEndpoints.Ready);
+        // Cordons have their own metrics and alerts.
+        var others = report.Entries.Where(entry => entry.Key != CordonHealth.Name).ToDictionary();
+        var reason = HealthText.FindReason(new HealthReport(others, report.TotalDuration), ServerEndpoints.Ready);
         ClusterTelemetry.SetReady(reason is null);
         if (reason != _reason && startup.IsUp && !lifetime.ApplicationStopping.IsCancellationRequested)
         {

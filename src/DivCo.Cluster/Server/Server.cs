@@ -400,6 +400,8 @@ internal static class Server
                 )
         );
         builder.Services.AddSingleton<ActiveSilos>();
+        builder.Services.AddSingleton<ResultsWatch>();
+        builder.Services.AddHostedService(services => services.GetRequiredService<ResultsWatch>());
         builder.Services.AddSingleton<DeviceAnnouncer>();
         builder.Services.AddHostedService(services => services.GetRequiredService<DeviceAnnouncer>());
         builder.Services.AddHostedService<DrainOnShutdown>();
@@ -419,7 +421,8 @@ internal static class Server
             builder.Services.AddHostedService<IdleWatch>();
         }
 
-        builder.Services.AddHealth().AddCheck<SiloHealth>("member", tags: [ServerEndpoints.Ready]);
+        builder.Services.AddHealth().AddCheck<SiloHealth>("member", tags: [ServerEndpoints.Ready])
+            .AddCheck<CordonHealth>(CordonHealth.Name, tags: [ServerEndpoints.Ready]);
     }
 
     /// <summary>

@@ -1,18 +1,21 @@
 using System.Diagnostics.Metrics;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
+using DivCo.Cluster.Trials;
 using DivCo.Collectives.Exchange;
 
 namespace DivCo.Cluster.Server;
 
 /// <summary>Metrics of the resources that this server needs: devices, disk space, valid certificates and Redis. Runs only if metrics are exported.</summary>
 /// <param name="redis">Null without Redis, and in a gateway, which doesn't write to Redis.</param>
+/// <param name="results">Null in a gateway.</param>
 internal sealed class ServerMetrics(
     ServerOptions options,
     CertificatesInUse certificates,
     TimeProvider time,
     RedisHealth? redis = null,
-    RedisConnection? redisConnection = null
+    RedisConnection? redisConnection = null,
+    ResultsWatch? results = null
 ) : BackgroundService
 {
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(10);
@@ -71,6 +74,12 @@ internal sealed class ServerMetrics(
             () => options.Devices.Count,
             "{device}",
             "Devices that this server has found"
+        );
+        _meter.CreateObservableGauge(
+            "divco.folder.hanging",
+            () => results?.Hangs == true ? 1 : 0,
+            null,
+            "1 if the server has cordoned itself, because its results folder hangs; 0 if not"
         );
         _meter.CreateObservableGauge(
             "divco.disk.free",

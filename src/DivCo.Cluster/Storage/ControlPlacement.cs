@@ -7,7 +7,7 @@ namespace DivCo.Cluster.Storage;
 
 /// <summary>
 /// Places a grain on a control silo if the cluster has one: a silo without devices, or the leader of a job. The grain then doesn't have
-/// to move when a GPU node is drained.
+/// to move when a GPU node is drained. Cordoned silos come last.
 /// </summary>
 [AttributeUsage(AttributeTargets.Class)]
 internal sealed class ControlPlacementAttribute() : PlacementFilterAttribute(new ControlPlacement());
@@ -23,16 +23,17 @@ internal sealed class ControlPlacement() : PlacementFilterStrategy(order: 0)
         silo.UseSiloMetadata(
             new Dictionary<string, string> { [Role] = isControl ? "control" : "worker", [Build] = Product.Build }
         );
+        silo.Services.AddSingleton<CordonedSilos>();
         silo.Services.AddPlacementFilter<ControlPlacement, ControlPlacementDirector>(ServiceLifetime.Singleton);
         silo.AddIncomingGrainCallFilter<ReturnToControl>();
     }
 
-    /// <summary>Returns the control silos among the given silos, or all given silos if none is a control silo.</summary>
-    public static IReadOnlyList<SiloAddress> Prefer(IEnumerable<SiloAddress> silos, Func<SiloAddress, bool> isControl)
+    /// <summary>Returns the silos that have a property, or all given silos if none has it.</summary>
+    public static IReadOnlyList<SiloAddress> Prefer(IEnumerable<SiloAddress> silos, Func<SiloAddress, bool> isPreferred)
     {
         List<SiloAddress> all = [.. silos];
-        var control = all.FindAll(silo => isControl(silo));
-        return control.Count > 0 ? control : all;
+        var preferred = all.FindAll(silo => isPreferred(silo));
+        return preferred.Count > 0 ? preferred : all;
     }
 
     /// <summary>Returns whether a silo is a control silo. False until the silo has sent its metadata.</summary>
@@ -45,6 +46,7 @@ internal sealed class ControlPlacement() : PlacementFilterStrategy(order: 0)
 internal sealed class ControlPlacementDirector(
     ISiloMetadataCache metadata,
     ILocalSiloDetails local,
+    CordonedSilos cordoned,
     ClusteringOptions options
 ) : IPlacementFilterDirector
 {
@@ -52,7 +54,7 @@ internal sealed class ControlPlacementDirector(
         PlacementFilterStrategy filterStrategy,
         PlacementTarget target,
         IEnumerable<SiloAddress> silos
-    ) => options.NeedsControl ? silos.Where(IsControl) : ControlPlacement.Prefer(silos, IsControl);
+    ) => options.NeedsControl ? silos.Where(IsControl) : ControlPlacement.Prefer(ControlPlacement.Prefer(silos, cordoned.IsInService), IsControl);
 
     private bool IsControl(SiloAddress silo) =>
         silo.Equals(local.SiloAddress) ? options.IsControl : ControlPlacement.IsControl(metadata.GetSiloMetadata(silo));
@@ -65,6 +67,7 @@ internal sealed class ControlPlacementDirector(
 internal sealed class ReturnToControl(
     ISiloMetadataCache metadata,
     IClusterMembershipService membership,
+    CordonedSilos cordoned,
     ILocalSiloDetails local
 ) : IIncomingGrainCallFilter
 {
@@ -76,7 +79,7 @@ internal sealed class ReturnToControl(
             && Attribute.IsDefined(grain.GetType(), typeof(ControlPlacementAttribute))
             && !IsControl(local.SiloAddress)
             && membership.CurrentSnapshot.Members.Values.Any(member =>
-                member.Status == SiloStatus.Active && IsControl(member.SiloAddress)
+                member.Status == SiloStatus.Active && IsControl(member.SiloAddress) && cordoned.IsInService(member.SiloAddress)
             )
         )
         {

@@ -17,4 +17,7 @@ internal interface IJournal
 
     /// <summary>Removes the batches with numbers below <paramref name="before"/>, which must not be above the newest batch.</summary>
     Task Trim(string name, long before);
+
+    /// <summary>Removes a whole journal. A new one with its name begins with batch 1 again.</summary>
+    Task Delete(string name);
 }

@@ -451,19 +451,52 @@ internal sealed class CoordinatorGrain(
         }
     }
 
-    /// <summary>Deletes the sweep's results and its record. The results go first, so that a full disk has room for the record.</summary>
+    /// <summary>Deletes the sweep's results and all its records. The results go first, so that a full disk has room for the record.</summary>
     /// <returns>The files in the sweep's folder that divco didn't write. They stay.</returns>
     private async Task<IReadOnlyList<string>> DeleteResults()
     {
         var folder = Folder;
         await Task.Run(folder.BeginDeletion);
+        await DeleteTrialRecords();
         if (State.Spec is not null)
         {
             await Write(new CoordinatorState { Phase = SweepPhase.Stopped, IsDeleted = true });
-            await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Remove(Id);
         }
 
+        await _timer.Stop();
+        await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Remove(Id);
+        await _record.DeleteJournal();
         return await Task.Run(folder.EndDeletion);
+    }
+
+    private async Task DeleteTrialRecords()
+    {
+        const int Together = 32;
+        foreach (var trials in Enumerable.Range(0, _record.StoredTrials).Chunk(Together))
+        {
+            await Task.WhenAll(trials.Select(DeleteTrialRecord));
+        }
+
+        // An earlier sweep with this id may have had more trials.
+        var further = _record.StoredTrials;
+        while (await DeleteTrialRecord(further))
+        {
+            further++;
+        }
+    }
+
+    /// <summary>Returns true if the trial had a record. A damaged one stays, because it must not prevent the deletion.</summary>
+    private async Task<bool> DeleteTrialRecord(int index)
+    {
+        try
+        {
+            return await _reader.GetTrialGrain(index).DeleteRecord();
+        }
+        catch (Exception e) when (e is not TimeoutException && Obstacle.FromException(e) is null)
+        {
+            log.LogWarning("{Sweep}: can't delete the record of trial {Index}: {Message}", Id, index, e.Message);
+            return false;
+        }
     }
 
     /// <summary>Updates those of the trials that are deleted according to the sweep's folder, but not according to its record.</summary>

@@ -27,7 +27,7 @@ public sealed record CoordinatorState
     /// <summary>Team of the user who submitted the sweep, from the user's token. Null if the token has no team.</summary>
     public string? Team { get; init; }
 
-    /// <summary>Null if no operator has changed another user's sweep.</summary>
+    /// <summary>Null if no operator has stopped anything in another user's sweep.</summary>
     public OperatorHold? Hold { get; init; }
 
     public SweepPhase Phase { get; init; } = SweepPhase.Running;

@@ -51,7 +51,7 @@ internal static class SubmissionRules
             return $"its trials don't fit {conflict}";
         }
 
-        return submission.Requester.IsOperator ? null : found.Hold?.FindSuccessorRefusal(submission.Spec);
+        return submission.Requester.IsOperator ? null : found.Hold?.FindSuccessorRefusal();
     }
 
     /// <summary>Returns the first record of a sweep that this cluster doesn't know, or the reason for refusing it.</summary>

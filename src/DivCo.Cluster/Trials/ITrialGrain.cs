@@ -22,4 +22,7 @@ public interface ITrialGrain : ITrialReports
     /// <summary>Lists the events of the trial, oldest first. Empty if they belong to a sweep with another identity.</summary>
     [AlwaysInterleave]
     Task<IReadOnlyList<TrialEvent>> Events(string? identity);
+
+    /// <summary>Deletes the trial's record, unless its sweep still has its folder. Returns true if it has deleted one.</summary>
+    Task<bool> DeleteRecord();
 }

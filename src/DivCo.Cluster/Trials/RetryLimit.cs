@@ -137,7 +137,7 @@ internal static class RetryLimit
 
         // Busy GPUs count too, because the trial can wait for them. CPU devices share their memory.
         var gpus = view.Announced.Count(device =>
-            device is { SiloCores: 0, QuarantineReason: null }
+            device is { SiloCores: 0, Cordon: null }
             && device.GetPartition(lease.Request.Runtime) == lease.Devices[0].GetPartition(lease.Request.Runtime)
             && !state.GetNeeds().IsUnfit(device)
         );

@@ -86,6 +86,14 @@ internal static class ServerChoice
             return new(Choose(state, switched), "");
         }
 
+        var fit = servers.Findings.Where(finding => finding.Fitness.Lack is null).Select(finding => finding.Process);
+        var cordons = view.Announced.Where(device => fit.Contains(device.GetProcess())).Select(device => device.Cordon);
+        if (cordons.FirstOrDefault(cordon => cordon?.Cause > CordonCause.Device) is { } closed)
+        {
+            var waitsFor = $"waiting for {closed.Name}, because the others can't train it; it's cordoned: {closed.Reason}";
+            return new(state, waitsFor) { IsWaiting = true, HasProblem = true };
+        }
+
         var awaited = servers.Findings.FirstOrDefault(finding => finding.Fitness.Lack is null && IsAway(finding, view));
         var since = servers.MissedSince ?? view.Now;
         if (awaited is not null && view.Now - since < Patience)
@@ -114,7 +122,7 @@ internal static class ServerChoice
     private static bool IsAway(ServerFinding finding, TrialView view)
     {
         var devices = view.Announced.Where(device => device.GetProcess() == finding.Process).ToList();
-        return devices.Count == 0 || devices.Exists(device => device.QuarantineReason is not null);
+        return devices.Count == 0 || devices.Exists(device => device.Cordon is not null);
     }
 
     private static string ExplainFailure(TrialState state)

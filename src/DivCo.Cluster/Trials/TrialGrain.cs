@@ -98,6 +98,24 @@ internal sealed class TrialGrain(
     public Task<IReadOnlyList<TrialEvent>> Events(string? identity) =>
         Task.FromResult(State.Order?.Identity == identity ? State.Events : []);
 
+    public async Task<bool> DeleteRecord()
+    {
+        var exists = record.RecordExists;
+        if (exists && State.Order?.Identity is not null && (await _environment.CheckFolder()).IsOwn)
+        {
+            return false; // an outdated coordinator must not delete the trial of a new sweep
+        }
+
+        if (exists)
+        {
+            await Detach("its sweep was deleted");
+            await record.ClearStateAsync();
+        }
+
+        DeactivateOnIdle();
+        return exists;
+    }
+
     public async Task<Obstacle?> Report(uint epoch, (int Step, Dictionary<string, double> Metrics)[] losses)
     {
         CountTime();

@@ -33,7 +33,8 @@ internal static class TrialGrowth
         var kept = state.Quorum.Members.Count(member => !view.Surplus.Contains(member.Id));
         if (kept < members)
         {
-            return Explain(growth, kept, $"{taker ?? "the pool"} gets the others");
+            // Members on a cordoned server may be replaced instead.
+            return kept < view.Leased.Count - view.Surplus.Count ? growth : Explain(growth, kept, $"{taker ?? "the pool"} gets the others");
         }
 
         if (state.IsAtLastStep(view))

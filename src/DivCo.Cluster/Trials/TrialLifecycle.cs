@@ -70,7 +70,7 @@ internal static class TrialLifecycle
     public static bool IsOfOtherSweep(TrialState state, TrialOrder order) =>
         state.Order is { } known && known.Identity != order.Identity;
 
-    /// <summary>Returns the state for a trial of another sweep with the same id. Only the quorum epoch stays, because workers remember it by id.</summary>
+    /// <summary>Returns the state for a trial of another sweep with the same id. The quorum epoch stays, so that late reports of the old workers don't count.</summary>
     public static TrialState Forget(TrialState state) =>
         new() { Quorum = new QuorumState { Epoch = state.Quorum.Epoch } };
 

@@ -17,6 +17,8 @@ internal sealed class RecentTrials<T>(Func<T, bool> isInUse, int limit = 256)
 
     public T? Get(string trialId) => _newest.GetValueOrDefault(trialId);
 
+    public void Remove(string trialId) => _newest.Remove(trialId);
+
     public void Set(string trialId, T newest)
     {
         _newest.Remove(trialId);

@@ -35,6 +35,14 @@ internal sealed class StateOffers
         return entry;
     }
 
+    public void Forget(string trialId)
+    {
+        lock (_gate)
+        {
+            _newest.Remove(trialId);
+        }
+    }
+
     /// <summary>Returns the chunks of a state. If they are null, the status has the reason.</summary>
     /// <param name="newestJoined">The newest epoch of the trial that a rank of this process has joined.</param>
     public (IEnumerable<StateChunk>? Chunks, Status Refusal) Open(FetchStateRequest request, uint? newestJoined)

@@ -18,17 +18,22 @@ public sealed class FolderProbe : IDisposable
         Guid.TryParse(id, out var probe) && File.Exists(PathOf(folder, probe));
 
     /// <summary>Waits for as long as a folder's file system hangs. An error counts as an answer.</summary>
-    public static Task WaitForAnswerAsync(string folder) =>
+    public static Task WaitForAnswerAsync(string folder) => AskAsync(() => new FolderProbe(folder).Dispose());
+
+    /// <summary>Waits like <see cref="WaitForAnswerAsync"/>, but writes nothing. It asks for the free space, which NFS and FUSE never cache.</summary>
+    public static Task WaitForStatusAsync(string folder) => AskAsync(() => _ = new DriveInfo(folder).TotalFreeSpace);
+
+    public void Dispose() => _file.Dispose();
+
+    private static Task AskAsync(Action ask) =>
         Task.Run(() =>
         {
             try
             {
-                new FolderProbe(folder).Dispose();
+                ask();
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException) { }
         });
-
-    public void Dispose() => _file.Dispose();
 
     private static string PathOf(string folder, Guid id) => Path.Combine(folder, $".divco-probe-{id:N}");
 }

@@ -15,6 +15,6 @@ public static class ServerExitCode
     /// </summary>
     public const int OrderlyRestart = 76;
 
-    /// <summary>The code of SIGABRT. libtorch aborts its process if it frees memory of a broken GPU; a new process quarantines that GPU.</summary>
+    /// <summary>The code of SIGABRT. libtorch aborts its process if it frees memory of a broken GPU; a new process cordons that GPU.</summary>
     public const int Aborted = 128 + 6;
 }

@@ -113,27 +113,90 @@ public sealed class QuotaTests
             );
 
     [Fact]
-    public void The_token_file_has_the_limits_of_users_and_teams()
+    public void A_lowered_max_concurrent_pauses_the_newest_trials()
     {
-        string[] lines = ["team lab max-devices=8", $"{CreateLine("bob")} max-priority=-1", CreateLine("ann")];
-        var (file, errors) = TokenFile.Parse("tokens", lines);
-        Assert.Empty(errors);
-        Assert.Equal(
-            [new("bob", new(["bob"])) { MaxPriority = -1 }, new("team lab", new(["bob", "ann"])) { MaxDevices = 8 }],
-            file.Quotas
-        );
+        _pool.Submit("bob", trials: 4);
+        foreach (var trial in (string[])["bob/3", "bob/2", "bob/1", "bob/0"])
+        {
+            _pool.Ask(new(trial, 1) { Owner = "bob", MaxConcurrent = 2 });
+        }
+
+        Assert.Equal("bob/0 bob/1", _pool.Running);
+        Assert.Equal(["bob/3", "bob/2"], _pool.Preempted);
+        Assert.Mentions(_pool.Explain("bob/2"), "max_concurrent", "2");
+    }
+
+    [Theory]
+    [InlineData("user bob max-devices=1")]
+    [InlineData("user bob team=lab")]
+    public void A_user_who_leaves_the_file_keeps_the_last_limits_until_it_names_them_again(string line)
+    {
+        const string Team = "team lab max-devices=1";
+        _pool.Limit(Read(CreateLine("ann"), "user ann team=lab", Team, CreateLine("bob"), line));
+        _pool.Submit("bob", trials: 4);
+        _pool.Limit(Read(CreateLine("ann"), "user ann team=lab", Team));
+        _pool.Limit(Read(CreateLine("ann"), "user ann team=lab", Team));
+        Assert.Equal("bob/0", _pool.Running);
+
+        _pool.Limit(Read(CreateLine("ann"), "user ann team=lab", Team, "user bob"));
+        Assert.Equal(4, _pool.State.Leases.Count);
+    }
+
+    [Theory]
+    [InlineData("", "", 0)]
+    [InlineData("max-priority=5", "", 5)]
+    [InlineData("", "max-priority=3", 3)]
+    [InlineData("max-priority=5", "max-priority=3", 3)]
+    [InlineData("max-priority=-1", "max-priority=3", -1)]
+    public void A_priority_above_0_needs_a_permission_of_the_user_or_the_team(string own, string shared, int highest)
+    {
+        var quotas = Read(CreateLine("bob"), CreateLine("ann"), $"user bob team=lab {own}", $"team lab {shared}");
+        Assert.Equal((highest, 0), (FindHighest("bob"), FindHighest("ann")));
+
+        int? FindHighest(string user) =>
+            quotas.Where(quota => quota.Users.Names.Contains(user)).Min(quota => quota.MaxPriority);
     }
 
     [Fact]
-    public void A_mistyped_limit_locks_its_team_out_instead_of_being_ignored()
+    public void Limits_on_the_line_of_a_token_count_as_the_users_and_get_a_warning()
     {
-        var (file, errors) = TokenFile.Parse("tokens", [CreateLine("bob"), "team lab max-gpus=8"]);
-        Assert.Mentions(Assert.Single(errors), "line 2", "max-devices");
-        Assert.Null(file.Find("bob"));
+        const string Limits = "team=lab max-priority=2 max-devices=3";
+        string[] others = ["team lab max-devices=8", CreateLine("ann")];
+        var (old, _) = TokenFile.Parse("tokens", [$"{CreateLine("bob")} {Limits}", .. others]);
+        var (moved, _) = TokenFile.Parse("tokens", [CreateLine("bob"), $"user bob {Limits}", .. others]);
+        Quota[] expected =
+        [
+            new("bob", new(["bob"])) { MaxPriority = 2, MaxDevices = 3 },
+            new("ann", new(["ann"])) { MaxPriority = 0 },
+            new("team lab", new(["bob"])) { MaxDevices = 8 },
+        ];
+        Assert.Equal(expected, old.Quotas);
+        Assert.Equal(expected, moved.Quotas);
+        Assert.Mentions(old.Warning, "bob", "user bob");
+        Assert.Null(moved.Warning);
     }
 
-    private static string CreateLine(string user) =>
-        AccessToken.CreateLine(user, AccessRole.Submitter, token: user, team: "lab");
+    [Theory]
+    [InlineData("team lab max-gpus=8")]
+    [InlineData("team lab team=other")]
+    [InlineData("user bob max-devices=-1")]
+    [InlineData("user bob team=other")]
+    public void A_mistyped_limit_locks_its_users_out_instead_of_being_ignored(string line)
+    {
+        var (file, errors) = TokenFile.Parse("tokens", [CreateLine("bob"), "user bob team=lab", line, CreateLine("ann")]);
+        Assert.Mentions(Assert.Single(errors), "line 3", "max-devices");
+        Assert.Null(file.Find("bob"));
+        Assert.NotNull(file.Find("ann"));
+    }
+
+    private static string CreateLine(string user) => AccessToken.CreateLine(user, AccessRole.Submitter, token: user);
+
+    private static Quota[] Read(params string[] lines)
+    {
+        var (file, errors) = TokenFile.Parse("tokens", lines);
+        Assert.Empty(errors);
+        return [.. file.Quotas];
+    }
 
     private static Quota CreateQuota(int devices, params string[] users) =>
         new(string.Join('+', users), new(users)) { MaxDevices = devices };

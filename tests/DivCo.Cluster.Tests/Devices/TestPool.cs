@@ -51,7 +51,7 @@ internal sealed class TestPool
             from quota in turn.State.Quotas
             let trials = turn.Assignments.FindAll(trial => quota.Users.Names.Contains(trial.Request.Owner))
             where trials.Exists(trial => trial.Added.Count > 0)
-            where trials.Sum(trial => (trial.Held.Count + trial.Added.Count) * trial.Request.Threads) > quota.MaxDevices
+            where trials.Sum(trial => (trial.Held.Count(device => device.Cordon?.Cause != CordonCause.Folder) + trial.Added.Count) * trial.Request.Threads) > quota.MaxDevices
             select $"{quota.Name} exceeds its limit of devices"
         ).FirstOrDefault();
 
@@ -65,6 +65,9 @@ internal sealed class TestPool
             trial => trial.Request.TrialId,
             trial => trial.Held.Concat(trial.Added.Select(worker => worker[0])).Select(device => device.Silo)
         );
+
+        // A lowered limit only pauses trials, so it counts when one starts.
+        var started = turn.Assignments.Where(trial => trial.Held is []).Select(trial => trial.Request.TrialId).ToList();
         foreach (var lease in state.Leases.Values)
         {
             var others = state.Leases.Values.Where(other => other.TrialId != lease.TrialId).ToList();
@@ -75,7 +78,8 @@ internal sealed class TestPool
                 { IsExclusive: true } when living[lease.TrialId].Intersect(servers).Any() => "shares a server",
                 _ when lease.Devices.Any(device => device.GetClass(lease.Request.Runtime) != lease.GetClass()) =>
                     "mixes hardware classes",
-                _ when others.Count(other => other.Request.Sweep == lease.Request.Sweep)
+                _ when started.Contains(lease.TrialId)
+                        && others.Count(other => other.Request.Sweep == lease.Request.Sweep)
                         >= lease.Request.MaxConcurrent => "exceeds its sweep's limit",
                 _ => null,
             };

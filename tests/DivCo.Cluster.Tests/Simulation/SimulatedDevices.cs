@@ -42,7 +42,7 @@ internal sealed class SimulatedDevices(
         return worker.Device with
         {
             IsUntested = isUntested,
-            QuarantineReason = isClosed ? "it's out of service" : null,
+            Cordon = isClosed ? new(worker.Device.Id, CordonCause.Device, "it is out of service") : null,
         };
     }
 

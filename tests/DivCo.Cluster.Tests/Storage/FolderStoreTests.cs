@@ -47,13 +47,14 @@ public sealed class FolderStoreTests : IDisposable
     }
 
     [Fact]
-    public void A_deleted_record_has_no_value_and_its_versions_go_on()
+    public void A_deleted_record_leaves_no_files_and_refuses_its_old_version()
     {
         Write("a");
         Assert.True(_store.TryWrite(Key, 1, null));
-        Assert.Equal(new FolderRecord(2, null), _store.Read(Key));
-        Assert.False(_store.TryWrite(Key, 0, Bytes("b")));
-        Assert.True(_store.TryWrite(Key, 2, Bytes("b")));
+        Assert.Empty(Directory.GetFiles(_store.Root, "*", SearchOption.AllDirectories));
+        Assert.Equal(FolderRecord.Absent, _store.Read(Key));
+        Assert.False(_store.TryWrite(Key, 1, Bytes("b")));
+        Assert.True(_store.TryWrite(Key, 0, Bytes("b")));
     }
 
     [Fact]

@@ -12,7 +12,7 @@ public sealed class OperatorHoldTests
 
     private CoordinatorState _state = new()
     {
-        Spec = SweepDefaults.Apply(new SweepSpec { Limits = new() { MaxConcurrent = 4 } }),
+        Spec = SweepDefaults.Apply(new SweepSpec()),
         SubmittedBy = _owner.Name,
         Trials =
         [
@@ -28,23 +28,12 @@ public sealed class OperatorHoldTests
     };
 
     [Fact]
-    public void An_owner_stays_below_the_values_that_an_operator_has_lowered()
-    {
-        Assert.Null(Set(_operator, priority: -5, concurrent: 2));
-        Assert.Mentions(Set(_owner, priority: 0, concurrent: 3), "resources.priority to -5", "max_concurrent to 2");
-        Assert.Null(Set(_owner, priority: -9, concurrent: 1));
-        Assert.Null(Set(_operator, priority: -9, concurrent: 3));
-        Assert.Null(Set(_owner, priority: -5, concurrent: 3));
-        Assert.NotNull(Set(_owner, priority: -5, concurrent: 4));
-    }
-
-    [Fact]
     public void Only_an_operator_continues_a_sweep_that_an_operator_has_stopped()
     {
         Assert.Null(Change(_operator, OperatorHold.AddStop(SweepControl.Stop(_state, index: null), null, _operator)));
         Assert.NotNull(Change(_owner, SweepControl.Resume(_state, index: 0), trial: 0));
         Assert.NotNull(Change(_owner, SweepControl.Reopen(_state, "extended")));
-        Assert.NotNull(_state.Hold!.FindSuccessorRefusal(_state.Spec!));
+        Assert.NotNull(_state.Hold!.FindSuccessorRefusal());
         Assert.Null(Change(_operator, SweepControl.Resume(_state, index: null)));
         Assert.Null(Change(_owner, SweepControl.Reopen(_state, "extended")));
     }
@@ -56,14 +45,6 @@ public sealed class OperatorHoldTests
         Assert.Mentions(Change(_owner, SweepControl.Resume(_state, index: 0), trial: 0), "operator", "trial 0");
         Assert.Null(Change(_owner, SweepControl.Resume(_state, index: null)));
         Assert.Equal([TrialPhase.Stopped, TrialPhase.Queued], _state.Trials.Select(trial => trial.Phase));
-    }
-
-    private string? Set(Requester requester, int priority, int concurrent)
-    {
-        var spec = _state.Spec!.Clone();
-        spec.Resources.Priority = priority;
-        spec.Limits.MaxConcurrent = concurrent;
-        return Change(requester, _state with { Spec = spec });
     }
 
     private string? Change(Requester requester, CoordinatorState wanted, int? trial = null)

@@ -49,7 +49,7 @@ public sealed class SubmissionRulesTests
     [Fact]
     public void A_continued_sweep_keeps_its_owner_and_its_hold_whoever_starts_it()
     {
-        var held = _hers with { Hold = new() { Ceilings = { ["resources.priority"] = 0 } } };
+        var held = _hers with { Hold = new() };
         var next = KeptTrials.Begin(held, _spec, trials: [], DateTimeOffset.UnixEpoch);
         var (started, _) = SubmissionRules.Admit(next, Submit("bob"), DateTimeOffset.UnixEpoch);
         Assert.Equal(("alice", "vision", held.Hold), (started!.SubmittedBy, started.Team, started.Hold));

@@ -78,16 +78,16 @@ public sealed class RetryLimitTests
         _state = RetryLimit.Count(_state, new(1, 45, "hung") { DeviceId = Gpu(1).Id }, _now);
         Assert.Equal(1, _state.Retries.Training.Count);
         Assert.Equal([Gpu(2)], Acquire(Gpu(0), Gpu(1), Gpu(2)).Lease!.Devices);
-        Assert.Equal([Gpu(0)], Acquire(Gpu(0), Gpu(2) with { QuarantineReason = "broken" }).Lease!.Devices);
+        Assert.Equal([Gpu(0)], Acquire(Gpu(0), Gpu(2) with { Cordon = new(Gpu(2).Id, CordonCause.Device, "broken") }).Lease!.Devices);
 
         _state = _state with { Proposals = [Checkpoint(50, error: null)] };
         Assert.Equal([Gpu(0)], Acquire(Gpu(0), Gpu(2)).Lease!.Devices);
     }
 
     [Fact]
-    public void Free_GPUs_come_first_and_a_trial_that_waits_names_one_that_is_quarantined()
+    public void Free_GPUs_come_first_and_a_trial_that_waits_names_one_that_is_cordoned()
     {
-        var broken = Gpu(0) with { QuarantineReason = "ECC error" };
+        var broken = Gpu(0) with { Cordon = new(Gpu(0).Id, CordonCause.Device, "ECC error") };
         Assert.Equal([Gpu(2)], Acquire(broken, Gpu(1) with { TakenBytes = 9L << 30 }, Gpu(2)).Lease!.Devices);
         Assert.Mentions(Acquire(broken).Wait!.Reason, "a/gpu0", "ECC error");
         Assert.Equal(WaitCause.Problem, Acquire(broken).Wait!.Cause);

@@ -31,6 +31,7 @@ internal sealed record Target(string Method, IReadOnlyList<byte[]> Messages)
             new DownloadSampleRequest { TrialId = Trial, Name = "../../spec.yaml" }
         ),
         Of("divco.v1.ClusterService/ListDevices", new ListDevicesRequest()),
+        Of("divco.v1.ClusterService/SetCordon", new SetCordonRequest { Name = "nobody/cpu0", Reason = "fan" }),
         Of("grpc.health.v1.Health/Check", new HealthCheckRequest { Service = "ready" }),
         Of("divco.v1.SweepService/Erase", new GetSweepRequest { Id = "nobody" }),
     ];

@@ -15,7 +15,7 @@ internal static class TwoUsers
     {
         TestPython.Require("torch");
         var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
-        scenario.Write("users", $"{CreateLine("alice")}\n{CreateLine("bob")}\n");
+        scenario.Write("users", $"{CreateLine("alice")}\n{CreateLine("bob")}\nuser bob max-priority=1\n");
         return scenario;
     }
 

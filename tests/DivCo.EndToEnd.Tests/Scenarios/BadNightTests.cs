@@ -53,7 +53,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
         Assert.Equal(16, night.Status.Trials.Count(trial => trial.State == State.Succeeded));
         Assert.Equal(ListHashes(quiet), ListHashes(night));
         Assert.Mentions(ReadLog(scenario, "silo-0"), "no progress", "cuda:1", "hung");
-        Assert.Mentions(ReadLog(scenario, "silo-1"), "cuda:7", "quarantined", "ECC", "cuda:4", "quarantined");
+        Assert.Mentions(ReadLog(scenario, "silo-1"), "cuda:7", "cordoned", "ECC", "cuda:4", "cordoned");
         Assert.Contains(night.Status.Trials, trial => trial.TimeSpent.Blocked > 0);
         Assert.False(night.Status.TimeSpent.IsPartial);
         output.WriteLine((await scenario.Run("why", "night")).Output);
@@ -92,7 +92,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
         Assert.Equal(8, night.Status.Trials.Count(trial => trial.State == State.Succeeded));
         Assert.Equal(ListHashes(quiet), ListHashes(night));
         Assert.Mentions(ReadLog(scenario, "silo-0"), "no progress", "cuda:1", "hung");
-        Assert.Mentions(ReadLog(scenario, "silo-1"), "cuda:5", "quarantined", "cuda:3", "ECC");
+        Assert.Mentions(ReadLog(scenario, "silo-1"), "cuda:5", "cordoned", "cuda:3", "ECC");
         Assert.Equal(2, ReadLog(scenario, "silo-0").Split("is up as").Length);
         await Deadline.Until("the end of all children", () =>
             scenario.Processes.Running(Path.GetFileName(NullGpus.Python!)).Count == 0
@@ -107,12 +107,12 @@ public sealed class BadNightTests(ITestOutputHelper output)
         string[] faults = [scenario.Write("0.taken", AllMemory), scenario.Write("1.broken", "")];
         scenario.Write("sweep.yaml", Specs.Tiny(steps: 2, workers: 2));
         var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:0,1,2,3", "-o", "json");
-        Assert.Mentions(result.Errors, "cuda:0", "quarantined", "other programs", "cuda:1", "quarantined");
+        Assert.Mentions(result.Errors, "cuda:0", "cordoned", "other programs", "cuda:1", "cordoned");
 
         scenario.Environment["DIVCO_SERVER_METRICS"] = "true";
         var server = await scenario.Server("north", options: ["--devices", "gpu"]);
-        Assert.Mentions((await scenario.Run("devices")).Output, "quarantined", "quarantined", "free", "free");
-        await AssertPageAndMetricsShowTwoQuarantined(scenario, server);
+        Assert.Mentions((await scenario.Run("devices")).Output, "cordoned", "cordoned", "free", "free");
+        await AssertPageAndMetricsShowTwoCordoned(scenario, server);
         var sweep = await scenario.Submit(Specs.Tiny(steps: 2, workers: 4));
         File.Delete(faults[0]);
         await sweep.WaitUntil("a reason to wait", now => now.Status.Trials.Any(trial => trial.Waiting.Contains("ECC")));
@@ -317,18 +317,18 @@ public sealed class BadNightTests(ITestOutputHelper output)
         Assert.Equal(1, await StartRedirected(scenario, ">/dev/full", "get", "mute").WaitForExit());
     }
 
-    private static async Task AssertPageAndMetricsShowTwoQuarantined(Scenario scenario, Server server)
+    private static async Task AssertPageAndMetricsShowTwoCordoned(Scenario scenario, Server server)
     {
         var cancel = TestContext.Current.CancellationToken;
         using var browser = new HttpClient();
         var login = new Uri(await scenario.Divco("board").WaitForLine("/login?key="));
         await browser.GetStringAsync(login, cancel);
         var page = await browser.GetStringAsync(new Uri(login, "devices"), cancel);
-        Assert.Mentions(page, "quarantined", "other programs", "quarantined", "cuda:1");
+        Assert.Mentions(page, "cordoned", "other programs", "cordoned", "cuda:1");
 
         // The dashboard draws this gauge by its label.
         var metrics = await browser.GetStringAsync(new Uri(server.Admin, "metrics"), cancel);
-        Assert.Matches("""divco_device_count\{.*divco_state="quarantined".*\} 2\b""", metrics);
+        Assert.Matches("""divco_device_count\{.*divco_state="cordoned".*\} 2\b""", metrics);
     }
 
     private static DivcoProcess StartRedirected(Scenario scenario, string redirection, params string[] arguments) =>

@@ -21,7 +21,7 @@ public sealed class OwnerTests
         await using var scenario = new Scenario();
         var tokens = scenario.Write(
             "tokens",
-            $"{AccessToken.CreateLine("alice", AccessRole.Submitter, _alice, team: "vision")}\n{AccessToken.CreateLine("bob", AccessRole.Submitter, _bob)}\n"
+            $"{AccessToken.CreateLine("alice", AccessRole.Submitter, _alice)}\nuser alice team=vision\n{AccessToken.CreateLine("bob", AccessRole.Submitter, _bob)}\n"
         );
         string[] options = ["--tokens", tokens, "--devices", "sim:1", "--sim-step", "1s"];
         var north = await scenario.Server("north", options: options);

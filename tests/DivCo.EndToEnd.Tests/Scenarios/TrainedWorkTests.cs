@@ -131,6 +131,25 @@ public sealed class TrainedWorkTests
         Assert.False(Directory.Exists(half));
     }
 
+    /// <summary>The server still remembers the quorums of the deleted trial, whose epochs the new one uses again.</summary>
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_deleted_sweep_leaves_no_records_and_its_id_starts_anew()
+    {
+        await using var scenario = new Scenario { ServersFindRecords = true };
+        await scenario.Server("lab", devices: 2);
+        var records = Path.Combine(scenario.Results, ".divco", "records");
+        for (var round = 0; round < 2; round++)
+        {
+            var sweep = await scenario.Submit(Specs.Tiny(steps: 4, workers: 2), "--id", "reused");
+            Assert.Equal(0, (await sweep.WaitForSuccess()).Status.Trials[0].IncidentCount);
+            Assert.Equal(["step-000004-e1"], CheckpointFiles.Names(scenario, "reused"));
+            Assert.Equal(2, Directory.GetDirectories(records, "*reused*", SearchOption.AllDirectories).Length);
+            (await scenario.Run("delete", "reused", "--yes")).MustSucceed();
+            Assert.Empty(Directory.GetDirectories(records, "*reused*", SearchOption.AllDirectories));
+        }
+    }
+
     [Fact]
     [Trait("speed", "long")]
     public async Task A_damaged_record_is_named_and_can_be_rebuilt()

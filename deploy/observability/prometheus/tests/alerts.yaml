@@ -320,6 +320,34 @@ tests:
         eval_time: 20m
         exp_samples: [{labels: '{alertname="DivcoDeviceLost"}', value: 1}]
 
+  - name: a mount that hangs for a moment, and then for an hour
+    interval: 1m
+    input_series:
+      - {series: 'up{job="divco", instance="a:7402"}', values: "1x60"}
+      - {series: 'divco_folder_hanging{instance="a:7402"}', values: "0x4 1 0x4 1x50"}
+      - {series: 'divco_device_count{divco_state="cordoned", divco_group="default", instance="b:7402"}', values: "0x4 8 0x4 8x50"}
+    alert_rule_test:
+      - {eval_time: 11m, alertname: DivcoFolderHangs}
+      - eval_time: 12m
+        alertname: DivcoFolderHangs
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "a:7402"}
+            exp_annotations:
+              summary: "the results folder hangs on the server at a:7402"
+              runbook: "It has cordoned itself, and lifts that when the folder answers. If all servers say so, repair the file server. Otherwise check this machine's mount and network; if it's a control server, stop it."
+      - {eval_time: 40m, alertname: DivcoCordoned}
+      - eval_time: 41m
+        alertname: DivcoCordoned
+        exp_alerts:
+          - exp_labels: {severity: warning, divco_group: default}
+            exp_annotations:
+              summary: "group default has cordoned devices (8 in total)"
+              runbook: "Run divco devices to see why. Repair or free the GPU, or end an operator's cordon with divco cordon --lift NAME. During planned work, silence this alert."
+    promql_expr_test:
+      - expr: 'count(count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[60m])))'
+        eval_time: 60m
+        exp_samples: [{labels: '{}', value: 2}]
+
   - name: a trial that makes no progress on its devices
     interval: 1m
     input_series:

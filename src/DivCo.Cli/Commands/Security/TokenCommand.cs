@@ -1,35 +1,45 @@
 using System.CommandLine;
 using System.Security.Cryptography;
+using System.Text;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Options;
 using DivCo.Protocol;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco token</c>: creates and prints an API token. The servers' token file only gets its hash, so nobody can read the token there.</summary>
+/// <summary>
+/// <c>divco token</c>: creates and prints an API token, or sets the limits of a user or a team. The servers' token file only gets a token's hash,
+/// so nobody can read the token there.
+/// </summary>
 internal static class TokenCommand
 {
     public static async Task RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var name = arguments.GetRequiredValue(Arguments.TokenName);
-        var role = arguments.GetValue(Arguments.Role);
+        var name = arguments.GetValue(Arguments.TokenName);
         var file = arguments.GetRequiredValue(Arguments.TokenFile);
-        var known = File.Exists(file) ? await File.ReadAllTextAsync(file, cancel) : "";
-        if ($"\n{known}".Contains($"\n{name} ", StringComparison.Ordinal))
+        var lines = new TokenLines(File.Exists(file) ? await File.ReadAllLinesAsync(file, cancel) : []);
+        if (name is null || lines.HasToken(name))
         {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"{file} already has a token for {name}; remove its line first, or choose another name"
-            );
+            var limits = name is null ? LimitTeam(arguments, lines) : LimitUser(arguments, lines, name);
+            await SaveAsync(file, lines);
+            terminal.WriteRemark($"changed {file}; servers that read it apply this within seconds, also to running trials");
+            terminal.WriteResult(new { limits, file = Path.GetFullPath(file) }, limits);
+            return;
         }
 
-        var team = arguments.GetValue(Arguments.TokenTeam);
+        var role = arguments.GetValue(Arguments.Role);
         var token = AccessToken.Create(RandomNumberGenerator.GetBytes(32));
         var until = arguments.GetValue(Arguments.TokenDays) is > 0 and var days
             ? TimeProvider.System.GetUtcNow().AddDays(days)
             : (DateTimeOffset?)null;
-        var line = AccessToken.CreateLine(name, role, token, until, team);
-        await File.AppendAllTextAsync(file, known is [.., not '\n'] ? $"\n{line}\n" : $"{line}\n", cancel);
+        lines.Add(AccessToken.CreateLine(name, role, token, until));
+        if (ReadChanges(arguments, Arguments.TokenTeam, Arguments.MaxPriority, Arguments.MaxDevices) is [_, ..] changes)
+        {
+            lines.SetLimits(TokenFile.User, name, changes);
+        }
+
+        await SaveAsync(file, lines);
         var word = role.ToString().ToLowerInvariant();
         terminal.WriteRemark(
             $"added {name} as {word} to {file}; this is the only time that the token is shown; to use it: export DIVCO_TOKEN=..."
@@ -39,11 +49,56 @@ internal static class TokenCommand
             {
                 name,
                 role = word,
-                team,
+                team = arguments.GetValue(Arguments.TokenTeam),
                 file = Path.GetFullPath(file),
                 token,
             },
             token
         );
+    }
+
+    private static string LimitUser(ParseResult arguments, TokenLines lines, string name)
+    {
+        var changes = ReadChanges(arguments, Arguments.TokenTeam, Arguments.MaxPriority, Arguments.MaxDevices);
+        if (changes is [] || DescribesToken(arguments))
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"{arguments.GetValue(Arguments.TokenFile)} already has a token for {name}; to replace it, remove its line first; "
+                    + "to change the user's limits, give only --team, --max-priority or --max-devices"
+            );
+        }
+
+        return lines.SetLimits(TokenFile.User, name, changes);
+    }
+
+    private static string LimitTeam(ParseResult arguments, TokenLines lines)
+    {
+        var changes = ReadChanges(arguments, Arguments.MaxPriority, Arguments.MaxDevices);
+        var team = arguments.GetValue(Arguments.TokenTeam);
+        if (team is null or TokenLines.None || changes is [] || DescribesToken(arguments))
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                "name a user, as in 'divco token bob'; or limit a team, as in 'divco token --team vision --max-devices 32'"
+            );
+        }
+
+        return lines.SetLimits(TokenFile.Team, team, changes);
+    }
+
+    private static bool DescribesToken(ParseResult arguments) =>
+        arguments.IsGiven(Arguments.Role) || arguments.IsGiven(Arguments.TokenDays);
+
+    /// <summary>Returns the given options as words of the file, such as max-devices=8.</summary>
+    private static List<string> ReadChanges(ParseResult arguments, params Option<string?>[] options) =>
+        [.. options.Where(arguments.IsGiven).Select(option => $"{option.Name[2..]}={arguments.GetValue(option)}")];
+
+    /// <summary>Overwrites the file in place, so that it keeps its owner, and a server never finds it empty.</summary>
+    private static async Task SaveAsync(string file, TokenLines lines)
+    {
+        await using var stream = new FileStream(file, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
+        await stream.WriteAsync(Encoding.UTF8.GetBytes(lines.ToString()));
+        stream.SetLength(stream.Position);
     }
 }

@@ -10,10 +10,11 @@ using Grpc.Core;
 namespace DivCo.Cluster.Server;
 
 /// <summary>The gRPC service for the cluster's devices and the caller's access rights.</summary>
-internal sealed class ClusterService(IGrainFactory grains, ServerOptions options, CertificatesInUse certificates)
+internal sealed class ClusterService(IGrainFactory grains, ServerOptions options, CertificatesInUse certificates, CurrentTokens? tokens = null)
     : Protocol.V1.ClusterService.ClusterServiceBase
 {
     private const int MaxQueued = 1000;
+    private const int MaxReasonLength = 200;
 
     public override async Task<ListDevicesResponse> ListDevices(ListDevicesRequest request, ServerCallContext context)
     {
@@ -25,7 +26,13 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
             Queue = { queue.First.Select(Describe) },
             MoreQueued = queue.Length - queue.First.Count,
             Warnings = { certificates.FindExpiring().Select(expiring => expiring.Reason) },
+            Cordons = { (await pool.ListCordons()).Select(Describe) },
         };
+        if (tokens?.Current.Warning is { } warning)
+        {
+            response.Warnings.Add(warning);
+        }
+
         response.Devices.AddRange(
             uses.Select(use => new Protocol.V1.Device
             {
@@ -42,7 +49,7 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
                 Model = use.Device.Model,
                 MemoryBytes = use.Device.MemoryBytes,
                 Driver = use.Device.Driver,
-                QuarantineReason = use.Device.QuarantineReason ?? "",
+                CordonReason = use.Device.Cordon?.Reason ?? "",
                 Libtorch = use.Device.Libtorch,
             })
         );
@@ -61,6 +68,31 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
         }
 
         return response;
+    }
+
+    public override async Task<SetCordonResponse> SetCordon(SetCordonRequest request, ServerCallContext context)
+    {
+        var (name, reason) = (request.Name, request.Reason);
+        if (reason.Length > MaxReasonLength || reason.Any(char.IsControl) || (request.Lift && reason != ""))
+        {
+            var rule = $"reason: expected one line of at most {MaxReasonLength} characters, and none to lift a cordon";
+            throw new RpcException(new Status(StatusCode.InvalidArgument, $"{rule}; found {reason.Length} characters"));
+        }
+
+        var caller = AccessGate.CallerOf(context.GetHttpContext()).Name;
+        var signed = reason == "" ? $"{caller} gave no reason" : $"{reason} ({caller})";
+        var pool = grains.GetGrain<IDevicePoolGrain>(0);
+        if (await pool.SetCordon(name, request.Lift ? null : signed) is { } refusal)
+        {
+            throw ApiErrors.Refused(refusal);
+        }
+
+        var uses = (await pool.List()).Where(use => use.Device.Id == name || use.Device.Silo == name);
+        return new SetCordonResponse
+        {
+            Cordons = { (await pool.ListCordons()).Where(cordon => cordon.Overlaps(name)).Select(Describe) },
+            TrialIds = { uses.Select(use => use.TrialId).OfType<string>().Distinct() },
+        };
     }
 
     public override Task<FindProbeResponse> FindProbe(FindProbeRequest request, ServerCallContext context)
@@ -85,6 +117,14 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
             }
         );
     }
+
+    private static Protocol.V1.Cordon Describe(Devices.Cordon cordon) =>
+        new()
+        {
+            Name = cordon.Name,
+            Reason = cordon.Reason,
+            ByOperator = cordon.Cause == CordonCause.Operator,
+        };
 
     private static QueuedTrial Describe(WaitingTrial trial) =>
         new()

@@ -100,7 +100,7 @@ internal sealed class SweepAdmission(
             where resources.HasPriority && resources.Priority > quota.MaxPriority
             select new Violation(
                 "resources.priority",
-                $"is {resources.Priority}, but {quota.Name} may use at most {quota.MaxPriority}; lower it, or ask an operator to raise max-priority"
+                $"is {resources.Priority}, but {quota.Name} may use at most {quota.MaxPriority}; lower it, or ask an operator for more (divco token --max-priority)"
             ),
         ]);
 
@@ -112,7 +112,7 @@ internal sealed class SweepAdmission(
         var ofQuotas =
             from quota in quotas
             where request.LeastDevices > quota.MaxDevices
-            select $"resources.workers: each trial waits for {request.DescribeMinimum()}, but {quota.DescribeLimit()}; use fewer, or ask an operator to raise max-devices";
+            select $"resources.workers: each trial waits for {request.DescribeMinimum()}, but {quota.DescribeLimit()}; use fewer, or ask an operator for more (divco token --max-devices)";
         var ofGroups = await grains.GetGrain<IDevicePoolGrain>(0).ListWarnings(request);
         return [.. ofQuotas.Concat(ofGroups).Select(warning => $"warning: {warning}")];
     }
@@ -179,7 +179,7 @@ internal sealed class SweepAdmission(
         var unanswered = mustFinish ? DescribeUncompared(id, "no worker has compared its images") : null;
         try
         {
-            var worker = (await grains.GetGrain<IDevicePoolGrain>(0).List()).MinBy(use => use.TrialId is not null);
+            var worker = (await grains.GetGrain<IDevicePoolGrain>(0).List()).MinBy(use => (use.Device.Cordon is not null, use.TrialId is not null));
             return worker is null
                 ? unanswered
                 : await grains.GetGrain<IDataCheckGrain>(worker.Device.Id).Check(id, spec, mustFinish);

@@ -32,8 +32,8 @@ internal sealed class FolderGrainStorage(IRecordStore store, IActivatorProvider 
 
     public async Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
     {
-        // Write a deletion marker instead of removing the record. The record's version numbers then continue, so that no ETag is ever used twice.
-        grainState.ETag = await Write(stateName, grainId, grainState.ETag, null);
+        await Write(stateName, grainId, grainState.ETag, null);
+        grainState.ETag = null;
         grainState.State = New<T>();
         grainState.RecordExists = false;
     }

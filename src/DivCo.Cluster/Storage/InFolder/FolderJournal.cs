@@ -25,4 +25,6 @@ internal sealed class FolderJournal(FolderStore store) : IJournal
 
     public Task Trim(string name, long before) =>
         Task.Run(() => store.RemoveVersions(new RecordKey(Table, name), before));
+
+    public Task Delete(string name) => Task.Run(() => store.Remove(new RecordKey(Table, name)));
 }

@@ -75,7 +75,7 @@ internal sealed class FolderStore : IRecordStore
     /// written, <paramref name="expected"/> is 0. Returns true once the new version is durable. Returns false and changes nothing if another
     /// process wrote first.
     /// </summary>
-    /// <param name="value">The new value. Null to delete the record.</param>
+    /// <param name="value">The new value. Null to delete the record; its versions then begin again.</param>
     /// <param name="keepsOld">True to keep older versions until <see cref="RemoveVersions"/> is called.</param>
     public bool TryWrite(RecordKey key, long expected, byte[]? value, bool keepsOld = false)
     {
@@ -107,7 +107,11 @@ internal sealed class FolderStore : IRecordStore
             Deletion.Delete(new WorkingFile(temporary));
         }
 
-        if (!keepsOld)
+        if (value is null)
+        {
+            Remove(key);
+        }
+        else if (!keepsOld)
         {
             Collect(folder, VersionsKept);
         }
@@ -133,6 +137,21 @@ internal sealed class FolderStore : IRecordStore
     {
         var folder = Path.Combine(Root, key.RelativePath);
         Collect(folder, (int)Math.Clamp(NewestVersion(folder) - before + 1, 1, int.MaxValue));
+    }
+
+    /// <summary>Removes a record with all its versions, if it exists.</summary>
+    public void Remove(RecordKey key)
+    {
+        var folder = Path.Combine(Root, key.RelativePath);
+        if (!Directory.Exists(folder))
+        {
+            return;
+        }
+
+        // Rename the folder first, so that a crash can't leave an older version as the current one.
+        var renamed = Path.Combine(Root, $"{Deletion.Prefix}{Guid.NewGuid():N}");
+        Directory.Move(folder, renamed);
+        Deletion.Delete(new WorkingFolder(renamed));
     }
 
     private static void Collect(string folder, int versions)

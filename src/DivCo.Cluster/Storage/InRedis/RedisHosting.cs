@@ -25,6 +25,7 @@ internal static class RedisHosting
         {
             redis.ConfigurationOptions = settings.ToConfiguration();
             redis.GrainStorageSerializer = new RedisStateSerializer();
+            redis.DeleteStateOnClear = true;
         });
         silo.Services.AddGrainStorage(ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME, (services, _) =>
             {

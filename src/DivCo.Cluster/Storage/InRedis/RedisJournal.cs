@@ -71,6 +71,13 @@ internal sealed class RedisJournal(
         }
     }
 
+    public async Task Delete(string name)
+    {
+        await EnsurePresent();
+        var database = await redis.GetDatabase();
+        await database.KeyDeleteAsync(Key(name));
+    }
+
     private Task EnsurePresent() => records?.EnsurePresent() ?? Task.CompletedTask;
 
     private static long NumberOf(StreamEntry entry) =>

@@ -58,6 +58,9 @@ internal sealed class SweepRecord(
     /// <summary>True if this cluster has a record of the sweep, and the folder belongs to it or can't be reached.</summary>
     public bool IsKnown => _last is not null;
 
+    /// <summary>The number of trials that may have records of their own. After a crash during a deletion, only the journal knows them.</summary>
+    public int StoredTrials => Math.Max(State.Trials.Count, _orphaned?.State.Trials.Count ?? 0);
+
     /// <summary>The right to write into the sweep's folder. Null unless <see cref="IsKnown"/>.</summary>
     public SweepClaim? Claim => State.Identity is { } identity ? new(folder, identity) : null;
 
@@ -209,6 +212,15 @@ internal sealed class SweepRecord(
         {
             await Compact(batch);
         }
+    }
+
+    /// <summary>Removes the journal of a sweep that is deleted.</summary>
+    public async Task DeleteJournal()
+    {
+        await journal.Delete(_name);
+        _firstBatch = 0;
+        _lastBatch = 0;
+        _orphaned = null;
     }
 
     /// <summary>Writes the copy if it lacks a turn, because a crash or an error came before its last line.</summary>

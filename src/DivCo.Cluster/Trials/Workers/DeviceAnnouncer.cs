@@ -1,11 +1,14 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Storage;
 
 namespace DivCo.Cluster.Trials;
 
-/// <summary>Background service that sends the list of this silo's devices to the device pool every two seconds.</summary>
+/// <summary>Background service that sends the list of this silo's devices to the device pool every two seconds, and learns the cordons in return.</summary>
 internal sealed class DeviceAnnouncer(
     LocalDevices devices,
+    ResultsWatch results,
+    CordonedSilos cordoned,
     ServerOptions options,
     IGrainFactory grains,
     TimeProvider time,
@@ -19,6 +22,9 @@ internal sealed class DeviceAnnouncer(
     /// <summary>Timestamp of the last announcement that reached the pool. Null if no announcement has reached it yet.</summary>
     public long? LastAnnouncement { get; private set; }
 
+    /// <summary>The cordons of this server and its devices, as the pool has last named them.</summary>
+    public IReadOnlyList<Cordon> Cordons { get; private set; } = [];
+
     /// <summary>Completes when the pool has received this silo's devices for the first time.</summary>
     public Task Announced => _announced.Task;
 
@@ -29,10 +35,12 @@ internal sealed class DeviceAnnouncer(
         {
             try
             {
-                await grains
+                var cordons = await grains
                     .GetGrain<IDevicePoolGrain>(0)
-                    .Announce(options.Name, devices.All)
+                    .Announce(options.Name, devices.All, results.Hangs)
                     .WaitAsync(_period * 2, time, stoppingToken);
+                Cordons = Array.FindAll(cordons, cordon => cordon.Overlaps(options.Name));
+                cordoned.Names = cordons.Select(cordon => cordon.Name).ToHashSet();
                 LastAnnouncement = time.GetTimestamp();
                 _announced.TrySetResult();
             }

@@ -8,7 +8,7 @@ using DivCo.Training.Torch;
 
 namespace DivCo.Cluster.Trials;
 
-/// <summary>One device of this process, which is usable or quarantined. A GPU is quarantined while it's full, and until it passes its test.</summary>
+/// <summary>One device of this process, which is usable or cordoned. A GPU is cordoned while it's full, and until it passes its test.</summary>
 /// <param name="openSession">Creates the session for an incarnation of the device.</param>
 internal sealed class LocalDevice(
     DeviceSlot slot,
@@ -33,7 +33,7 @@ internal sealed class LocalDevice(
     /// <summary>The device as the server announces it now.</summary>
     public Device Device
     {
-        get => _restartCause is { } cause ? field with { QuarantineReason = cause } : field;
+        get => _restartCause is { } cause ? field with { Cordon = new(field.Id, CordonCause.Device, cause) } : field;
         private set;
     } =
         new($"{options.Name}/{slot.Name}", options.Name, "", options.ExchangeAddress, incarnation)
@@ -93,7 +93,7 @@ internal sealed class LocalDevice(
         return Device.TakenBytes > 0 ? null : _testFailure;
     }
 
-    /// <summary>Updates a GPU's state, and tests it if it's quarantined and its pause is over. This blocks for as long as the driver does.</summary>
+    /// <summary>Updates a GPU's state, and tests it if it's cordoned and its pause is over. This blocks for as long as the driver does.</summary>
     /// <param name="testInChild">Tests the GPU in a child process. Returns the failure, or null if the GPU works.</param>
     /// <returns>Why the server must restart. Null if it needn't.</returns>
     public string? Review(Func<Gpu, string?> testInChild)
@@ -142,7 +142,7 @@ internal sealed class LocalDevice(
         retired.Dispose();
         if (failure is not null)
         {
-            log.LogWarning("{Device}, {Gpu}, is quarantined: {Reason}", Device.Id, Gpu, failure);
+            log.LogWarning("{Device}, {Gpu}, is cordoned: {Reason}", Device.Id, Gpu, failure);
             NoteTest(failure);
         }
 
@@ -233,15 +233,16 @@ internal sealed class LocalDevice(
         var taken = Gpu!.ReadTakenBytes(Compute);
         var untested = Session is null ? "it hasn't been tested yet" : null;
         var reason = Gpu.ExplainFull(taken) ?? _testFailure ?? untested;
-        if (reason is not null && Device.QuarantineReason is null)
+        if (reason is not null && Device.Cordon is null)
         {
-            log.LogWarning("{Device}, {Gpu}, is quarantined: {Reason}", Device.Id, Gpu, reason);
+            log.LogWarning("{Device}, {Gpu}, is cordoned: {Reason}", Device.Id, Gpu, reason);
         }
-        else if (reason is null && Device.QuarantineReason is not null)
+        else if (reason is null && Device.Cordon is not null)
         {
             log.LogInformation("{Device}, {Gpu}, is usable again", Device.Id, Gpu);
         }
 
-        Device = Device with { QuarantineReason = reason, TakenBytes = taken };
+        var cordon = reason is null ? null : new Cordon(Device.Id, CordonCause.Device, reason);
+        Device = Device with { Cordon = cordon, TakenBytes = taken };
     }
 }

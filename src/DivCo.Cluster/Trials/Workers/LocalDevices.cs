@@ -43,7 +43,7 @@ internal sealed class LocalDevices : IDisposable
 
     public IReadOnlyList<LocalDevice> Members { get; }
 
-    /// <summary>The devices in their current states, including those that are quarantined.</summary>
+    /// <summary>The devices in their current states, including those that are cordoned.</summary>
     public IReadOnlyList<Device> All => [.. Members.Select(member => member.Device)];
 
     public IEnumerable<TrainingSession> Sessions => Members.Select(member => member.Session).OfType<TrainingSession>();

@@ -24,10 +24,10 @@ internal sealed class TrainingSession : IDisposable
     /// <summary>
     /// For each trial, the latest quorum epoch for which it has asked this device to halt. The device makes no more updates for earlier epochs.
     /// </summary>
-    private readonly Dictionary<string, uint> _promises = [];
+    private readonly Dictionary<(string, string?), uint> _promises = [];
 
     /// <summary>The answer to a trial's Halt after the device has left. If later reports forgot it, the trial would halt again and again.</summary>
-    private readonly Dictionary<string, QuorumParticipant> _declinedHalts = [];
+    private readonly Dictionary<(string, string?), QuorumParticipant> _declinedHalts = [];
     private readonly Thread _thread;
     private readonly Device _device;
     private readonly Func<WorkerTicket, WorkerTrial> _open;
@@ -125,7 +125,7 @@ internal sealed class TrainingSession : IDisposable
                 }
 
                 _participant = step.State;
-                _promises[ticket.TrialId] = _participant.Promised;
+                _promises[ticket.Key] = _participant.Promised;
                 Execute(step.Action);
                 ShareState();
             }
@@ -310,7 +310,7 @@ internal sealed class TrainingSession : IDisposable
     private QuorumParticipant CreateParticipant(WorkerTicket ticket) =>
         new(_device.Id, _device.Incarnation)
         {
-            Promised = _promises.GetValueOrDefault(ticket.TrialId),
+            Promised = _promises.GetValueOrDefault(ticket.Key),
             Leaving = _isDraining,
         };
 
@@ -322,17 +322,17 @@ internal sealed class TrainingSession : IDisposable
     {
         if (command is not (null or Halt))
         {
-            _declinedHalts.Remove(ticket.TrialId);
+            _declinedHalts.Remove(ticket.Key);
         }
 
-        var declines = _declinedHalts.GetValueOrDefault(ticket.TrialId) ?? CreateParticipant(ticket);
+        var declines = _declinedHalts.GetValueOrDefault(ticket.Key) ?? CreateParticipant(ticket);
         if (command is Halt)
         {
             declines = declines.Handle(command).State;
-            _declinedHalts[ticket.TrialId] = declines;
+            _declinedHalts[ticket.Key] = declines;
         }
 
-        _promises[ticket.TrialId] = declines.Promised;
+        _promises[ticket.Key] = declines.Promised;
         return _free.Task.IsCompleted
             ? declines.Report
             : declines.Report with
@@ -367,7 +367,7 @@ internal sealed class TrainingSession : IDisposable
         _isHung = true;
         BeginLeaving();
         _free.TrySetResult();
-        var epoch = _promises.GetValueOrDefault(trial.Ticket.TrialId);
+        var epoch = _promises.GetValueOrDefault(trial.Ticket.Key);
         new Thread(() => trial.EndHang(epoch, limit)) { IsBackground = true }.Start();
     }
 

@@ -1,10 +1,11 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
+using DivCo.Collectives;
 
 namespace DivCo.Cluster.Trials;
 
 [KeepAlive, DevicePlacement]
-internal sealed class WorkerGrain(LocalDevices devices, ServerOptions options, LoggedSweeps logged)
+internal sealed class WorkerGrain(LocalDevices devices, ServerOptions options, LoggedSweeps logged, ExchangeHub hub)
     : Grain,
         IWorkerGrain
 {
@@ -13,6 +14,7 @@ internal sealed class WorkerGrain(LocalDevices devices, ServerOptions options, L
     public Task<QuorumReport?> Report(WorkerTicket ticket, QuorumCommand? command)
     {
         logged.Add(ticket.GetClaim(options));
+        hub.NoteIdentity(ticket.TrialId, ticket.Identity ?? "");
         return Task.FromResult(Session.Report(ticket, command));
     }
 

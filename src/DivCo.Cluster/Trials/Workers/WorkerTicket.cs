@@ -50,6 +50,9 @@ public sealed record WorkerTicket(
     /// <inheritdoc cref="TrialOrder.Stop"/>
     public bool Stop { get; init; }
 
+    /// <summary>Tells the trial from one of a deleted sweep with the same id, whose quorum epochs it uses again.</summary>
+    internal (string TrialId, string? Identity) Key => (TrialId, Identity);
+
     /// <summary>Returns true if a worker that got this ticket also does what another one asks for.</summary>
     internal bool HasSameWork(WorkerTicket other) =>
         TrialId == other.TrialId
