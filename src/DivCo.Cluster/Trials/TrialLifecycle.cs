@@ -201,10 +201,13 @@ internal static class TrialLifecycle
                 quorum.FindReport(device) is { Report.Leaving: false } seen && view.Now - seen.At <= timeouts.Silence
             )
             .Count(device => !view.Surplus.Contains(device.Id));
+
+        // Members that the pool replaces, because their folder hangs, couldn't save the last step.
+        var isReplaced = state.Quorum.Members.Count(member => !view.Surplus.Contains(member.Id)) < state.Size.Min;
         quorum = quorum with
         {
             Stop = quorum.Stop || pause is not null,
-            Surplus = isEnding || kept < state.Size.Min ? [] : view.Surplus,
+            Surplus = (isEnding && !isReplaced) || kept < state.Size.Min ? [] : view.Surplus,
         };
         var growth = TrialGrowth.Next(state, quorum, view.SurplusTaker);
         return growth == state.Growth
