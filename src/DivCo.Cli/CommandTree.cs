@@ -309,7 +309,11 @@ internal static class CommandTree
                 Arguments.Hosts,
                 Arguments.Days,
             }.WithAction(invoke, CertsCommand.RunAsync),
-            new Subcommand("token", Computes.Never, "Create an API token, or set the limits of a user or a team, in the servers' token file.")
+            new Subcommand(
+                "token",
+                Computes.Never,
+                "Create an API token, or set the limits of a user or a team, in the servers' token file."
+            )
             {
                 Arguments.TokenName,
                 Arguments.Role,

@@ -52,7 +52,10 @@ public sealed class CertsTests : IDisposable
         var old = AccessToken.CreateLine("ann", AccessRole.Viewer, "hers");
         File.WriteAllLines(file, ["# ours", $"{old} team=vision max-devices=200000"]);
         var token = (await Run("bob", "--team", "vision", "--max-priority", "-1", "--max-devices", "8")).LastLine;
-        Assert.Equal("user bob team=vision max-devices=2", (await Run("bob", "--max-priority", "none", "--max-devices", "2")).LastLine);
+        Assert.Equal(
+            "user bob team=vision max-devices=2",
+            (await Run("bob", "--max-priority", "none", "--max-devices", "2")).LastLine
+        );
         Assert.Equal(0, (await Run("--team", "vision", "--max-devices", "32")).Code);
         Assert.Equal(0, (await Run("ann", "--max-devices", "none")).Code);
 

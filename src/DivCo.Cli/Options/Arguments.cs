@@ -262,7 +262,8 @@ internal static class Arguments
     );
     public static readonly Option<string?> TokenTeam = new Option<string?>("--team")
     {
-        Description = "Team of the user, or none; its members share its limits, and it appears on sweeps and in metrics",
+        Description =
+            "Team of the user, or none; its members share its limits, and it appears on sweeps and in metrics",
         HelpName = "team",
     }.Must(SweepId.IsValid, $"must be {SweepId.Allowed}");
     public static readonly Option<string?> MaxPriority = Limit(
@@ -279,7 +280,8 @@ internal static class Arguments
     );
     public static readonly Argument<string> CordonName = new("name")
     {
-        Description = "A server or a device, as divco devices prints it; in Kubernetes, a server has the name of its pod",
+        Description =
+            "A server or a device, as divco devices prints it; in Kubernetes, a server has the name of its pod",
     };
     public static readonly Option<string?> CordonReason = new("--reason")
     {

@@ -15,7 +15,10 @@ internal static class CordonRules
 
         Device Mark(Device device) =>
             byName[device.Id].Concat(byName[device.Silo]).MaxBy(cordon => cordon.Cause) is { } strongest
-                ? device with { Cordon = strongest }
+                ? device with
+                {
+                    Cordon = strongest,
+                }
                 : device;
     }
 
@@ -36,7 +39,10 @@ internal static class CordonRules
         if (!wasSet && !servers.Contains(name) && !devices.Any(device => device.Id == name))
         {
             var shown = string.Join(", ", servers.Order(StringComparer.Ordinal).Take(ShownServers));
-            return (null, $"no running server or device is called '{Violation.Shorten(name)}'; use a name that divco devices prints, such as {shown}");
+            return (
+                null,
+                $"no running server or device is called '{Violation.Shorten(name)}'; use a name that divco devices prints, such as {shown}"
+            );
         }
 
         if (reason is not null)
@@ -47,7 +53,10 @@ internal static class CordonRules
         return cordons.FirstOrDefault(cordon => !wasSet && cordon.Overlaps(name)) switch
         {
             null => (next, null),
-            { Cause: CordonCause.Operator } other => (null, $"the cordon is on {other.Name}, not on {name}; run divco cordon --lift {other.Name}"),
+            { Cause: CordonCause.Operator } other => (
+                null,
+                $"the cordon is on {other.Name}, not on {name}; run divco cordon --lift {other.Name}"
+            ),
             var own => (null, $"{own.Name} has cordoned itself, and lifts that when it works again: {own.Reason}"),
         };
     }

@@ -173,7 +173,12 @@ internal sealed class DevicePoolGrain(
             _pool.Publish(turn).ForEach(trial => GrainFactory.GetGrain<ILeaseHolder>(trial).Notify().Ignore());
         }
 
-        _gauges.Set(_pool.State, CordonRules.Apply(devices, _hangs.Cordons), turn.Assignments, _pool.ListQueue(PoolGauges.NamedWaiting).First);
+        _gauges.Set(
+            _pool.State,
+            CordonRules.Apply(devices, _hangs.Cordons),
+            turn.Assignments,
+            _pool.ListQueue(PoolGauges.NamedWaiting).First
+        );
     }
 
     private void CheckRenewals()

@@ -24,7 +24,11 @@ public sealed record Quota(string Name, NameList Users)
             string[] gone = [.. quota.Users.Names.Except(named)];
             if (gone.Length > 0)
             {
-                var successor = quotas.FirstOrDefault(one => one.Name == quota.Name) ?? quota with { Users = NameList.Empty };
+                var successor = quotas.FirstOrDefault(one => one.Name == quota.Name)
+                    ?? quota with
+                    {
+                        Users = NameList.Empty,
+                    };
                 quotas.Remove(successor);
                 quotas.Add(successor with { Users = new([.. successor.Users.Names.Union(gone)]) });
             }

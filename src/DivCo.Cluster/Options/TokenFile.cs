@@ -75,8 +75,12 @@ internal sealed class TokenFile(
         }
 
         // A second line for a name may be meant to replace the first one, with a lower role or another token.
-        tokens = tokens.ConvertAll(token => (token.Hash, token.Holder with { Team = limits[(User, token.Holder.Name)].Team }));
-        tokens.RemoveAll(token => inDoubt.Contains((User, token.Holder.Name)) || inDoubt.Contains((Team, token.Holder.Team)));
+        tokens = tokens.ConvertAll(token =>
+            (token.Hash, token.Holder with { Team = limits[(User, token.Holder.Name)].Team })
+        );
+        tokens.RemoveAll(token =>
+            inDoubt.Contains((User, token.Holder.Name)) || inDoubt.Contains((Team, token.Holder.Team))
+        );
         var file = new TokenFile(name, lines, tokens)
         {
             Quotas = [.. ListQuotas(limits)],
@@ -197,14 +201,24 @@ internal sealed class TokenFile(
             int? number = int.TryParse(sides[^1], out var parsed) ? parsed : null;
             return sides switch
             {
-                ["team", var team] when mayHaveTeam && Team is null && SweepId.IsValid(team) => this with { Team = team },
-                ["max-priority", _] when MaxPriority is null && number is not null => this with { MaxPriority = number },
+                ["team", var team] when mayHaveTeam && Team is null && SweepId.IsValid(team) => this with
+                {
+                    Team = team,
+                },
+                ["max-priority", _] when MaxPriority is null && number is not null => this with
+                {
+                    MaxPriority = number,
+                },
                 ["max-devices", _] when MaxDevices is null && number >= 0 => this with { MaxDevices = number },
                 _ => null,
             };
         }
 
         public Quota ToQuota(string title, IEnumerable<string> users) =>
-            new(title, new([.. users.Select(TokenHolder.ToOwnerName)])) { MaxPriority = MaxPriority, MaxDevices = MaxDevices };
+            new(title, new([.. users.Select(TokenHolder.ToOwnerName)]))
+            {
+                MaxPriority = MaxPriority,
+                MaxDevices = MaxDevices,
+            };
     }
 }

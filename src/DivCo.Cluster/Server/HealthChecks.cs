@@ -36,7 +36,8 @@ internal sealed class SiloHealth(
 /// Degraded while the server or one of its devices is cordoned. That answer still counts as ready, so a cordon never blocks an upgrade, the drain
 /// of a node, or the API that lifts it. Only a hanging folder makes a server without the API unhealthy. The answer needs no login, so it has no reasons.
 /// </summary>
-internal sealed class CordonHealth(DeviceAnnouncer announcer, ResultsWatch results, ServerOptions options) : IHealthCheck
+internal sealed class CordonHealth(DeviceAnnouncer announcer, ResultsWatch results, ServerOptions options)
+    : IHealthCheck
 {
     public const string Name = "cordon";
 
@@ -48,12 +49,16 @@ internal sealed class CordonHealth(DeviceAnnouncer announcer, ResultsWatch resul
         if (results.Hangs)
         {
             var status = options.Role == ServerRole.Silo ? HealthStatus.Unhealthy : HealthStatus.Degraded;
-            return Task.FromResult(new HealthCheckResult(status, "this server is cordoned while its results folder hangs"));
+            return Task.FromResult(
+                new HealthCheckResult(status, "this server is cordoned while its results folder hangs")
+            );
         }
 
         var names = string.Join(", ", announcer.Cordons.Select(cordon => cordon.Name).Distinct());
         return Task.FromResult(
-            names == "" ? HealthCheckResult.Healthy() : HealthCheckResult.Degraded($"cordoned: {names}; divco devices shows why")
+            names == ""
+                ? HealthCheckResult.Healthy()
+                : HealthCheckResult.Degraded($"cordoned: {names}; divco devices shows why")
         );
     }
 }

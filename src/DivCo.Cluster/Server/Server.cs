@@ -421,7 +421,9 @@ internal static class Server
             builder.Services.AddHostedService<IdleWatch>();
         }
 
-        builder.Services.AddHealth().AddCheck<SiloHealth>("member", tags: [ServerEndpoints.Ready])
+        builder
+            .Services.AddHealth()
+            .AddCheck<SiloHealth>("member", tags: [ServerEndpoints.Ready])
             .AddCheck<CordonHealth>(CordonHealth.Name, tags: [ServerEndpoints.Ready]);
     }
 

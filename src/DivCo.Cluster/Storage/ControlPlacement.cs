@@ -54,7 +54,10 @@ internal sealed class ControlPlacementDirector(
         PlacementFilterStrategy filterStrategy,
         PlacementTarget target,
         IEnumerable<SiloAddress> silos
-    ) => options.NeedsControl ? silos.Where(IsControl) : ControlPlacement.Prefer(ControlPlacement.Prefer(silos, cordoned.IsInService), IsControl);
+    ) =>
+        options.NeedsControl
+            ? silos.Where(IsControl)
+            : ControlPlacement.Prefer(ControlPlacement.Prefer(silos, cordoned.IsInService), IsControl);
 
     private bool IsControl(SiloAddress silo) =>
         silo.Equals(local.SiloAddress) ? options.IsControl : ControlPlacement.IsControl(metadata.GetSiloMetadata(silo));
@@ -79,7 +82,9 @@ internal sealed class ReturnToControl(
             && Attribute.IsDefined(grain.GetType(), typeof(ControlPlacementAttribute))
             && !IsControl(local.SiloAddress)
             && membership.CurrentSnapshot.Members.Values.Any(member =>
-                member.Status == SiloStatus.Active && IsControl(member.SiloAddress) && cordoned.IsInService(member.SiloAddress)
+                member.Status == SiloStatus.Active
+                && IsControl(member.SiloAddress)
+                && cordoned.IsInService(member.SiloAddress)
             )
         )
         {

@@ -90,7 +90,8 @@ internal static class ServerChoice
         var cordons = view.Announced.Where(device => fit.Contains(device.GetProcess())).Select(device => device.Cordon);
         if (cordons.FirstOrDefault(cordon => cordon?.Cause > CordonCause.Device) is { } closed)
         {
-            var waitsFor = $"waiting for {closed.Name}, because the others can't train it; it's cordoned: {closed.Reason}";
+            var waitsFor =
+                $"waiting for {closed.Name}, because the others can't train it; it's cordoned: {closed.Reason}";
             return new(state, waitsFor) { IsWaiting = true, HasProblem = true };
         }
 

@@ -34,7 +34,9 @@ internal static class TrialGrowth
         if (kept < members)
         {
             // Members on a cordoned server may be replaced instead.
-            return kept < view.Leased.Count - view.Surplus.Count ? growth : Explain(growth, kept, $"{taker ?? "the pool"} gets the others");
+            return kept < view.Leased.Count - view.Surplus.Count
+                ? growth
+                : Explain(growth, kept, $"{taker ?? "the pool"} gets the others");
         }
 
         if (state.IsAtLastStep(view))

@@ -83,8 +83,11 @@ public sealed class CordonTests
     [InlineData("a", null, "gone")]
     [InlineData("gone", null, "a")]
     [InlineData("control", null, "a gone")]
-    public void An_operator_cordons_what_runs_and_lifts_what_an_operator_has_set(string name, string? reason, string left) =>
-        Assert.Equal(left, string.Join(' ', Change(name, reason).Next!.Select(cordon => cordon.Name)));
+    public void An_operator_cordons_what_runs_and_lifts_what_an_operator_has_set(
+        string name,
+        string? reason,
+        string left
+    ) => Assert.Equal(left, string.Join(' ', Change(name, reason).Next!.Select(cordon => cordon.Name)));
 
     [Theory]
     [InlineData("b/cpu7", "typo", "a, b, control")]

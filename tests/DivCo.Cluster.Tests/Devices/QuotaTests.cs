@@ -183,7 +183,10 @@ public sealed class QuotaTests
     [InlineData("user bob team=other")]
     public void A_mistyped_limit_locks_its_users_out_instead_of_being_ignored(string line)
     {
-        var (file, errors) = TokenFile.Parse("tokens", [CreateLine("bob"), "user bob team=lab", line, CreateLine("ann")]);
+        var (file, errors) = TokenFile.Parse(
+            "tokens",
+            [CreateLine("bob"), "user bob team=lab", line, CreateLine("ann")]
+        );
         Assert.Mentions(Assert.Single(errors), "line 3", "max-devices");
         Assert.Null(file.Find("bob"));
         Assert.NotNull(file.Find("ann"));

@@ -51,7 +51,11 @@ internal sealed class TestPool
             from quota in turn.State.Quotas
             let trials = turn.Assignments.FindAll(trial => quota.Users.Names.Contains(trial.Request.Owner))
             where trials.Exists(trial => trial.Added.Count > 0)
-            where trials.Sum(trial => (trial.Held.Count(device => device.Cordon?.Cause != CordonCause.Folder) + trial.Added.Count) * trial.Request.Threads) > quota.MaxDevices
+            where
+                trials.Sum(trial =>
+                    (trial.Held.Count(device => device.Cordon?.Cause != CordonCause.Folder) + trial.Added.Count)
+                    * trial.Request.Threads
+                ) > quota.MaxDevices
             select $"{quota.Name} exceeds its limit of devices"
         ).FirstOrDefault();
 
@@ -80,7 +84,7 @@ internal sealed class TestPool
                     "mixes hardware classes",
                 _ when started.Contains(lease.TrialId)
                         && others.Count(other => other.Request.Sweep == lease.Request.Sweep)
-                        >= lease.Request.MaxConcurrent => "exceeds its sweep's limit",
+                            >= lease.Request.MaxConcurrent => "exceeds its sweep's limit",
                 _ => null,
             };
             if (violation is not null)

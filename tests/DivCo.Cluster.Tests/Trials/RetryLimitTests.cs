@@ -78,7 +78,10 @@ public sealed class RetryLimitTests
         _state = RetryLimit.Count(_state, new(1, 45, "hung") { DeviceId = Gpu(1).Id }, _now);
         Assert.Equal(1, _state.Retries.Training.Count);
         Assert.Equal([Gpu(2)], Acquire(Gpu(0), Gpu(1), Gpu(2)).Lease!.Devices);
-        Assert.Equal([Gpu(0)], Acquire(Gpu(0), Gpu(2) with { Cordon = new(Gpu(2).Id, CordonCause.Device, "broken") }).Lease!.Devices);
+        Assert.Equal(
+            [Gpu(0)],
+            Acquire(Gpu(0), Gpu(2) with { Cordon = new(Gpu(2).Id, CordonCause.Device, "broken") }).Lease!.Devices
+        );
 
         _state = _state with { Proposals = [Checkpoint(50, error: null)] };
         Assert.Equal([Gpu(0)], Acquire(Gpu(0), Gpu(2)).Lease!.Devices);

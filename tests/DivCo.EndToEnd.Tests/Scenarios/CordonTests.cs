@@ -18,7 +18,9 @@ public sealed class CordonTests
 
         Assert.Mentions((await scenario.Run("cordon", "nroth")).Errors, "nroth", "north");
         Assert.Mentions((await scenario.Run("cordon", "north", "--reason", "new fans")).Output, "north", "new fans");
-        var paused = await sweep.WaitUntil("wait", now => now.Status.Trials is [{ State: State.Queued, Checkpoint: not null }]);
+        var paused = await sweep.WaitUntil("wait", now =>
+            now.Status.Trials is [{ State: State.Queued, Checkpoint: not null }]
+        );
         var saved = paused.Status.Trials[0].Checkpoint.Step;
         Assert.InRange(paused.Status.Trials[0].Step, 5, saved);
 
@@ -26,9 +28,16 @@ public sealed class CordonTests
         await north.Start();
         Assert.Mentions((await scenario.Run("devices")).Output, "north/cpu0", "cordoned", "--lift north", "new fans");
         using var http = new HttpClient();
-        using var ready = await http.GetAsync(new Uri(north.Admin, "health/ready"), TestContext.Current.CancellationToken);
+        using var ready = await http.GetAsync(
+            new Uri(north.Admin, "health/ready"),
+            TestContext.Current.CancellationToken
+        );
         Assert.Equal(HttpStatusCode.OK, ready.StatusCode);
-        Assert.Mentions(await ready.Content.ReadAsStringAsync(TestContext.Current.CancellationToken), "Degraded", "north");
+        Assert.Mentions(
+            await ready.Content.ReadAsStringAsync(TestContext.Current.CancellationToken),
+            "Degraded",
+            "north"
+        );
 
         (await scenario.Run("cordon", "--lift", "north")).MustSucceed();
         await sweep.WaitForStep(saved + 5);

@@ -23,7 +23,9 @@ internal static class TokenCommand
         {
             var limits = name is null ? LimitTeam(arguments, lines) : LimitUser(arguments, lines, name);
             await SaveAsync(file, lines);
-            terminal.WriteRemark($"changed {file}; servers that read it apply this within seconds, also to running trials");
+            terminal.WriteRemark(
+                $"changed {file}; servers that read it apply this within seconds, also to running trials"
+            );
             terminal.WriteResult(new { limits, file = Path.GetFullPath(file) }, limits);
             return;
         }

@@ -10,8 +10,12 @@ using Grpc.Core;
 namespace DivCo.Cluster.Server;
 
 /// <summary>The gRPC service for the cluster's devices and the caller's access rights.</summary>
-internal sealed class ClusterService(IGrainFactory grains, ServerOptions options, CertificatesInUse certificates, CurrentTokens? tokens = null)
-    : Protocol.V1.ClusterService.ClusterServiceBase
+internal sealed class ClusterService(
+    IGrainFactory grains,
+    ServerOptions options,
+    CertificatesInUse certificates,
+    CurrentTokens? tokens = null
+) : Protocol.V1.ClusterService.ClusterServiceBase
 {
     private const int MaxQueued = 1000;
     private const int MaxReasonLength = 200;

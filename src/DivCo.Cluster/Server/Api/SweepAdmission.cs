@@ -179,7 +179,9 @@ internal sealed class SweepAdmission(
         var unanswered = mustFinish ? DescribeUncompared(id, "no worker has compared its images") : null;
         try
         {
-            var worker = (await grains.GetGrain<IDevicePoolGrain>(0).List()).MinBy(use => (use.Device.Cordon is not null, use.TrialId is not null));
+            var worker = (await grains.GetGrain<IDevicePoolGrain>(0).List()).MinBy(use =>
+                (use.Device.Cordon is not null, use.TrialId is not null)
+            );
             return worker is null
                 ? unanswered
                 : await grains.GetGrain<IDataCheckGrain>(worker.Device.Id).Check(id, spec, mustFinish);

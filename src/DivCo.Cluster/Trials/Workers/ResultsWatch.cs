@@ -31,7 +31,11 @@ internal sealed class ResultsWatch(
             _unanswered = probe.IsCompleted ? 0 : _unanswered + 1;
             if (Hangs && !hung)
             {
-                log.LogWarning("This server is cordoned until {Folder} answers; it hasn't for {Seconds} s", options.Results, Patience);
+                log.LogWarning(
+                    "This server is cordoned until {Folder} answers; it hasn't for {Seconds} s",
+                    options.Results,
+                    Patience
+                );
             }
             else if (hung && !Hangs)
             {
