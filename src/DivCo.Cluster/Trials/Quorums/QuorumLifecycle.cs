@@ -225,7 +225,14 @@ internal static class QuorumLifecycle
             return Begin(QuorumCause.Leave, state, view, $"{QuorumFormation.ListIds(leaving)} leaves");
         }
 
-        if (IsTooLarge(state, wanted) || state.Members.Any(member => view.Surplus.Contains(member.Id)))
+        var surplus = state.Members.Where(member => view.Surplus.Contains(member.Id)).ToList();
+        if (surplus.Count > 0 && joining.Count > 0)
+        {
+            var move = $"moves from {QuorumFormation.ListIds(surplus)} to {QuorumFormation.ListIds(joining)}";
+            return Begin(QuorumCause.Leave, state, view, move);
+        }
+
+        if (IsTooLarge(state, wanted) || surplus.Count > 0)
         {
             return Shrink(state, view);
         }
