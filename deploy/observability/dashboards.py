@@ -304,7 +304,12 @@ CLUSTER = {
     "Now": [
         stat("Devices in use", "Of all owners.", count_devices("leased")),
         stat("Free devices", "Usable, and without a trial.", count_devices("free")),
-        stat("Cordoned", "Devices that are out of service. The page Devices has the reasons.", count_devices("cordoned"), is_bad=True),
+        stat(
+            "Cordoned",
+            "Devices that are out of service. The page Devices has the reasons.",
+            count_devices("cordoned"),
+            is_bad=True,
+        ),
         stat("Waiting trials", "In all groups.", f"sum({QUEUED})"),
         stat("Preemptions", "In the dashboard's time range.", f"sum({events(PREEMPTIONS, '$__range')})"),
         stat("Failures", "Of trials, in the time range.", f"sum({events(FAILURES, '$__range')})", is_bad=True),
