@@ -46,9 +46,6 @@ preempt() {
     # Only a pause makes this trial write a checkpoint.
     await query '.status.trials[0].checkpoint.step > 0' get long
     say "Bob's trial has paused for Alice's at step $(checkpoint long step)"
-
-    sed -i 's/, groups: \[plain\]//' long.yaml
-    stop_and_compare_weights
 }
 
 has_no_download() { in_torch_worker sh -c '! find /scratch -name download | grep .'; }
@@ -86,7 +83,47 @@ END
 
     await_steps modest 1
     expect "the runs and incidents of Alice's trial" "1 0" "$(query '.status.trials[0] | "\(.runs) \(.incident_count // 0)"' get modest)"
-    divco stop modest
+}
+
+device_of() { query '.status.trials[0].devices[0]' get "$1"; }
+
+# Alice's trial moves to the other device of its group. Bob's has no other, so it waits.
+cordon() {
+    local device pod
+    device=$(device_of modest)
+    divco cordon "$device" --reason "a new fan"
+    await query ".status.trials[0].devices[0] | . != null and . != \"$device\"" get modest
+    await_steps modest 1
+    divco cordon --lift "$device"
+    say "Alice's trial has left $device for $(device_of modest)"
+
+    await_steps long 1
+    pod=$(kubectl get pods --output name | sed -n 's|^pod/\(divco-worker-plain.*\)|\1|p')
+    divco cordon "$pod"
+    await query ".status.trials[0] | (.devices | length) == 0 and .checkpoint.step >= $step" get long
+    divco devices
+    say "Bob's trial has left $pod at step $(checkpoint long step): $(query '.status.trials[0].reason' get long)"
+    divco cordon --lift "$pod"
+    await_steps long 1
+}
+
+# Neither trial writes checkpoints by itself, so only the workers' last save can carry its steps over the upgrade.
+upgrade() {
+    local -A reached
+    for sweep in long modest; do
+        await_steps $sweep 1
+        reached[$sweep]=$step
+    done
+
+    sed -i 's/my-divco:1/my-divco:2/' values.yaml
+    follow "Upgrade or change a setting"
+    connect
+    await query "[.servers[].build] == [range(4) | \"9${version:1}+$commit\"]" devices
+    for sweep in long modest; do
+        await_steps $sweep 1
+        await query ".status.trials[0].checkpoint.step >= ${reached[$sweep]}" get $sweep
+        say "$sweep: step ${reached[$sweep]} before the upgrade, and a checkpoint of step $(checkpoint $sweep step) after it"
+    done
 }
 
 share_cluster() {
@@ -102,6 +139,11 @@ share_cluster() {
     expect "the pods and their restarts" "$pods" "$(list_pods)"
     expect "evictions" "" "$(kubectl get events --field-selector reason=Evicted --output name)"
     say "no pod was evicted or restarted"
+
+    cordon
+    upgrade
+    stop_and_compare_weights long
+    stop_and_compare_weights modest
 
     follow Uninstall
     await has_no_pods

@@ -6,6 +6,7 @@ Usage: memory_meter.py GPUS FOLDER, such as 0,1,2,3 and an empty folder. It prin
 import contextlib
 import ctypes
 import dataclasses
+import importlib
 import os
 import pathlib
 import sys
@@ -70,7 +71,11 @@ class Large(Layers):
 class LargeIteration(Layers):
     def __init__(self, width=WIDTH):
         super().__init__(width)
+        self.wrap()
         self.optimizer = torch.optim.Adam(self.parameters(), fused=True)
+
+    def wrap(self):
+        pass
 
     @divco.iteration
     def fit(self, batch):
@@ -83,6 +88,12 @@ class LargeIteration(Layers):
         pathlib.Path(f"{rank}.reserved").write_text(str(torch.cuda.max_memory_reserved()))
         pathlib.Path(f"{rank}.nccl").write_text(str(total - free - torch.cuda.memory_reserved()))
         return loss
+
+
+class SplitIteration(LargeIteration):
+    def wrap(self):
+        for module in [*self.net, self.net]:
+            importlib.import_module("torch.distributed.fsdp").fully_shard(module)
 
 
 @dataclasses.dataclass
@@ -160,9 +171,9 @@ def train(gpus, width=WIDTH, steps=2, step=Large, resources=None, **settings):
     return samples
 
 
-def train_shards(gpus, shards):
+def train_shards(gpus, shards, step=LargeIteration):
     """Trains an iteration with Adam."""
-    return train(gpus, step=LargeIteration, batch_size=2 * shards, shards={"data": shards}, optimizer={})
+    return train(gpus, step=step, batch_size=2 * shards, shards={"data": shards}, optimizer={})
 
 
 def find_peak(samples):
