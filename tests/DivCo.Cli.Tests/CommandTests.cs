@@ -33,6 +33,8 @@ public sealed class CommandTests : IAsyncLifetime
         );
         _cluster.Devices.Add(new() { Id = "silo-0/cpu1" });
         _cluster.Queue.Add(new() { TrialId = "wide/0", Reason = "waiting for 4 devices" });
+        _cluster.RecentUse.Add(new() { Owner = "bob", Group = "h100", Devices = 5.24 });
+        _cluster.RecentUse.Add(new() { Owner = "ann", Group = "h100", Devices = 0.4 });
         _cluster.Servers.Add(
             new()
             {
@@ -59,6 +61,7 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(new[] { "resume", "demo/0" }, "demo queued")]
     [InlineData(new[] { "devices" }, "silo-0/cpu1")]
     [InlineData(new[] { "devices" }, "waiting for 4 devices")]
+    [InlineData(new[] { "devices" }, "ann 0.4, bob 5.2")]
     [InlineData(new[] { "why", "demo" }, "  training        45:00   75%  trained new steps")]
     [InlineData(new[] { "get", "demo" }, "time: queued 15:00, training 45:00, 1.50 device-hours")]
     [InlineData(new[] { "get", "demo/0" }, "time: unknown")]

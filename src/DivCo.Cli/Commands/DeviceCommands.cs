@@ -84,6 +84,11 @@ internal static class DeviceCommands
         {
             terminal.Out.WriteLine($"and {CountText.Format(answer.MoreQueued, "more trial")}");
         }
+
+        foreach (var line in RecentUseText.ListLines(answer))
+        {
+            terminal.Out.WriteLine(line);
+        }
     }
 
     private static string DescribeUse(Device device) =>

@@ -143,10 +143,9 @@ internal sealed class ForegroundSweep(
     {
         if (trial is not null && !cancel.IsCancellationRequested)
         {
-            var problem = trial.Waiting.Replace("waiting: ", "", StringComparison.Ordinal);
             throw new CommandException(
                 ExitCode.Failed,
-                $"{trial.Id} can't continue, and nothing was deleted: {problem}"
+                $"{trial.Id} can't continue, and nothing was deleted: {trial.Waiting}"
             );
         }
     }

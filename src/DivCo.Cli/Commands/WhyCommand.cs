@@ -73,7 +73,6 @@ internal static class WhyCommand
             ("early stopping", trial.StoppingReason),
             ("workers", trial.DevicesReason),
             ("remark", trial.Remark),
-            ("waiting", trial.Reason.Contains(trial.Waiting, StringComparison.Ordinal) ? "" : trial.Waiting),
         ];
         return
         [

@@ -3,7 +3,7 @@ namespace DivCo.Cluster.Devices;
 /// <summary>The decision of the <see cref="Scheduler"/> about one trial.</summary>
 internal sealed record Assignment(DeviceRequest Request)
 {
-    /// <summary>The trial's place in the queue of all running and waiting trials, from 1. It's 0 if free devices wouldn't help the trial.</summary>
+    /// <summary>The trial's place in the queue of all running and waiting trials. Places begin at 1, and may have gaps. It's 0 if free devices wouldn't help the trial.</summary>
     public int Place { get; init; }
 
     /// <summary>The leased devices that the trial can still use, as their silos announce them now.</summary>

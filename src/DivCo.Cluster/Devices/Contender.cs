@@ -8,7 +8,7 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
     // A trial trains for a multiple of the time that its start took, before it...
     private const int StartsToBreakEven = 1; // grows, or pauses for a higher priority
     private const int StartsToPayOff = 10; // moves, or pauses for its own priority
-    private const int StartsInTurn = 50; // pauses for an owner who has as many devices
+    private const int StartsInTurn = 50; // pauses for an owner who has used as much, or leaves a server
 
     private static readonly TimeSpan _shortestTurn = TimeSpan.FromMinutes(10);
 
@@ -27,11 +27,18 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
     /// <summary>The seats that the trial should have.</summary>
     public List<Seat> Seats { get; } = [];
 
-    /// <summary>The number of devices that the owner's trials further ahead need.</summary>
-    public int OwnerShare { get; set; }
+    /// <summary>The groups in which the trial claims devices.</summary>
+    public IReadOnlyList<string> Groups =>
+        field ??= Held is [var first, ..] ? [first.Device.Group] : ListGroupsWithoutSeats();
+
+    /// <summary>The trial's claims, in the order of the queue.</summary>
+    public List<Claim> Claims { get; } = [];
+
+    /// <summary>True once the trial needs no further claim for its fewest workers.</summary>
+    public bool IsDecided { get; set; }
 
     /// <inheritdoc cref="Assignment.Place"/>
-    public int Place { get; set; }
+    public int Place => Claims is [var first, ..] ? first.Place : 0;
 
     /// <inheritdoc cref="Assignment.Wait"/>
     public DeviceWait? Wait { get; set; }
@@ -39,31 +46,45 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
     /// <inheritdoc cref="Assignment.PauseReason"/>
     public string? PauseReason { get; private set; }
 
-    /// <summary>A trial arrives again when it has had its turn, so owners alternate on devices that they can't divide.</summary>
-    public DateTimeOffset? LastArrival =>
-        HasHadItsTurn ? DateTimeOffset.MaxValue : request.PausedAt ?? request.ArrivedAt;
+    /// <summary>The time for which the trial should train before it makes room for an equal. It must have a lease.</summary>
+    public TimeSpan Turn => TimeSpan.FromTicks(Math.Max(_shortestTurn.Ticks, StartsInTurn * lease!.MeasureStart(now).Ticks));
 
-    public bool HasHadItsTurn => now >= lease?.FindPayoff(StartsInTurn) && now - lease.Since >= _shortestTurn;
+    public bool HasHadItsTurn => lease is not null && now - lease.Since >= Turn;
 
     public bool MayGrow => lease is null || PauseReason is not null || now >= lease.FindPayoff(StartsToBreakEven);
 
     public bool MayMove =>
         now >= lease?.FindPayoff(StartsToPayOff)
-        && request is { HasUnsavedState: false, MustRunAlone: false }
+        && !request.MustRunAlone
         && Seats.Count == request.Max
         && Seats.SequenceEqual(Held);
 
     public bool IsSpread => Seats.Exists(seat => seat.Server != Seats[0].Server);
 
-    /// <summary>The new seats that the trial can use at once.</summary>
-    public IEnumerable<Seat> Added => Seats.Where(seat => CanTrain && seat.Slots.All(slot => slot.Holder is null));
+    /// <summary>The new seats that the trial can use at once. Further ones stay free for it until it may grow.</summary>
+    public IEnumerable<Seat> Added =>
+        CanTrain ? Seats.Take(MayGrow ? Seats.Count : request.Min).Where(seat => seat.Slots.All(slot => slot.Holder is null)) : [];
 
     private bool CanTrain => PauseReason is null && Wait is null;
 
     public bool IsOn(ServerSlots? server) => Seats.Count > 0 && Seats.Exists(seat => seat.Server == server);
 
+    /// <summary>Returns true if the trial has the workers of a claim, and isn't giving them back.</summary>
+    public bool IsRunning(Claim claim) =>
+        PauseReason is null && (claim.IsGrowth ? Held.Count >= claim.To : Held.Count > 0);
+
     /// <summary>Returns the cost of taking one of this trial's devices for a trial with a priority.</summary>
-    public Cost GetCost(Slot slot, int priority) => slot.IsNeeded ? GetPauseCost(priority) : new(Price.Spare, -Place);
+    public Cost GetCost(Slot slot, int priority)
+    {
+        if (slot.IsNeeded || PauseReason is not null)
+        {
+            return GetPauseCost(priority);
+        }
+
+        return Claims.Find(claim => claim.IsGrowth && claim.To > slot.Worker) is { } growth
+            ? new(growth.IsSpare ? Price.Spare : Price.Pause, -growth.Place)
+            : new(Price.Spare, long.MinValue);
+    }
 
     /// <summary>Returns the cost of pausing this trial for one with a priority.</summary>
     public Cost GetPauseCost(int priority)
@@ -79,13 +100,7 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
             return new(Price.Pause, -Place);
         }
 
-        var isOutranked = priority > request.Priority;
-        if (request.HasUnsavedState && !isOutranked)
-        {
-            return new(Price.UnsavedState, lease!.First);
-        }
-
-        var payoff = lease!.FindPayoff(isOutranked ? StartsToBreakEven : StartsToPayOff);
+        var payoff = lease!.FindPayoff(priority > request.Priority ? StartsToBreakEven : StartsToPayOff);
         return now >= payoff ? new(Price.Pause, -Place) : new(Price.RecentStart, payoff.UtcTicks);
     }
 
@@ -129,7 +144,7 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
         var slots = offer.Seats.SelectMany(ListBlocked).ToList();
         slots.ForEach(slot => slot.Reserve());
         var last = slots.MaxBy(slot => slot.GetCost(request.Priority))!.Holder!;
-        Wait = DeviceWait.ForHolder(last.Request.TrialId, offer.Price);
+        Wait = DeviceWait.ForHolder(last.Request.TrialId);
     }
 
     public void Move(Offer home, string reason)
@@ -162,7 +177,8 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
             _ when request.Priority > other.Request.Priority => "has a higher priority",
             _ when request.MustRunAlone => "must run alone for a while",
             _ when request.Owner == other.Request.Owner => "was queued earlier",
-            _ when OwnerShare < other.OwnerShare => "is within its owner's share",
+            _ when Claims[0].Ahead < other.Claims[0].Ahead => "is within its owner's share",
+            _ when Claims[0].OwnerUse < other.Claims[0].OwnerUse => "belongs to a user who has recently used fewer devices",
             _ => "has its turn",
         };
 
@@ -192,6 +208,9 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
 
     /// <summary>Returns the slots that no other trial may use while this one has a seat.</summary>
     public IEnumerable<Slot> ListBlocked(Seat seat) => request.MustRunAlone ? seat.Server.Slots : seat.Slots;
+
+    /// <summary>If no group has enough devices for a trial that has lost its own, it waits in their group.</summary>
+    private List<string> ListGroupsWithoutSeats() => Fit.Groups is [] ? [lease!.Devices[0].Group] : Fit.Groups;
 
     private void Preempt(string reason)
     {

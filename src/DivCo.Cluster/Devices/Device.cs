@@ -49,6 +49,9 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     /// <summary>Number of CPU devices that the silo has. 0 for a GPU.</summary>
     public int SiloCores { get; init; }
 
+    /// <summary>True if the device's server has <c>--idle-minutes</c>, so that it's worth moving its last trials away.</summary>
+    public bool StopsWhenIdle { get; init; }
+
     /// <summary>Returns true if the device can serve a worker with so many threads.</summary>
     public bool Fits(int threads) => threads == 1 || threads <= SiloCores;
 

@@ -15,7 +15,7 @@ internal sealed class DeviceFit
     public DeviceFit(DeviceRequest request, IReadOnlyCollection<Device> announced)
     {
         Request = request;
-        _announced = [.. announced.Where(request.IsInGroups)];
+        _announced = [.. announced.Where(device => request.IsInGroups(device.Group))];
         _sizes = CountWorkers(CanTrain);
         _sizesWithoutSuspects = request.Needs.Suspects is []
             ? _sizes
@@ -24,6 +24,9 @@ internal sealed class DeviceFit
     }
 
     public DeviceRequest Request { get; }
+
+    /// <summary>The groups that have enough devices for the trial.</summary>
+    public List<string> Groups => field ??= [.. _partitions.Select(partition => partition.Group).Distinct()];
 
     /// <summary>The reason why the whole cluster has too few devices for the trial. Null if it has enough.</summary>
     public DeviceWait? Shortage => _partitions.Count > 0 ? null : field ??= ExplainShortage();

@@ -59,16 +59,18 @@ internal sealed class DeviceMap
 
     /// <summary>Returns further seats for a trial, at the lowest price. Null if too few are open up to the highest price.</summary>
     /// <remarks>Gradients are slow between servers, so one server is worth a pause of other trials. It isn't worth a wait.</remarks>
-    public Offer? Find(Contender trial, int count, Price highest)
+    /// <param name="group">Null for any.</param>
+    public Offer? Find(Contender trial, string? group, int count, Price highest)
     {
         var partition = trial.Seats.FirstOrDefault()?.Device.GetPartition(trial.Request.Runtime);
-        var search = new Search(trial.Fit, partition, count, highest);
+        var search = new Search(trial.Fit, partition, group, count, highest);
         if (_failed.Contains(search))
         {
             return null;
         }
 
         var offers = ListOffers(trial.Fit, partition);
+        offers.RemoveAll(offer => group is not null && offer.Partition.Group != group);
         var together = FindOnOneServer(trial, offers, count, highest);
         if (together is { Price: <= Price.Pause } or { Seats: [_] })
         {
@@ -117,24 +119,25 @@ internal sealed class DeviceMap
         }
     }
 
-    /// <summary>Returns the least used server, if the other servers in use have enough free devices to replace it. Otherwise null.</summary>
+    /// <summary>Returns the least used server that stops when it's idle, if the other servers in use have enough free devices to replace it. Otherwise null.</summary>
     public ServerSlots? FindNeedlessServer()
     {
         var used = _servers.FindAll(server => server.CountUsed() > 0);
         var free = used.Sum(server => server.Slots.Count - server.CountUsed());
-        return used.Where(server => server.Slots.Count <= free).Reverse().MinBy(server => server.CountUsed());
+        return used.Where(server => server.StopsWhenIdle && server.Slots.Count <= free).Reverse().MinBy(server => server.CountUsed());
     }
 
-    /// <summary>Opens the seats of a trial that has too few. It holds them until another trial takes one, because they have its newest state.</summary>
-    public void Reopen(Contender trial)
+    /// <summary>Opens the seats of a claim that has too few. Its trial holds them until another one takes them, because they have its newest state.</summary>
+    public void Reopen(Claim claim)
     {
-        foreach (var slot in trial.Seats.SelectMany(seat => seat.Slots))
+        var seats = claim.Trial.Seats;
+        foreach (var slot in seats.Skip(claim.From).SelectMany(seat => seat.Slots))
         {
             slot.GiveTo(null);
             _failed.Clear();
         }
 
-        trial.Seats.Clear();
+        seats.RemoveRange(claim.From, seats.Count - claim.From);
     }
 
     /// <summary>Explains why a trial has found no seats, with the last trial that got some which would suit it.</summary>
@@ -155,6 +158,7 @@ internal sealed class DeviceMap
     {
         foreach (var (index, seat) in trial.Held.Index())
         {
+            Array.ForEach(seat.Slots, slot => slot.Worker = index);
             foreach (var slot in trial.ListBlocked(seat))
             {
                 slot.Holder ??= trial;
@@ -231,7 +235,7 @@ internal sealed class DeviceMap
             return $"it needs {DeviceWait.OwnServer}";
         }
 
-        if (!trial.Held.TrueForAll(seat => request.IsInGroups(seat.Device)))
+        if (!trial.Held.TrueForAll(seat => request.IsInGroups(seat.Device.Group)))
         {
             return "its servers aren't in resources.groups";
         }
@@ -255,5 +259,5 @@ internal sealed class DeviceMap
     private bool HasEnoughOfAnyKind(DeviceRequest request) =>
         GetFit(request with { HardwareClass = null, Needs = DeviceNeeds.None }).Shortage is null;
 
-    private readonly record struct Search(DeviceFit Fit, Partition? Partition, int Count, Price Highest);
+    private readonly record struct Search(DeviceFit Fit, Partition? Partition, string? Group, int Count, Price Highest);
 }

@@ -8,7 +8,7 @@ internal sealed class DevicePool
     /// <summary>Time after which a silo, a lease or a request expires if it isn't repeated. Measured on this process' monotonic clock.</summary>
     public static readonly TimeSpan RenewalTimeout = TimeSpan.FromSeconds(10);
 
-    private static readonly PoolAnswer _undecided = new(null, new(DeviceWait.Undecided));
+    private static readonly PoolAnswer _undecided = new(null, DeviceWait.Undecided);
     private static readonly PoolAnswer _over = new(null, new("the lease is over"));
 
     private readonly TimeProvider _time;
@@ -129,7 +129,7 @@ internal sealed class DevicePool
 
     /// <summary>Returns the waiting trials of the last published turn, without those that have left since.</summary>
     public WaitingList ListQueue(int most) =>
-        WaitingList.Create(_published.Where(trial => _trials.ContainsKey(trial.Request.TrialId)), MeasureWait, most);
+        WaitingList.Create(_published.Where(trial => _trials.ContainsKey(trial.Request.TrialId)), MeasureWait, most) with { Uses = State.Uses };
 
     /// <summary>Decides a turn. Trials only learn of it from <see cref="Publish"/>, after its leases are stored.</summary>
     public PoolTurn Plan(IReadOnlyCollection<Device> devices)
@@ -141,9 +141,10 @@ internal sealed class DevicePool
             _trials.Values.Select(entry => entry.Request),
             State.Leases,
             State.Quotas,
+            State.Uses,
             now
         );
-        var next = State.Follow(assignments, now);
+        var next = State.Follow(assignments, devices, now);
         var hasChanged = next.Leases.Values.Any(lease => lease != State.Leases.GetValueOrDefault(lease.TrialId));
         return new(assignments, next, MustBeStored: hasChanged || _hasUnstoredChanges);
     }

@@ -3,7 +3,7 @@ using DivCo.Cluster.Options;
 namespace DivCo.Cluster.Devices;
 
 /// <summary>
-/// The stored state of the device pool: its leases and limits. Devices aren't stored, because silos repeat them.
+/// The stored state of the device pool: its leases, its limits and the owners' recent use. Devices aren't stored, because silos repeat them.
 /// </summary>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties)]
 public sealed record DevicePoolState
@@ -22,10 +22,12 @@ public sealed record DevicePoolState
     /// <summary>The last announced limits. They still hold while no server with a token file runs.</summary>
     public List<Quota> Quotas { get; set; } = [];
 
+    public List<RecentUse> Uses { get; set; } = [];
+
     internal DevicePoolState Copy() => this with { Leases = new(Leases) };
 
     /// <summary>Returns the state in which the trials have the free devices that are assigned to them.</summary>
-    internal DevicePoolState Follow(List<Assignment> assignments, DateTimeOffset now)
+    internal DevicePoolState Follow(List<Assignment> assignments, IReadOnlyCollection<Device> devices, DateTimeOffset now)
     {
         var next = Copy();
         foreach (var assignment in assignments)
@@ -49,6 +51,7 @@ public sealed record DevicePoolState
             orderby hasTrained descending, request.Priority descending
             select request;
         next.Waiting = [.. waiting.Take(MaxWaiting)];
+        next.Uses = RecentUse.Follow(Uses, next.Leases.Values, assignments, devices, now);
         return next;
     }
 

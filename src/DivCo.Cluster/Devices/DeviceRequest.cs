@@ -28,17 +28,11 @@ public sealed record DeviceRequest(string TrialId, int Min, int Priority = 0)
     /// <summary>The pool's time at the first request of this run. The trial stores it, so the order survives a restart. Null until it's known.</summary>
     public DateTimeOffset? ArrivedAt { get; init; }
 
-    /// <summary>When the trial last began to pause for the scheduler. Null if it never has.</summary>
-    public DateTimeOffset? PausedAt { get; init; }
-
     /// <summary>The scheduler's reason for the pause that the trial is carrying out. Null if there is none.</summary>
     public string? PauseReason { get; init; }
 
     /// <summary>True once the trial's present workers have finished an update.</summary>
     public bool IsTraining { get; init; }
-
-    /// <summary>True if the trial's step keeps state that its checkpoints lack.</summary>
-    public bool HasUnsavedState { get; init; }
 
     /// <summary>True if the trial needs servers that no other trial uses, because it may be crashing them.</summary>
     public bool MustRunAlone { get; init; }
@@ -91,7 +85,7 @@ public sealed record DeviceRequest(string TrialId, int Min, int Priority = 0)
     internal bool Accepts(string hardwareClass) =>
         hardwareClass != "" && (HardwareClass is null || AcceptsOtherClass || hardwareClass == HardwareClass);
 
-    internal bool IsInGroups(Device device) => Groups.Names is [] || Groups.Names.Contains(device.Group);
+    internal bool IsInGroups(string group) => Groups.Names is [] || Groups.Names.Contains(group);
 
     /// <summary>Returns words such as "a device", "3 devices" or "a group of 4 cores".</summary>
     internal string DescribeMinimum() =>

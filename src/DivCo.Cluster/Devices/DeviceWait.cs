@@ -9,8 +9,7 @@ public sealed record DeviceWait(string Reason, WaitCause Cause = WaitCause.Turn)
     internal const string OwnServer =
         "a server that no other trial uses, to find out whether this trial caused the last crashes";
 
-    /// <summary>Every trial begins with this reason, until the pool's next turn. It doesn't mean that devices are scarce.</summary>
-    internal const string Undecided = "getting its devices";
+    internal static readonly DeviceWait Undecided = new("getting its devices", WaitCause.Undecided);
 
     /// <summary>A hardware class with enough devices, if the cluster has too few of the trial's own class. Otherwise null.</summary>
     public string? OtherClass { get; init; }
@@ -24,12 +23,8 @@ public sealed record DeviceWait(string Reason, WaitCause Cause = WaitCause.Turn)
     internal static DeviceWait ForQuota(DeviceRequest request, Quota quota) =>
         new($"waiting for {request.DescribeMinimum()}, because {quota.DescribeLimit()}", WaitCause.Limit);
 
-    internal static DeviceWait ForHolder(string holder, Price price) =>
-        price == Price.RecentStart
-            ? new($"waiting for {holder} to pause; it first trains for long enough to pay for its start")
-            : new(
-                $"waiting for {holder} to end; it has state that checkpoints can't hold, so it only pauses for a higher priority"
-            );
+    internal static DeviceWait ForHolder(string holder) =>
+        new($"waiting for {holder} to pause; it first trains for long enough to pay for its start");
 
     internal static DeviceWait ForTurn(Contender trial, Contender? ahead)
     {
@@ -60,4 +55,7 @@ public enum WaitCause
 
     /// <summary>The cluster would have enough devices, but for the <see cref="DeviceNeeds.UnfitProcesses"/>.</summary>
     UnfitServers,
+
+    /// <summary>The pool's next turn decides about the trial. Every trial begins like this, so it doesn't mean that devices are scarce.</summary>
+    Undecided,
 }

@@ -46,12 +46,15 @@ public sealed record Lease(string TrialId, long Token, IReadOnlyList<Device> Dev
     /// <summary>Returns true if another lease has the same token, and the same devices in the same processes.</summary>
     internal bool HasSameDevices(Lease? other) => Token == other?.Token && Devices.SequenceEqual(other.Devices);
 
+    /// <summary>Returns how long the trial's start took, or has taken so far.</summary>
+    internal TimeSpan MeasureStart(DateTimeOffset now) =>
+        TimeSpan.FromTicks(Math.Clamp(((TrainsSince ?? now) - Since).Ticks, _shortestStart.Ticks, _longestStart.Ticks));
+
     /// <summary>Returns when the trial will have trained so many times as long as its start took.</summary>
     internal DateTimeOffset FindPayoff(int starts)
     {
         var trainsSince = TrainsSince ?? Since + _longestStart;
-        var start = Math.Clamp((trainsSince - Since).Ticks, _shortestStart.Ticks, _longestStart.Ticks);
-        return trainsSince.AddTicks(starts * start);
+        return trainsSince + (starts * MeasureStart(trainsSince));
     }
 
     /// <summary>Returns the lease with the devices that an assignment adds. Only its trial removes devices, once it has left them.</summary>
@@ -59,10 +62,14 @@ public sealed record Lease(string TrialId, long Token, IReadOnlyList<Device> Dev
     internal Lease Follow(Assignment assignment, long nextToken, DateTimeOffset now)
     {
         var request = assignment.Request;
+
+        // After the clock was set back, a start in the future would protect the trial until then.
+        var lead = TimeSpan.FromTicks(Math.Max(0, ((TrainsSince ?? Since) - now).Ticks));
         var next = this with
         {
             Request = request,
-            TrainsSince = TrainsSince ?? (request.IsTraining ? now : null),
+            Since = Since - lead,
+            TrainsSince = (TrainsSince - lead) ?? (request.IsTraining ? now : null),
             IsExclusive = request.MustRunAlone && (IsExclusive || assignment.PauseReason is null),
         };
         if (!assignment.Held.All(Devices.Contains))

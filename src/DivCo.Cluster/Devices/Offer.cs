@@ -5,17 +5,14 @@ internal enum Price
 {
     Free,
 
-    /// <summary>Its holder can train without it, or pauses anyway.</summary>
+    /// <summary>Its holder pauses anyway, or is a range whose claim for it is behind all running trials.</summary>
     Spare,
 
-    /// <summary>Its holder must pause.</summary>
+    /// <summary>Its holder must pause, or shrink.</summary>
     Pause,
 
     /// <summary>Its holder must first train for long enough to pay for its start.</summary>
     RecentStart,
-
-    /// <summary>Its holder must first end, because a pause would lose state.</summary>
-    UnsavedState,
 }
 
 /// <param name="Rank">Orders the devices of one price. The lowest is taken first.</param>

@@ -38,6 +38,10 @@ internal sealed class QuotaLedger
             ?? accounts.FirstOrDefault(account => !account.AdmitsNow(trial))?.Quota;
     }
 
+    /// <summary>Returns true if all quotas have room for a range's next size, beside the trials further behind that can't pause yet.</summary>
+    public bool AdmitsGrowth(Claim claim) =>
+        _accounts[claim.Trial.Request.Owner].All(account => account.AdmitsGrowth(claim));
+
     /// <summary>Returns the quota that has no room for so many further workers. Null if all have.</summary>
     public Quota? FindFull(DeviceRequest request, int workers) =>
         _accounts[request.Owner]
@@ -101,17 +105,23 @@ internal sealed class QuotaLedger
         {
             if (trial.HasLease)
             {
-                return !CanPause(trial) || LeavesRoom(trial);
+                return !CanPause(trial) || LeavesRoom(trial.Request.LeastDevices);
             }
 
             _waitingPriority ??= trial.Request.Priority;
-            _isReserved = _isReserved || !LeavesRoom(trial);
+            _isReserved = _isReserved || !LeavesRoom(trial.Request.LeastDevices);
             return !_isReserved;
         }
 
-        private bool LeavesRoom(Contender trial)
+        public bool AdmitsGrowth(Claim claim)
         {
-            var left = quota.MaxDevices - Granted - trial.Request.LeastDevices;
+            _waitingPriority ??= claim.Trial.IsRunning(claim) ? null : claim.Trial.Request.Priority;
+            return LeavesRoom(claim.Devices);
+        }
+
+        private bool LeavesRoom(int devices)
+        {
+            var left = quota.MaxDevices - Granted - devices;
             return _devicesBehind <= left
                 || _behind.Where(holder => !CanPause(holder)).Sum(holder => holder.Request.LeastDevices) <= left;
         }

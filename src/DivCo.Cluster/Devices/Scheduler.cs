@@ -16,6 +16,7 @@ internal static class Scheduler
         IEnumerable<DeviceRequest> requests,
         IReadOnlyDictionary<string, Lease> leases,
         IReadOnlyList<Quota> quotas,
+        IEnumerable<RecentUse> uses,
         DateTimeOffset now
     )
     {
@@ -23,13 +24,21 @@ internal static class Scheduler
         var allowed = LimitPriorities(requests, quotas).OrderBy(request => request.ArrivedAt);
         var trials = map.AddTrials(allowed, leases, now);
         var ledger = new QuotaLedger(quotas, trials.Where(trial => trial.HasLease));
-        var queue = Order(Admit(trials, ledger));
-        foreach (var trial in queue)
+        var claims = FairShare.Order(Admit(trials, ledger), devices, uses, now);
+        foreach (var claim in claims)
         {
-            GiveMinimum(trial, map, ledger);
+            if (claim.IsGrowth)
+            {
+                Grow(claim, map, ledger);
+            }
+            else if (!claim.Trial.IsDecided)
+            {
+                GiveMinimum(claim, map, ledger);
+            }
         }
 
-        GrowRanges(queue, map, ledger);
+        KeepUnwanted(claims, ledger);
+        var queue = claims.Select(claim => claim.Trial).Distinct().ToList();
         MoveTogether(queue, map);
         AwaitReturns(queue, ledger);
         return trials.ConvertAll(trial => trial.ToAssignment());
@@ -74,54 +83,43 @@ internal static class Scheduler
         }
     }
 
-    /// <summary>Orders by priority, then by the devices that the owner has further ahead, then by arrival.</summary>
-    private static List<Contender> Order(IEnumerable<Contender> trials)
+    /// <summary>Gives a trial its fewest workers: those that it has, and then the cheapest that no claim ahead has got.</summary>
+    private static void GiveMinimum(Claim claim, DeviceMap map, QuotaLedger ledger)
     {
-        List<Contender> byPriority = [.. trials.OrderByDescending(trial => trial.Request.Priority)];
-        Dictionary<string, int> shares = [];
-        foreach (var trial in byPriority)
-        {
-            trial.OwnerShare = shares.GetValueOrDefault(trial.Request.Owner);
-            shares[trial.Request.Owner] = trial.OwnerShare + trial.Request.LeastDevices;
-        }
-
-        var queue = byPriority
-            .OrderByDescending(trial => trial.Request.Priority)
-            .ThenByDescending(trial => trial.Request.MustRunAlone)
-            .ThenBy(trial => trial.OwnerShare)
-            .ThenBy(trial => trial.LastArrival)
-            .ToList();
-        foreach (var (index, trial) in queue.Index())
-        {
-            trial.Place = index + 1;
-        }
-
-        return queue;
-    }
-
-    /// <summary>Gives a trial its fewest workers: those that it has, and then the cheapest that no trial ahead has got.</summary>
-    private static void GiveMinimum(Contender trial, DeviceMap map, QuotaLedger ledger)
-    {
+        var trial = claim.Trial;
+        trial.Wait = null;
+        trial.IsDecided = true;
         if (ledger.Admit(trial) is { } quota)
         {
             trial.YieldTo(quota);
         }
-        else if (TrySeat(trial, map))
+        else if (HasRoomInLaterGroup(claim, map))
+        {
+            trial.IsDecided = false;
+        }
+        else if (TrySeat(claim, map))
         {
             ledger.Grant(trial.Request, trial.Request.Min);
         }
     }
 
+    /// <summary>Returns true if the best free devices for a trial are in a group where its claim is still to come.</summary>
+    private static bool HasRoomInLaterGroup(Claim claim, DeviceMap map) =>
+        claim.Trial.Groups.Count > 1
+        && map.Find(claim.Trial, group: null, claim.To, Price.Free) is { } free
+        && claim.Trial.Claims.Find(other => other.Group == free.Partition.Group)!.Place > claim.Place;
+
     /// <summary>Returns true if the trial gets its fewest workers in this turn.</summary>
-    private static bool TrySeat(Contender trial, DeviceMap map)
+    private static bool TrySeat(Claim claim, DeviceMap map)
     {
-        var missing = trial.KeepUpTo(trial.Request.Min);
+        var trial = claim.Trial;
+        var missing = trial.KeepUpTo(claim.To);
         if (missing == 0)
         {
             return true;
         }
 
-        switch (map.Find(trial, missing, Price.UnsavedState))
+        switch (map.Find(trial, claim.Group, missing, Price.RecentStart))
         {
             case { Price: <= Price.Pause } offer:
                 trial.Take(offer);
@@ -132,47 +130,49 @@ internal static class Scheduler
                 trial.Reserve(offer);
                 return false;
 
-            // The trials ahead leave too few devices. Smaller trials borrow these until there are enough.
+            // The claims ahead leave too few devices. Smaller trials borrow these until there are enough.
             case null:
-                map.Reopen(trial);
+                map.Reopen(claim);
                 trial.Wait = map.ExplainWait(trial);
+                trial.IsDecided = false;
                 return false;
         }
     }
 
-    /// <summary>Shares the devices that no waiting trial can use. Within a priority, the trial with the fewest workers grows first.</summary>
-    private static void GrowRanges(List<Contender> queue, DeviceMap map, QuotaLedger ledger)
+    /// <summary>Gives a range its next size, if it has the one before. A part of that makes no step faster, so it stays open for others.</summary>
+    private static void Grow(Claim claim, DeviceMap map, QuotaLedger ledger)
     {
-        var growing = new PriorityQueue<Contender, (int, int, int)>();
-        queue.ForEach(EnqueueIfInRange);
-        while (growing.TryDequeue(out var trial, out _))
+        var trial = claim.Trial;
+        if (!claim.IsNext || !ledger.AdmitsGrowth(claim))
         {
-            var present = trial.Seats.Count;
-            var wanted = trial.Request.FindNextSize(present);
-            if (ledger.FindFull(trial.Request, wanted - present) is not null)
-            {
-                continue;
-            }
-
-            var missing = trial.KeepUpTo(wanted);
-            if (missing > 0 && trial.MayGrow && map.Find(trial, missing, Price.Spare) is { } offer)
-            {
-                trial.Take(offer);
-            }
-
-            ledger.Grant(trial.Request, trial.Seats.Count - present);
-            if (trial.Seats.Count == wanted)
-            {
-                EnqueueIfInRange(trial);
-            }
+            return;
         }
 
-        void EnqueueIfInRange(Contender trial)
+        var missing = trial.KeepUpTo(claim.To);
+        var highest = trial.MayGrow ? Price.Pause : Price.Free;
+        if (missing > 0 && map.Find(trial, claim.Group, missing, highest) is { } offer)
         {
-            if (trial.Seats.Count >= trial.Request.Min && trial.Seats.Count < trial.Request.Max)
-            {
-                growing.Enqueue(trial, (-trial.Request.Priority, trial.Seats.Count, trial.Place));
-            }
+            trial.Take(offer);
+        }
+
+        if (trial.Seats.Count == claim.To)
+        {
+            ledger.Grant(trial.Request, claim.To - claim.From);
+        }
+        else
+        {
+            claim.IsSpare = true;
+            map.Reopen(claim);
+        }
+    }
+
+    /// <summary>Leaves a range the part of its next size that nobody has taken, because a lost worker may come back.</summary>
+    private static void KeepUnwanted(List<Claim> claims, QuotaLedger ledger)
+    {
+        foreach (var claim in claims.Where(claim => claim.IsNext && ledger.AdmitsGrowth(claim)))
+        {
+            claim.Trial.KeepUpTo(claim.To);
+            ledger.Grant(claim.Trial.Request, claim.Trial.Seats.Count - claim.From);
         }
     }
 

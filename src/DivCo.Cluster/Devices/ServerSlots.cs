@@ -15,6 +15,8 @@ internal sealed class ServerSlots
 
     public List<Slot> Slots { get; }
 
+    public bool StopsWhenIdle => Slots[0].Device.StopsWhenIdle;
+
     public int CountUsed() => Slots.Count(slot => !slot.IsOpen || slot.Holder is not null);
 
     /// <summary>Returns the open seats of each hardware class that suits a trial, the cheapest first.</summary>
@@ -67,6 +69,9 @@ internal sealed class Slot(Device device, ServerSlots server)
 
     /// <summary>The trial that has the device now. Null if it's free.</summary>
     public Contender? Holder { get; set; }
+
+    /// <summary>The index of the holder's worker that has the device.</summary>
+    public int Worker { get; set; }
 
     /// <summary>True if the holder can't train without the device.</summary>
     public bool IsNeeded { get; set; }

@@ -5,6 +5,9 @@ namespace DivCo.Cluster.Devices;
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record WaitingList(IReadOnlyList<WaitingTrial> First, int Length)
 {
+    /// <summary>The owners' recent use at the last turn.</summary>
+    public IReadOnlyList<RecentUse> Uses { get; init; } = [];
+
     /// <summary>Returns the queue after a turn. Trials that free devices wouldn't help come last.</summary>
     /// <param name="measureWait">Returns how long the trial with an id has waited.</param>
     internal static WaitingList Create(

@@ -152,7 +152,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
     }
 
     private static ResumePoint Wait(TrialConflict conflict, string problem) =>
-        new(Checkpoint: null) { Conflict = conflict, Problem = $"waiting: {problem}" };
+        new(Checkpoint: null) { Conflict = conflict, Problem = problem };
 
     private static ResumePoint WaitUnlessInexact(string problem) =>
         Wait(

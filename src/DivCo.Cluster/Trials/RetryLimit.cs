@@ -35,6 +35,12 @@ internal static class RetryLimit
         }
 
         var retries = before with { Last = failure, Hangs = before.Hangs + (failure.IsHang ? 1 : 0) };
+        if (state.PauseReason is not null)
+        {
+            // The scheduler's pause has shortened the limit for hangs, so the step may only have been slow. That costs no try.
+            return Pause(state, retries, failures: 1, now);
+        }
+
         var firstStep = StartFields.GetFirstStep(order.Trial);
         if (failure.MeasuredStep is not { } step || step <= Math.Max(firstStep, before.UnmeasuredUntil))
         {
@@ -92,10 +98,16 @@ internal static class RetryLimit
             );
         }
 
+        if ((state.PauseReason ?? view.PauseReason) is not null)
+        {
+            // The trial first records the pause, and ends its wait in the queue.
+            return state.PauseReason is null ? null : TrialLifecycle.GiveUpDevices(state);
+        }
+
         return new(state, $"retries after {state.Retries.Pause.TotalSeconds:0} s: {cause}")
         {
             IsWaiting = true,
-            HasProblem = true,
+            Wait = WaitCause.Problem,
         };
     }
 

@@ -16,7 +16,7 @@ internal static class ServerChoice
     /// <summary>Returns the decision that records what a worker has found, or that ends a trial without servers. Null if the trial can go on.</summary>
     public static TrialDecision? Check(TrialState state, TrialView view)
     {
-        if (state.Phase == TrialPhase.Queued && view.HasNoFitServers)
+        if (state.Phase == TrialPhase.Queued && view.Wait == WaitCause.UnfitServers)
         {
             return DecideWithoutServers(state, view);
         }
@@ -98,7 +98,7 @@ internal static class ServerChoice
                 : state;
             var reason =
                 $"waiting up to {Patience.TotalMinutes} minutes for server {awaited.Server}, because the others can't train it";
-            return new(waiting, reason) { IsWaiting = true, HasProblem = true };
+            return new(waiting, reason) { IsWaiting = true, Wait = WaitCause.Problem };
         }
 
         // Fit workers still hold the trial, and perhaps its newest state.

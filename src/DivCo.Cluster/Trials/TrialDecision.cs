@@ -9,11 +9,8 @@ namespace DivCo.Cluster.Trials;
 /// <param name="Quorum">The workers on the leased devices. Null until the lease is saved in the trial's record.</param>
 internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, DateTimeOffset Now)
 {
-    /// <summary>True if the trial has no devices because of a problem, which <see cref="Pool"/> names.</summary>
-    public bool HasProblem { get; init; }
-
-    /// <inheritdoc cref="WaitCause.UnfitServers"/>
-    public bool HasNoFitServers { get; init; }
+    /// <summary>The kind of reason that <see cref="Pool"/> names. Null if the trial has devices.</summary>
+    public WaitCause? Wait { get; init; }
 
     public TrialConflict Conflict { get; init; }
 
@@ -23,7 +20,7 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     /// </summary>
     public QuorumSource? Alone { get; init; }
 
-    /// <summary>All devices of the cluster. Empty unless the trial <see cref="HasNoFitServers"/>, or keeps running out of memory.</summary>
+    /// <summary>All devices of the cluster. Empty unless the trial has only <see cref="WaitCause.UnfitServers"/>, or keeps running out of memory.</summary>
     public IReadOnlyList<Device> Announced { get; init; } = [];
 
     /// <inheritdoc cref="DeviceRequest.ArrivedAt"/>
@@ -44,8 +41,7 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
     public static TrialView Create(PoolAnswer answer, QuorumView? quorum, DateTimeOffset now) =>
         new(answer.Lease, answer.Wait?.Reason ?? "", quorum, now)
         {
-            HasProblem = answer.Wait?.Cause == WaitCause.Problem,
-            HasNoFitServers = answer.Wait?.Cause == WaitCause.UnfitServers,
+            Wait = answer.Wait?.Cause,
             ArrivedAt = answer.ArrivedAt,
             PauseReason = answer.PauseReason,
             IsPreempted = answer.IsPreempted,
@@ -55,7 +51,7 @@ internal sealed record TrialView(Lease? Lease, string Pool, QuorumView? Quorum, 
 
     /// <summary>Returns the view of a trial that must not have devices, because it can't continue from its checkpoints.</summary>
     public static TrialView Blocked(ResumePoint resume, DateTimeOffset now) =>
-        new(null, resume.Problem!, null, now) { HasProblem = true, Conflict = resume.Conflict };
+        new(null, resume.Problem!, null, now) { Wait = WaitCause.Problem, Conflict = resume.Conflict };
 }
 
 /// <summary>
@@ -100,8 +96,8 @@ internal sealed record TrialDecision(TrialState State, string Reason)
     /// <summary>True if the trial can't continue until it gets devices, or until its workers have read their images.</summary>
     public bool IsWaiting { get; init; }
 
-    /// <summary>True if the trial waits because of a problem, which <see cref="Reason"/> names.</summary>
-    public bool HasProblem { get; init; }
+    /// <summary>The kind of wait that <see cref="Reason"/> names. Null if there is none, or the trial only waits for its own workers.</summary>
+    public WaitCause? Wait { get; init; }
 
     public TrialConflict Conflict { get; init; }
 }
@@ -155,13 +151,14 @@ internal sealed record TrialStatus(string Reason, string Waiting)
 
         var reason = last is null or { Reason: "" } ? state.Reason : last.Reason;
         var redis = writeObstacle is null ? "" : "; can't save its decisions, because Redis doesn't answer";
-        var isWaiting = last is { IsWaiting: true } || state.Phase == TrialPhase.Queued;
+        var isQueued = state.Phase == TrialPhase.Queued;
+        var isWaiting = (last is { IsWaiting: true } || isQueued) && last?.Wait != WaitCause.Undecided;
         var warning = last?.Conflict == TrialConflict.Unusable ? "" : checkpointWarning; // the reason has it
         var warnings = last?.Warning + redis + warning;
         return new(reason + redis + warning, isWaiting ? reason : "")
         {
             Warning = warnings == "" ? null : warnings.TrimStart(';', ' '),
-            HasProblem = isWaiting && (writeObstacle is not null || last is { HasProblem: true }),
+            HasProblem = isWaiting && (writeObstacle is not null || last?.Wait == WaitCause.Problem),
             Conflict = last?.Conflict ?? TrialConflict.None,
         };
     }

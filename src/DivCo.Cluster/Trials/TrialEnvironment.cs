@@ -53,7 +53,7 @@ internal sealed class TrialEnvironment(
     public async Task<TrialView> Observe(TrialState state, FoundCheckpoints? found)
     {
         var view = await ObserveLease(state, found);
-        return !view.HasNoFitServers && !state.Retries.IsOutOfMemory
+        return view.Wait != WaitCause.UnfitServers && !state.Retries.IsOutOfMemory
             ? view
             : view with
             {

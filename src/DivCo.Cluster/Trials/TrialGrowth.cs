@@ -46,7 +46,7 @@ internal static class TrialGrowth
             return Explain(
                 growth,
                 members,
-                members > growth.Workers ? "no waiting trial can use them" : "it has lost the others"
+                members > growth.Workers ? "no trial ahead in the queue needs them" : "it has lost the others"
             );
         }
 

@@ -166,7 +166,7 @@ internal static class TrialLifecycle
             return new(state, string.Join("; it ", [view.Pool, .. ServerChoice.ListAvoided(state)]))
             {
                 IsWaiting = true,
-                HasProblem = view.HasProblem,
+                Wait = view.Wait,
                 Conflict = view.Conflict,
             };
         }
@@ -270,19 +270,16 @@ internal static class TrialLifecycle
             next = StopWaiting(next) with { Reason = "stopped on request while it read its images" };
         }
 
-        // Without a quorum that could write a checkpoint, each worker saves what it has.
         var isWaiting = quorum.IsShort || quorum.Reading is not null;
-        var givesUp = isWaiting && next is { Phase: TrialPhase.Running, PauseReason: not null };
-        if (givesUp)
+        if (isWaiting && next is { Phase: TrialPhase.Running, PauseReason: not null })
         {
-            next = Requeue(next, $"gave up its devices, because {next.PauseReason}");
+            return GiveUpDevices(next) with { Cause = quorum.Cause };
         }
 
         var isRequeued = next.Phase == TrialPhase.Queued;
         return new(next, quorum.Reading ?? (quorum.Reason == next.Reason ? "" : quorum.Reason))
         {
             Dismiss = isRequeued ? state.Lease!.Devices : quorum.Release,
-            WorkersSave = givesUp,
             LeavesPool = isRequeued,
             KeepsPlace = isRequeued,
             Commands = next.Phase == TrialPhase.Running ? quorum.Commands : [],
@@ -301,6 +298,16 @@ internal static class TrialLifecycle
             QuorumCause.First or QuorumCause.Join => false,
             QuorumCause.Leave => before.Members.Any(member => view.FindReport(member) is { Report.Leaving: true }),
             _ => true,
+        };
+
+    /// <summary>Pauses a trial that has no quorum which could write a checkpoint. Each worker saves what it has.</summary>
+    public static TrialDecision GiveUpDevices(TrialState state) =>
+        new(Requeue(state, $"gave up its devices, because {state.PauseReason}"), "")
+        {
+            Dismiss = state.Lease!.Devices,
+            WorkersSave = true,
+            LeavesPool = true,
+            KeepsPlace = true,
         };
 
     public static TrialState AssignLease(TrialState state, Lease lease) =>

@@ -54,7 +54,7 @@ public sealed record TrialState
     /// <inheritdoc cref="DeviceRequest.ArrivedAt"/>
     public DateTimeOffset? ArrivedAt { get; init; }
 
-    /// <inheritdoc cref="DeviceRequest.PausedAt"/>
+    /// <summary>When the trial last began to pause for the scheduler. Null if it never has.</summary>
     public DateTimeOffset? PausedAt { get; init; }
 
     /// <inheritdoc cref="DeviceRequest.PauseReason"/>
@@ -81,6 +81,9 @@ public sealed record TrialState
     internal string StateName =>
         (Phase == TrialPhase.Stopped && Order is not null ? Order.StopsAs : Phase.ToState()).Describe();
 
+    /// <summary>True if somebody waits for the trial to stop or to pause, so that a step that hangs gets less time.</summary>
+    internal bool MustHalt => Order!.Stop || PauseReason is not null;
+
     /// <summary>The numbers of devices that the trial wants now.</summary>
     internal QuorumSize Size
     {
@@ -106,9 +109,7 @@ public sealed record TrialState
             Owner = Order.Owner ?? "",
             MaxConcurrent = Order.MaxConcurrent,
             ArrivedAt = ArrivedAt,
-            PausedAt = PausedAt,
             PauseReason = PauseReason,
-            HasUnsavedState = CarriedRemark is not null,
             MustRunAlone = Crashes.IsLastTry,
             Runtime = TrainingWay.Of(Order.Trial).Runtime,
             Needs = GetNeeds(),

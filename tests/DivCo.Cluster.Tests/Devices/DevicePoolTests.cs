@@ -1,4 +1,6 @@
+using System.Text.Json;
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Storage;
 using Microsoft.Extensions.Time.Testing;
 
 namespace DivCo.Cluster.Tests.Devices;
@@ -43,7 +45,7 @@ public sealed class DevicePoolTests
     public void A_changed_request_never_gets_the_old_answer()
     {
         Assert.Equal(WaitCause.UnfitServers, Ask(_first with { Needs = new() { UnfitProcesses = ["a"] } }).Wait!.Cause);
-        Assert.Equal(WaitCause.Turn, _pool.Request(_first, 0).Wait!.Cause);
+        Assert.Equal(WaitCause.Undecided, _pool.Request(_first, 0).Wait!.Cause);
     }
 
     [Fact]
@@ -90,6 +92,34 @@ public sealed class DevicePoolTests
         _pool = new(_pool.Plan(devices: []).State, _time);
         Assert.Null(Ask(_second).Lease);
         Assert.NotNull(Ask(_first).Lease);
+    }
+
+    [Fact]
+    public void The_recent_use_survives_a_restart_without_further_writes()
+    {
+        Ask(_first);
+        var stored = JsonSerializer.Serialize(_pool.State, StateJson.Options);
+        _time.Advance(TimeSpan.FromHours(4));
+        Assert.False(_pool.Plan(_devices).MustBeStored);
+        _pool = new(JsonSerializer.Deserialize<DevicePoolState>(stored, StateJson.Options)!, _time);
+        Ask(_first);
+        Assert.Equal(1, Assert.Single(_pool.ListQueue(most: 0).Uses).Mean, tolerance: 1e-9);
+        _pool.Release(_first.TrialId, token: 0, keepsPlace: false);
+        _pool.Publish(_pool.Plan(_devices));
+        _time.Advance(TimeSpan.FromHours(8));
+        Assert.Equal(0.25, Assert.Single(_pool.Plan(_devices).State.Uses).Mean, tolerance: 1e-9);
+    }
+
+    [Fact]
+    public void A_clock_that_was_set_back_protects_no_trial()
+    {
+        var training = _first with { IsTraining = true };
+        var token = Ask(training).Lease!.Token;
+        var earlier = new FakeTimeProvider(_time.GetUtcNow().AddDays(-1));
+        _pool = new(_pool.State, earlier);
+        Ask(_second with { Priority = 1 });
+        earlier.Advance(TimeSpan.FromSeconds(1));
+        Assert.NotNull(Ask(training, token).PauseReason);
     }
 
     private PoolAnswer Ask(DeviceRequest request, long token = 0)

@@ -38,7 +38,7 @@ public sealed class PoolGaugesTests
         gauges.Set(
             state,
             devices,
-            Scheduler.Assign(devices, [new("t/0", 1), new("t/1", 2)], state.Leases, [], default),
+            Scheduler.Assign(devices, [new("t/0", 1), new("t/1", 2)], state.Leases, [], [], default),
             firstWaiting: []
         );
         Assert.Equal(

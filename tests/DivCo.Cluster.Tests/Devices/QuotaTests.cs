@@ -60,14 +60,15 @@ public sealed class QuotaTests
     }
 
     [Fact]
-    public void A_trial_with_unsaved_state_keeps_its_part_of_the_limit()
+    public void A_range_only_grows_into_a_teammates_part_after_that_trial_has_paid_for_its_start()
     {
-        _pool.Limit(CreateQuota(2, "ann", "bob"));
-        _pool.Submit("bob");
-        _pool.Ask(new("state/0", 1) { Owner = "bob", HasUnsavedState = true });
-        _pool.Submit("ann");
-        _pool.Wait(1000);
-        Assert.Equal("ann/0 state/0", _pool.Running);
+        _pool.Limit(CreateQuota(3, "ann", "bob"));
+        _pool.Submit("bob", trials: 2);
+        _pool.Ask(new("ann/0", 1) { Owner = "ann", Max = 2, Shards = 2 });
+        _pool.Wait(9);
+        Assert.Empty(_pool.Pauses);
+        _pool.Wait(1);
+        Assert.Equal(("ann/0 bob/0", "aa"), (_pool.Running, _pool.Locate("ann/0")));
     }
 
     [Fact]

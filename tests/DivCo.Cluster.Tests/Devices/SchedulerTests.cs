@@ -62,12 +62,11 @@ public sealed class SchedulerTests
     {
         _pool.Submit("bob", workers: 4);
         _pool.Submit("ann", workers: 3);
-        foreach (var expected in (string[])["bob/0", "ann/0", "bob/0", "ann/0"])
-        {
-            _pool.Wait(Turn - 1);
-            Assert.Equal(expected, _pool.Running);
-            _pool.Wait(1);
-        }
+        _pool.Wait(Turn - 1);
+        Assert.Equal("bob/0", _pool.Running);
+        _pool.Wait(Turn);
+        Assert.Equal("ann/0", _pool.Running);
+        Assert.Mentions(Assert.Single(_pool.Pauses), "ann/0", "recently used fewer");
     }
 
     [Fact]
@@ -77,29 +76,16 @@ public sealed class SchedulerTests
         _pool.Submit("bob", workers: 4);
         _pool.Submit("cy", trials: 9);
         Assert.Equal("ann/0 cy/0 cy/1 cy/2", _pool.Running);
-        Assert.Mentions(_pool.Explain("bob/0"), "4 devices", "ann/0");
-        _pool.End("ann/0");
+        Assert.Mentions(_pool.Explain("bob/0"), "4 devices", "cy/0", "its turn");
+        _pool.Wait(2 * Turn);
         _pool.End("cy/0");
-        Assert.Equal("cy/1 cy/2", _pool.Running);
-        _pool.Wait(Payoff);
         Assert.Equal("bob/0", _pool.Running);
     }
 
     [Fact]
-    public void Unsaved_state_only_yields_to_a_higher_priority()
+    public void An_owners_ranges_share_what_its_other_trials_leave_without_a_pause()
     {
-        _pool.Ask(new("bob/0", 4) { HasUnsavedState = true });
-        _pool.Submit("ann");
-        _pool.Wait(100 * Turn);
-        Assert.Mentions(_pool.Explain("ann/0"), "bob/0", "can't hold");
-        _pool.Submit("ops", priority: 1);
-        Assert.Equal("ann/0 ops/0", _pool.Running);
-    }
-
-    [Fact]
-    public void Ranges_share_what_no_waiting_trial_can_use_without_a_pause()
-    {
-        _pool.Ask(new("t/0", 1, Priority: 1) { Max = 4, Shards = 4 });
+        _pool.Ask(new("t/0", 1) { Owner = "bob", Max = 4, Shards = 4 });
         _pool.Submit("huge", workers: 9);
         Assert.Equal("aaaa", _pool.Locate("t/0"));
         _pool.Submit("bob", trials: 3);
@@ -109,9 +95,20 @@ public sealed class SchedulerTests
         _pool.Wait(1);
         Assert.Equal("aa", _pool.Locate("t/0")); // four shards gain nothing from a third worker
         _pool.End("bob/2");
-        _pool.Ask(new("t/1", 1, Priority: 1) { Max = 4, Shards = 4 });
+        _pool.Ask(new("t/1", 1) { Owner = "bob", Max = 4, Shards = 4 });
         Assert.Equal(("aa", "aa"), (_pool.Locate("t/0"), _pool.Locate("t/1")));
         Assert.Empty(_pool.Pauses);
+    }
+
+    [Fact]
+    public void A_range_keeps_a_part_of_its_next_size_until_another_trial_can_use_it()
+    {
+        _pool.Ask(new("t/0", 1, Priority: 1) { Max = 4, Shards = 4 });
+        _pool.Devices = _pool.Devices[..3];
+        _pool.Wait(1);
+        Assert.Equal("aaa", _pool.Locate("t/0"));
+        _pool.Submit("bob");
+        Assert.Equal(("aa", "a"), (_pool.Locate("t/0"), _pool.Locate("bob/0")));
     }
 
     [Fact]
@@ -145,17 +142,21 @@ public sealed class SchedulerTests
         Assert.Empty(_pool.Preempted);
     }
 
-    [Fact]
-    public void The_last_trial_of_a_server_moves_so_that_the_server_is_idle()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void The_last_trial_of_a_server_only_moves_if_that_server_then_stops(bool stops)
     {
-        _pool.Devices = [.. CreateServer("a", 4), .. CreateServer("b", 4)];
+        var last = CreateServer("b", 4).Select(device => device with { StopsWhenIdle = stops });
+        _pool.Devices = [.. CreateServer("a", 4), .. last];
         _pool.Submit("bob", trials: 5);
         _pool.End("bob/0");
         _pool.Wait(Turn);
         _pool.Wait(Turn);
-        Assert.Mentions(Assert.Single(_pool.Pauses), "bob/4", "server a", "idle");
+        Assert.Equal(stops ? "a" : "b", _pool.Locate("bob/4"));
+        Assert.All(_pool.Pauses, pause => Assert.Mentions(pause, "bob/4", "server a", "idle"));
         var servers = ServerUse.List(_pool.State, _pool.Devices, [("a", ""), ("b", ""), ("control", "")]);
-        Assert.Equal([false, true, false], servers.Select(server => server.IsIdle));
+        Assert.Equal([false, stops, false], servers.Select(server => server.IsIdle));
     }
 
     [Fact]
@@ -236,7 +237,7 @@ public sealed class SchedulerTests
                     Owner = $"{owner}",
                     MaxConcurrent = 3,
                     MustRunAlone = oddity == 0,
-                    HasUnsavedState = oddity == 1,
+                    Groups = new(oddity == 1 ? ["default"] : []),
                 }
         );
         int[] pauses = [0, 1, Payoff, Turn];
@@ -246,6 +247,7 @@ public sealed class SchedulerTests
             .. CreateServer("b", 3),
             .. CreateServer("c", 2),
             .. CreateServer("d", 4, "other"),
+            .. CreateGroup("e", 3),
         ];
         Gen.Select(requests, Gen.Int[0, 3].Select(index => pauses[index]), Gen.Int[0, 7])
             .Array[1, 16]

@@ -135,7 +135,8 @@ internal sealed class SimulatedWeek(int seed)
         }
         else if (answer.PauseReason is { } reason)
         {
-            trial.Request = trial.Request with { PauseReason = reason, PausedAt = _time.GetUtcNow() };
+            trial.Request = trial.Request with { PauseReason = reason };
+            trial.HasPaused = true;
         }
 
         trial.Request = trial.Request with { IsTraining = trial.Leased >= trial.Start };
@@ -146,7 +147,7 @@ internal sealed class SimulatedWeek(int seed)
     {
         var devices = lease.Devices.Count;
         _used += devices;
-        _lost += trial.Request is { PauseReason: not null } or { PausedAt: not null, IsTraining: false } ? devices : 0;
+        _lost += trial is { Request.PauseReason: not null } or { HasPaused: true, Request.IsTraining: false } ? devices : 0;
         if (devices is >= 2 and <= 8)
         {
             _fitting += devices;
@@ -175,5 +176,7 @@ internal sealed class SimulatedWeek(int seed)
         public int Left { get; set; }
 
         public int Leased { get; set; }
+
+        public bool HasPaused { get; set; }
     }
 }

@@ -143,6 +143,23 @@ internal sealed class TestPool
         Settle();
     }
 
+    /// <summary>Returns the mean number of devices that each owner has during a day.</summary>
+    public Dictionary<string, double> MeasureDay()
+    {
+        const int Samples = 24 * 12;
+        var means = _requests.Values.Select(request => request.Owner).Distinct().ToDictionary(owner => owner, _ => 0.0);
+        for (var sample = 0; sample < Samples; sample++)
+        {
+            Wait(24 * 3_600 / Samples);
+            foreach (var lease in State.Leases.Values)
+            {
+                means[lease.Request.Owner] += (double)lease.Devices.Count / Samples;
+            }
+        }
+
+        return means;
+    }
+
     /// <summary>Takes turns until nothing changes any more.</summary>
     private void Settle()
     {
@@ -173,7 +190,6 @@ internal sealed class TestPool
         {
             Pauses.Add($"{trial}: {reason}");
             Preempted.AddRange(answer.IsPreempted ? [trial] : []);
-            request = request with { PausedAt = _time.GetUtcNow().AddMilliseconds(1) };
             _pool.Release(trial, lease!.Token, keepsPlace: true);
             _pool.Request(request, token: 0);
         }

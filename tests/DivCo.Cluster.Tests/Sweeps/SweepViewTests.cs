@@ -14,12 +14,15 @@ public sealed class SweepViewTests : IDisposable
 
     /// <summary>The first sweep.json is written before the pool has answered, and lists show it for seconds.</summary>
     [Theory]
-    [InlineData(DeviceWait.Undecided, State.Running)]
-    [InlineData("waiting for 1 device", State.Queued)]
-    public void A_sweep_is_only_queued_after_the_pool_has_made_it_wait(string waiting, State expected)
+    [InlineData(WaitCause.Undecided, State.Running)]
+    [InlineData(WaitCause.Turn, State.Queued)]
+    public void A_sweep_is_only_queued_after_the_pool_has_made_it_wait(WaitCause cause, State expected)
     {
         var begun = SweepPlan.Next(SweepPlan.Create(Specs.Random(), DateTimeOffset.UnixEpoch));
-        var report = Specs.Report(TrialPhase.Queued) with { Waiting = waiting };
+        var answer = TrialView.Create(new(null, new("any words", cause)), quorum: null, DateTimeOffset.UnixEpoch);
+        var decision = TrialLifecycle.Next(new() { Order = new(1, "hash", new(), new(), false, []) }, answer, QuorumTimeouts.Default);
+        var status = TrialStatus.Create(decision.State, decision, writeObstacle: null, "");
+        var report = Specs.Report(TrialPhase.Queued) with { Waiting = status.Waiting };
         var state = SweepPlan.ApplyReports(begun, begun.Trials.ToDictionary(trial => trial.Index, _ => report));
         var view = new SweepView("s", new LiveTrials(TimeProvider.System, NullLogger.Instance), _results.Options);
         Assert.Equal(expected, view.Create(state, shown: []).Status.GetShownState());

@@ -114,6 +114,17 @@ public sealed class RetryLimitTests
     }
 
     [Fact]
+    public void A_step_that_is_cut_short_for_another_trial_costs_no_try_and_frees_its_devices()
+    {
+        Fail(45);
+        Fail(45);
+        _state = _state with { PauseReason = "urgent/0 has a higher priority" };
+        Fail(45);
+        var decision = Check(seconds: 0)!;
+        Assert.Equal((TrialPhase.Queued, true), (decision.State.Phase, decision.KeepsPlace));
+    }
+
+    [Fact]
     public void A_checkpoint_gets_three_tries_unless_the_one_before_was_given_up()
     {
         List<int> givenUp = [];

@@ -254,7 +254,7 @@ public sealed class TrialLifecycleTests
         {
             var view = new TrialView(null, "waiting for ...", null, DateTimeOffset.UnixEpoch)
             {
-                HasProblem = hasProblem,
+                Wait = hasProblem ? WaitCause.Problem : WaitCause.Turn,
             };
             var decision = TrialLifecycle.Next(queued, view, QuorumTimeouts.Default);
             Assert.Equal(
@@ -331,6 +331,21 @@ public sealed class TrialLifecycleTests
 
         var stopping = state with { Order = state.Order! with { Stop = true } };
         Assert.Equal(TrialPhase.Stopped, TrialLifecycle.Next(stopping, view, QuorumTimeouts.Default).State.Phase);
+    }
+
+    [Fact]
+    public void Workers_get_the_deadline_of_a_stop_for_a_pause_too()
+    {
+        var state = Running();
+        Assert.False(state.MustHalt);
+        Assert.True((state with { Order = state.Order! with { Stop = true } }).MustHalt);
+        Dictionary<string, ReceivedReport> reports = [];
+        var quorum = new QuorumView(_lease.Devices, new HashSet<string>(), reports, QuorumSource.Beginning, false, default);
+        var view = new TrialView(_lease, "", quorum, default)
+        {
+            PauseReason = "urgent/0 has a higher priority",
+        };
+        Assert.True(TrialLifecycle.Next(state, view, QuorumTimeouts.Default).State.MustHalt);
     }
 
     [Theory]

@@ -30,6 +30,8 @@ internal sealed class FakeCluster : IAsyncDisposable
 
     public List<QueuedTrial> Queue { get; } = [];
 
+    public List<OwnerUse> RecentUse { get; } = [];
+
     public List<string> Warnings { get; } = [];
 
     public List<Server> Servers { get; } = [];

@@ -19,6 +19,7 @@ internal sealed class FakeClusterService(FakeCluster cluster) : ClusterService.C
             {
                 Devices = { cluster.Devices },
                 Queue = { cluster.Queue },
+                RecentUse = { cluster.RecentUse },
                 Servers = { cluster.Servers },
                 Warnings = { cluster.Warnings },
             }

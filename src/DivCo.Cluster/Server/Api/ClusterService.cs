@@ -24,6 +24,7 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
         {
             Queue = { queue.First.Select(Describe) },
             MoreQueued = queue.Length - queue.First.Count,
+            RecentUse = { queue.Uses.Select(Describe) },
             Warnings = { certificates.FindExpiring().Select(expiring => expiring.Reason) },
         };
         response.Devices.AddRange(
@@ -85,6 +86,14 @@ internal sealed class ClusterService(IGrainFactory grains, ServerOptions options
             }
         );
     }
+
+    private static OwnerUse Describe(RecentUse use) =>
+        new()
+        {
+            Owner = use.Owner,
+            Group = use.Group,
+            Devices = use.Mean,
+        };
 
     private static QueuedTrial Describe(WaitingTrial trial) =>
         new()

@@ -1,4 +1,3 @@
-using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
@@ -236,7 +235,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         var reports = state.Live().Select(trial => live.Reports.GetValueOrDefault(trial.Index, trial.Report));
         var reasons = reports.Select(report => report.Waiting);
         return state.Phase == SweepPhase.Running && reports.All(report => report.Phase == TrialPhase.Queued)
-            ? reasons.FirstOrDefault(reason => reason is not ("" or DeviceWait.Undecided), "")
+            ? reasons.FirstOrDefault(reason => reason != "", "")
             : "";
     }
 

@@ -43,6 +43,7 @@ internal sealed class LocalDevice(
             Model = options.Simulation is null ? ModelOf(slot) : Simulation.Name,
             MemoryBytes = slot.Gpu?.MemoryBytes ?? HostMemory.Bytes,
             SiloCores = slot.Gpu is null ? options.Devices.Count : 0,
+            StopsWhenIdle = options.Settings.IdleMinutes is not null,
             Driver = slot.Gpu?.Driver ?? "",
             Libtorch = UsesLibtorch(options) ? TorchInstallation.Current.Version : "",
             WithoutLibtorch = options.WithoutLibtorch,

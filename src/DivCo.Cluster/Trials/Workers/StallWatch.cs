@@ -18,7 +18,7 @@ internal sealed record StallWatch(TimeSpan Patience)
     /// <summary>The most that the time between two samples counts. If more has passed, the process was suspended.</summary>
     private static readonly TimeSpan _longestTick = TimeSpan.FromSeconds(2);
 
-    /// <summary>The most patience with a GPU or a child while a user waits for the trial to stop.</summary>
+    /// <summary>The most patience with a GPU or a child while somebody waits for the trial to stop or to pause.</summary>
     private static readonly TimeSpan _stopPatience = TimeSpan.FromSeconds(30);
 
     private WorkerSample Last { get; init; } = new();
@@ -101,7 +101,7 @@ internal sealed record WorkerSample
     /// <inheritdoc cref="Training.Children.ChildMonitor.IsComputing"/>
     public bool WaitsForChild { get; init; }
 
-    /// <summary>True if the trial has to stop, and waits for work of a GPU or a child that isn't the saving of a state.</summary>
+    /// <summary>True if the trial has to stop or to pause, and waits for work of a GPU or a child that isn't the saving of a state.</summary>
     public bool DelaysStop { get; init; }
 
     /// <summary>A number that grows with all other progress, such as the batches of an evaluation.</summary>

@@ -87,7 +87,7 @@ internal sealed class WorkerRoster(TrialMetrics metrics, IGrainFactory grains, A
             UnmeasuredUntil = state.Retries.UnmeasuredUntil,
             HasRetried = state.Retries.Last is not null,
             HasStartMetrics = metrics.Start is not null,
-            Stop = state.Order.Stop,
+            Stop = state.MustHalt,
             Inexact = state.Order.Inexact,
             Trace = state.Trace,
             Identity = state.Order.Identity,

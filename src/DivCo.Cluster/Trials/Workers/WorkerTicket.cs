@@ -47,7 +47,7 @@ public sealed record WorkerTicket(
     /// <inheritdoc cref="TrialOrder.Inexact"/>
     public bool Inexact { get; init; }
 
-    /// <inheritdoc cref="TrialOrder.Stop"/>
+    /// <inheritdoc cref="TrialState.MustHalt"/>
     public bool Stop { get; init; }
 
     /// <summary>Returns true if a worker that got this ticket also does what another one asks for.</summary>

@@ -144,7 +144,7 @@ public static class SweepFields
         new(
             "resources.workers",
             new FieldRule.CountOrRange(SweepLimits.MaxWorkers),
-            "Devices that train one trial together. With a range such as [1, 4], it also borrows those that no waiting trial can use. The weights don't depend on the number."
+            "Devices that train one trial together. With a range such as [1, 4], it takes as many as are free or within its owner's share. The weights don't depend on the number."
         )
         {
             Default = new("from 1 to all devices in divco run; 1 on a cluster"),
