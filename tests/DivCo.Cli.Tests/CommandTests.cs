@@ -33,8 +33,22 @@ public sealed class CommandTests : IAsyncLifetime
         );
         _cluster.Devices.Add(new() { Id = "silo-0/cpu1" });
         _cluster.Queue.Add(new() { TrialId = "wide/0", Reason = "waiting for 4 devices" });
-        _cluster.RecentUse.Add(new() { Owner = "bob", Group = "h100", Devices = 5.24 });
-        _cluster.RecentUse.Add(new() { Owner = "ann", Group = "h100", Devices = 0.4 });
+        _cluster.RecentUse.Add(
+            new()
+            {
+                Owner = "bob",
+                Group = "h100",
+                Devices = 5.24,
+            }
+        );
+        _cluster.RecentUse.Add(
+            new()
+            {
+                Owner = "ann",
+                Group = "h100",
+                Devices = 0.4,
+            }
+        );
         _cluster.Servers.Add(
             new()
             {

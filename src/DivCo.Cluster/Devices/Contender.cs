@@ -47,7 +47,8 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
     public string? PauseReason { get; private set; }
 
     /// <summary>The time for which the trial should train before it makes room for an equal. It must have a lease.</summary>
-    public TimeSpan Turn => TimeSpan.FromTicks(Math.Max(_shortestTurn.Ticks, StartsInTurn * lease!.MeasureStart(now).Ticks));
+    public TimeSpan Turn =>
+        TimeSpan.FromTicks(Math.Max(_shortestTurn.Ticks, StartsInTurn * lease!.MeasureStart(now).Ticks));
 
     public bool HasHadItsTurn => lease is not null && now - lease.Since >= Turn;
 
@@ -63,7 +64,9 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
 
     /// <summary>The new seats that the trial can use at once. Further ones stay free for it until it may grow.</summary>
     public IEnumerable<Seat> Added =>
-        CanTrain ? Seats.Take(MayGrow ? Seats.Count : request.Min).Where(seat => seat.Slots.All(slot => slot.Holder is null)) : [];
+        CanTrain
+            ? Seats.Take(MayGrow ? Seats.Count : request.Min).Where(seat => seat.Slots.All(slot => slot.Holder is null))
+            : [];
 
     private bool CanTrain => PauseReason is null && Wait is null;
 
@@ -178,7 +181,8 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
             _ when request.MustRunAlone => "must run alone for a while",
             _ when request.Owner == other.Request.Owner => "was queued earlier",
             _ when Claims[0].Ahead < other.Claims[0].Ahead => "is within its owner's share",
-            _ when Claims[0].OwnerUse < other.Claims[0].OwnerUse => "belongs to a user who has recently used fewer devices",
+            _ when Claims[0].OwnerUse < other.Claims[0].OwnerUse =>
+                "belongs to a user who has recently used fewer devices",
             _ => "has its turn",
         };
 

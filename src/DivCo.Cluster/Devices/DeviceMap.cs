@@ -124,7 +124,9 @@ internal sealed class DeviceMap
     {
         var used = _servers.FindAll(server => server.CountUsed() > 0);
         var free = used.Sum(server => server.Slots.Count - server.CountUsed());
-        return used.Where(server => server.StopsWhenIdle && server.Slots.Count <= free).Reverse().MinBy(server => server.CountUsed());
+        return used.Where(server => server.StopsWhenIdle && server.Slots.Count <= free)
+            .Reverse()
+            .MinBy(server => server.CountUsed());
     }
 
     /// <summary>Opens the seats of a claim that has too few. Its trial holds them until another one takes them, because they have its newest state.</summary>

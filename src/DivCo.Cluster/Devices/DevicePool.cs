@@ -129,7 +129,14 @@ internal sealed class DevicePool
 
     /// <summary>Returns the waiting trials of the last published turn, without those that have left since.</summary>
     public WaitingList ListQueue(int most) =>
-        WaitingList.Create(_published.Where(trial => _trials.ContainsKey(trial.Request.TrialId)), MeasureWait, most) with { Uses = State.Uses };
+        WaitingList.Create(
+            _published.Where(trial => _trials.ContainsKey(trial.Request.TrialId)),
+            MeasureWait,
+            most
+        ) with
+        {
+            Uses = State.Uses,
+        };
 
     /// <summary>Decides a turn. Trials only learn of it from <see cref="Publish"/>, after its leases are stored.</summary>
     public PoolTurn Plan(IReadOnlyCollection<Device> devices)

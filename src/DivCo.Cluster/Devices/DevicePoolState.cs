@@ -27,7 +27,11 @@ public sealed record DevicePoolState
     internal DevicePoolState Copy() => this with { Leases = new(Leases) };
 
     /// <summary>Returns the state in which the trials have the free devices that are assigned to them.</summary>
-    internal DevicePoolState Follow(List<Assignment> assignments, IReadOnlyCollection<Device> devices, DateTimeOffset now)
+    internal DevicePoolState Follow(
+        List<Assignment> assignments,
+        IReadOnlyCollection<Device> devices,
+        DateTimeOffset now
+    )
     {
         var next = Copy();
         foreach (var assignment in assignments)

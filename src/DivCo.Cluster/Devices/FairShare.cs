@@ -19,14 +19,19 @@ internal static class FairShare
         var means = uses.ToDictionary(use => (use.Owner, use.Group), use => use.GetMean(now));
         List<Claim> minimums =
         [
-            .. trials.SelectMany(trial => trial.Groups, (trial, group) => new Claim(trial, group, 0, trial.Request.Min)),
+            .. trials.SelectMany(
+                trial => trial.Groups,
+                (trial, group) => new Claim(trial, group, 0, trial.Request.Min)
+            ),
         ];
         List<Claim> growth = [];
         foreach (var own in minimums.GroupBy(claim => (claim.Trial.Request.Owner, claim.Group)))
         {
             var size = sizes.GetValueOrDefault(own.Key.Group, 1);
             var ahead = 0;
-            foreach (var peers in own.GroupBy(claim => claim.Trial.Request.Priority).OrderByDescending(peers => peers.Key))
+            foreach (
+                var peers in own.GroupBy(claim => claim.Trial.Request.Priority).OrderByDescending(peers => peers.Key)
+            )
             {
                 var further = ListGrowth(peers, size);
                 growth.AddRange(further);

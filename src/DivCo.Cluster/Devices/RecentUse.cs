@@ -28,16 +28,25 @@ public sealed record RecentUse(string Owner, string Group, double Mean, double P
             .Where(use => use.Present > 0 || use.Mean > Negligible)
             .Select(use => use with { Mean = use.GetMean(now), Present = 0, At = now })
             .ToDictionary(use => (use.Owner, use.Group));
-        var sizes = devices.Where(device => device.QuarantineReason is null).CountBy(device => device.Group).ToDictionary();
+        var sizes = devices
+            .Where(device => device.QuarantineReason is null)
+            .CountBy(device => device.Group)
+            .ToDictionary();
         foreach (var group in leases.GroupBy(lease => lease.Devices[0].Group))
         {
             var held = group
-                .AggregateBy(lease => lease.Request.Owner, 0.0, (sum, lease) => sum + lease.Devices.Count + lease.Cores.Count)
+                .AggregateBy(
+                    lease => lease.Request.Owner,
+                    0.0,
+                    (sum, lease) => sum + lease.Devices.Count + lease.Cores.Count
+                )
                 .ToDictionary();
 
             // While a trial waits, the running ones also answer for the idle devices. Otherwise, a trial
             // with one device would look modest for ever, and keep one that needs all from its turn.
-            var isWanted = assignments.Exists(trial => trial.Wait?.Cause == WaitCause.Turn && trial.Request.IsInGroups(group.Key));
+            var isWanted = assignments.Exists(trial =>
+                trial.Wait?.Cause == WaitCause.Turn && trial.Request.IsInGroups(group.Key)
+            );
             var scale = isWanted ? Math.Max(1, sizes.GetValueOrDefault(group.Key) / held.Values.Sum()) : 1;
             foreach (var (owner, count) in held)
             {

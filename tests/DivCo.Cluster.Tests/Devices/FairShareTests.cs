@@ -43,7 +43,14 @@ public sealed class FairShareTests
             var pool = new TestPool(CreateServer("a", 8));
             pool.Submit("ann", trials: 8);
             pool.Wait(Payoff);
-            pool.Ask(new("bob/0", fewest, priority) { Owner = "bob", Max = workers, Shards = workers });
+            pool.Ask(
+                new("bob/0", fewest, priority)
+                {
+                    Owner = "bob",
+                    Max = workers,
+                    Shards = workers,
+                }
+            );
             pool.Wait(Payoff);
             Assert.Equal(workers, pool.Locate("bob/0").Length);
         }
@@ -55,7 +62,14 @@ public sealed class FairShareTests
         var pool = new TestPool(CreateServer("a", 8));
         foreach (var owner in (string[])["ann", "bob"])
         {
-            pool.Ask(new($"{owner}/0", 1) { Owner = owner, Max = 8, Shards = 840 });
+            pool.Ask(
+                new($"{owner}/0", 1)
+                {
+                    Owner = owner,
+                    Max = 8,
+                    Shards = 840,
+                }
+            );
         }
 
         for (var hour = 0; hour < 12; hour++)

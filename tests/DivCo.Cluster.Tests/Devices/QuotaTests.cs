@@ -64,7 +64,14 @@ public sealed class QuotaTests
     {
         _pool.Limit(CreateQuota(3, "ann", "bob"));
         _pool.Submit("bob", trials: 2);
-        _pool.Ask(new("ann/0", 1) { Owner = "ann", Max = 2, Shards = 2 });
+        _pool.Ask(
+            new("ann/0", 1)
+            {
+                Owner = "ann",
+                Max = 2,
+                Shards = 2,
+            }
+        );
         _pool.Wait(9);
         Assert.Empty(_pool.Pauses);
         _pool.Wait(1);

@@ -85,7 +85,14 @@ public sealed class SchedulerTests
     [Fact]
     public void An_owners_ranges_share_what_its_other_trials_leave_without_a_pause()
     {
-        _pool.Ask(new("t/0", 1) { Owner = "bob", Max = 4, Shards = 4 });
+        _pool.Ask(
+            new("t/0", 1)
+            {
+                Owner = "bob",
+                Max = 4,
+                Shards = 4,
+            }
+        );
         _pool.Submit("huge", workers: 9);
         Assert.Equal("aaaa", _pool.Locate("t/0"));
         _pool.Submit("bob", trials: 3);
@@ -95,7 +102,14 @@ public sealed class SchedulerTests
         _pool.Wait(1);
         Assert.Equal("aa", _pool.Locate("t/0")); // four shards gain nothing from a third worker
         _pool.End("bob/2");
-        _pool.Ask(new("t/1", 1) { Owner = "bob", Max = 4, Shards = 4 });
+        _pool.Ask(
+            new("t/1", 1)
+            {
+                Owner = "bob",
+                Max = 4,
+                Shards = 4,
+            }
+        );
         Assert.Equal(("aa", "aa"), (_pool.Locate("t/0"), _pool.Locate("t/1")));
         Assert.Empty(_pool.Pauses);
     }

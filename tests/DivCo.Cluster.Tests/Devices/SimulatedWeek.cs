@@ -147,7 +147,9 @@ internal sealed class SimulatedWeek(int seed)
     {
         var devices = lease.Devices.Count;
         _used += devices;
-        _lost += trial is { Request.PauseReason: not null } or { HasPaused: true, Request.IsTraining: false } ? devices : 0;
+        _lost += trial is { Request.PauseReason: not null } or { HasPaused: true, Request.IsTraining: false }
+            ? devices
+            : 0;
         if (devices is >= 2 and <= 8)
         {
             _fitting += devices;

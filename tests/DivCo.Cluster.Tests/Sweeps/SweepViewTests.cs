@@ -20,7 +20,11 @@ public sealed class SweepViewTests : IDisposable
     {
         var begun = SweepPlan.Next(SweepPlan.Create(Specs.Random(), DateTimeOffset.UnixEpoch));
         var answer = TrialView.Create(new(null, new("any words", cause)), quorum: null, DateTimeOffset.UnixEpoch);
-        var decision = TrialLifecycle.Next(new() { Order = new(1, "hash", new(), new(), false, []) }, answer, QuorumTimeouts.Default);
+        var decision = TrialLifecycle.Next(
+            new() { Order = new(1, "hash", new(), new(), false, []) },
+            answer,
+            QuorumTimeouts.Default
+        );
         var status = TrialStatus.Create(decision.State, decision, writeObstacle: null, "");
         var report = Specs.Report(TrialPhase.Queued) with { Waiting = status.Waiting };
         var state = SweepPlan.ApplyReports(begun, begun.Trials.ToDictionary(trial => trial.Index, _ => report));

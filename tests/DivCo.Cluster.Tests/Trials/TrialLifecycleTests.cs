@@ -340,11 +340,15 @@ public sealed class TrialLifecycleTests
         Assert.False(state.MustHalt);
         Assert.True((state with { Order = state.Order! with { Stop = true } }).MustHalt);
         Dictionary<string, ReceivedReport> reports = [];
-        var quorum = new QuorumView(_lease.Devices, new HashSet<string>(), reports, QuorumSource.Beginning, false, default);
-        var view = new TrialView(_lease, "", quorum, default)
-        {
-            PauseReason = "urgent/0 has a higher priority",
-        };
+        var quorum = new QuorumView(
+            _lease.Devices,
+            new HashSet<string>(),
+            reports,
+            QuorumSource.Beginning,
+            false,
+            default
+        );
+        var view = new TrialView(_lease, "", quorum, default) { PauseReason = "urgent/0 has a higher priority" };
         Assert.True(TrialLifecycle.Next(state, view, QuorumTimeouts.Default).State.MustHalt);
     }
 
