@@ -29,9 +29,8 @@ internal static class FairShare
         {
             var size = sizes.GetValueOrDefault(own.Key.Group, 1);
             var ahead = 0;
-            foreach (
-                var peers in own.GroupBy(claim => claim.Trial.Request.Priority).OrderByDescending(peers => peers.Key)
-            )
+            var byPriority = own.GroupBy(claim => claim.Trial.Request.Priority);
+            foreach (var peers in byPriority.OrderByDescending(peers => peers.Key))
             {
                 var further = ListGrowth(peers, size);
                 growth.AddRange(further);
