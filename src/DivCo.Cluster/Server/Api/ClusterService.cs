@@ -29,6 +29,7 @@ internal sealed class ClusterService(
         {
             Queue = { queue.First.Select(Describe) },
             MoreQueued = queue.Length - queue.First.Count,
+            RecentUse = { queue.Uses.Select(Describe) },
             Warnings = { certificates.FindExpiring().Select(expiring => expiring.Reason) },
             Cordons = { (await pool.ListCordons()).Select(Describe) },
         };
@@ -128,6 +129,14 @@ internal sealed class ClusterService(
             Name = cordon.Name,
             Reason = cordon.Reason,
             ByOperator = cordon.Cause == CordonCause.Operator,
+        };
+
+    private static OwnerUse Describe(RecentUse use) =>
+        new()
+        {
+            Owner = use.Owner,
+            Group = use.Group,
+            Devices = use.Mean,
         };
 
     private static QueuedTrial Describe(WaitingTrial trial) =>

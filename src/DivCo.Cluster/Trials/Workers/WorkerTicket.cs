@@ -47,7 +47,7 @@ public sealed record WorkerTicket(
     /// <inheritdoc cref="TrialOrder.Inexact"/>
     public bool Inexact { get; init; }
 
-    /// <inheritdoc cref="TrialOrder.Stop"/>
+    /// <inheritdoc cref="TrialState.MustHalt"/>
     public bool Stop { get; init; }
 
     /// <summary>Tells the trial from one of a deleted sweep with the same id, whose quorum epochs it uses again.</summary>
