@@ -28,10 +28,7 @@ public sealed record RecentUse(string Owner, string Group, double Mean, double P
             .Where(use => use.Present > 0 || use.Mean > Negligible)
             .Select(use => use with { Mean = use.GetMean(now), Present = 0, At = now })
             .ToDictionary(use => (use.Owner, use.Group));
-        var sizes = devices
-            .Where(device => device.Cordon is null)
-            .CountBy(device => device.Group)
-            .ToDictionary();
+        var sizes = devices.Where(device => device.Cordon is null).CountBy(device => device.Group).ToDictionary();
         foreach (var group in leases.GroupBy(lease => lease.Devices[0].Group))
         {
             var held = group
