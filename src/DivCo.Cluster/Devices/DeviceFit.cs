@@ -15,7 +15,7 @@ internal sealed class DeviceFit
     public DeviceFit(DeviceRequest request, IReadOnlyCollection<Device> announced)
     {
         Request = request;
-        _announced = [.. announced.Where(request.IsInGroups)];
+        _announced = [.. announced.Where(device => request.IsInGroups(device.Group))];
         _sizes = CountWorkers(CanTrain);
         _sizesWithoutSuspects = request.Needs.Suspects is []
             ? _sizes
@@ -24,6 +24,9 @@ internal sealed class DeviceFit
     }
 
     public DeviceRequest Request { get; }
+
+    /// <summary>The groups that have enough devices for the trial.</summary>
+    public List<string> Groups => field ??= [.. _partitions.Select(partition => partition.Group).Distinct()];
 
     /// <summary>The reason why the whole cluster has too few devices for the trial. Null if it has enough.</summary>
     public DeviceWait? Shortage => _partitions.Count > 0 ? null : field ??= ExplainShortage();
@@ -46,7 +49,7 @@ internal sealed class DeviceFit
         && (!IsSuspect(device) || _sizesWithoutSuspects.GetValueOrDefault(GetPartition(device)) < Request.Min);
 
     private bool CanTrain(Device device) =>
-        device.QuarantineReason is null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device);
+        device.Cordon is null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device);
 
     private bool IsSuspect(Device device) => Request.Needs.Suspects.Contains(device.Id);
 
@@ -89,7 +92,7 @@ internal sealed class DeviceFit
         var own = Request.HardwareClass;
         var absent = _announced
             .Where(device =>
-                device.QuarantineReason is not null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device)
+                device.Cordon is not null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device)
             )
             .FirstOrDefault(device => device.IsUntested || own is null || GetClass(device) == own);
         var count = _sizes
@@ -124,7 +127,7 @@ internal sealed class DeviceFit
                 $"; {limit}",
             null when Request.Threads > 1 => $"; {ExplainThreads(Request.Threads)}",
             null => "",
-            _ => $"; {absent.Id} is quarantined: {absent.QuarantineReason}",
+            _ => $"; {absent.Cordon!.Name} is cordoned: {absent.Cordon.Reason}",
         };
 
     private string ExplainThreads(int threads)

@@ -5,17 +5,14 @@ internal enum Price
 {
     Free,
 
-    /// <summary>Its holder can train without it, or pauses anyway.</summary>
+    /// <summary>Its holder pauses anyway, or is a range whose claim for it is behind all running trials.</summary>
     Spare,
 
-    /// <summary>Its holder must pause.</summary>
+    /// <summary>Its holder must pause, or shrink.</summary>
     Pause,
 
     /// <summary>Its holder must first train for long enough to pay for its start.</summary>
     RecentStart,
-
-    /// <summary>Its holder must first end, because a pause would lose state.</summary>
-    UnsavedState,
 }
 
 /// <param name="Rank">Orders the devices of one price. The lowest is taken first.</param>
@@ -30,6 +27,9 @@ internal sealed record Seat(Slot[] Slots, Cost Cost = default)
     public Device Device => Slots[0].Device;
 
     public ServerSlots Server => Slots[0].Server;
+
+    /// <summary>True if the worker can't save its state, because the results folder hangs. It must hand the state to another seat.</summary>
+    public bool IsStranded => Device.Cordon?.Cause == CordonCause.Folder;
 
     public Contender? FindTaker() => Array.Find(Slots, slot => slot.Taker is not null)?.Taker;
 }

@@ -16,7 +16,7 @@ internal static class ServerChoice
     /// <summary>Returns the decision that records what a worker has found, or that ends a trial without servers. Null if the trial can go on.</summary>
     public static TrialDecision? Check(TrialState state, TrialView view)
     {
-        if (state.Phase == TrialPhase.Queued && view.HasNoFitServers)
+        if (state.Phase == TrialPhase.Queued && view.Wait == WaitCause.UnfitServers)
         {
             return DecideWithoutServers(state, view);
         }
@@ -86,6 +86,15 @@ internal static class ServerChoice
             return new(Choose(state, switched), "");
         }
 
+        var fit = servers.Findings.Where(finding => finding.Fitness.Lack is null).Select(finding => finding.Process);
+        var cordons = view.Announced.Where(device => fit.Contains(device.GetProcess())).Select(device => device.Cordon);
+        if (cordons.FirstOrDefault(cordon => cordon?.Cause > CordonCause.Device) is { } closed)
+        {
+            var waitsFor =
+                $"waiting for {closed.Name}, because the others can't train it; it's cordoned: {closed.Reason}";
+            return new(state, waitsFor) { IsWaiting = true, Wait = WaitCause.Problem };
+        }
+
         var awaited = servers.Findings.FirstOrDefault(finding => finding.Fitness.Lack is null && IsAway(finding, view));
         var since = servers.MissedSince ?? view.Now;
         if (awaited is not null && view.Now - since < Patience)
@@ -98,7 +107,7 @@ internal static class ServerChoice
                 : state;
             var reason =
                 $"waiting up to {Patience.TotalMinutes} minutes for server {awaited.Server}, because the others can't train it";
-            return new(waiting, reason) { IsWaiting = true, HasProblem = true };
+            return new(waiting, reason) { IsWaiting = true, Wait = WaitCause.Problem };
         }
 
         // Fit workers still hold the trial, and perhaps its newest state.
@@ -114,7 +123,7 @@ internal static class ServerChoice
     private static bool IsAway(ServerFinding finding, TrialView view)
     {
         var devices = view.Announced.Where(device => device.GetProcess() == finding.Process).ToList();
-        return devices.Count == 0 || devices.Exists(device => device.QuarantineReason is not null);
+        return devices.Count == 0 || devices.Exists(device => device.Cordon is not null);
     }
 
     private static string ExplainFailure(TrialState state)

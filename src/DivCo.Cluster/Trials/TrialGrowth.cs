@@ -33,7 +33,10 @@ internal static class TrialGrowth
         var kept = state.Quorum.Members.Count(member => !view.Surplus.Contains(member.Id));
         if (kept < members)
         {
-            return Explain(growth, kept, $"{taker ?? "the pool"} gets the others");
+            // Members on a cordoned server may be replaced instead.
+            return kept < view.Leased.Count - view.Surplus.Count
+                ? growth
+                : Explain(growth, kept, $"{taker ?? "the pool"} gets the others");
         }
 
         if (state.IsAtLastStep(view))
@@ -46,7 +49,7 @@ internal static class TrialGrowth
             return Explain(
                 growth,
                 members,
-                members > growth.Workers ? "no waiting trial can use them" : "it has lost the others"
+                members > growth.Workers ? "no trial ahead in the queue needs them" : "it has lost the others"
             );
         }
 

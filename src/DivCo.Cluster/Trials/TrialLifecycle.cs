@@ -70,7 +70,7 @@ internal static class TrialLifecycle
     public static bool IsOfOtherSweep(TrialState state, TrialOrder order) =>
         state.Order is { } known && known.Identity != order.Identity;
 
-    /// <summary>Returns the state for a trial of another sweep with the same id. Only the quorum epoch stays, because workers remember it by id.</summary>
+    /// <summary>Returns the state for a trial of another sweep with the same id. The quorum epoch stays, so that late reports of the old workers don't count.</summary>
     public static TrialState Forget(TrialState state) =>
         new() { Quorum = new QuorumState { Epoch = state.Quorum.Epoch } };
 
@@ -166,7 +166,7 @@ internal static class TrialLifecycle
             return new(state, string.Join("; it ", [view.Pool, .. ServerChoice.ListAvoided(state)]))
             {
                 IsWaiting = true,
-                HasProblem = view.HasProblem,
+                Wait = view.Wait,
                 Conflict = view.Conflict,
             };
         }
@@ -201,10 +201,13 @@ internal static class TrialLifecycle
                 quorum.FindReport(device) is { Report.Leaving: false } seen && view.Now - seen.At <= timeouts.Silence
             )
             .Count(device => !view.Surplus.Contains(device.Id));
+
+        // Members that the pool replaces, because their folder hangs, couldn't save the last step.
+        var isReplaced = state.Quorum.Members.Count(member => !view.Surplus.Contains(member.Id)) < state.Size.Min;
         quorum = quorum with
         {
             Stop = quorum.Stop || pause is not null,
-            Surplus = isEnding || kept < state.Size.Min ? [] : view.Surplus,
+            Surplus = (isEnding && !isReplaced) || kept < state.Size.Min ? [] : view.Surplus,
         };
         var growth = TrialGrowth.Next(state, quorum, view.SurplusTaker);
         return growth == state.Growth
@@ -270,19 +273,16 @@ internal static class TrialLifecycle
             next = StopWaiting(next) with { Reason = "stopped on request while it read its images" };
         }
 
-        // Without a quorum that could write a checkpoint, each worker saves what it has.
         var isWaiting = quorum.IsShort || quorum.Reading is not null;
-        var givesUp = isWaiting && next is { Phase: TrialPhase.Running, PauseReason: not null };
-        if (givesUp)
+        if (isWaiting && next is { Phase: TrialPhase.Running, PauseReason: not null })
         {
-            next = Requeue(next, $"gave up its devices, because {next.PauseReason}");
+            return GiveUpDevices(next) with { Cause = quorum.Cause };
         }
 
         var isRequeued = next.Phase == TrialPhase.Queued;
         return new(next, quorum.Reading ?? (quorum.Reason == next.Reason ? "" : quorum.Reason))
         {
             Dismiss = isRequeued ? state.Lease!.Devices : quorum.Release,
-            WorkersSave = givesUp,
             LeavesPool = isRequeued,
             KeepsPlace = isRequeued,
             Commands = next.Phase == TrialPhase.Running ? quorum.Commands : [],
@@ -301,6 +301,16 @@ internal static class TrialLifecycle
             QuorumCause.First or QuorumCause.Join => false,
             QuorumCause.Leave => before.Members.Any(member => view.FindReport(member) is { Report.Leaving: true }),
             _ => true,
+        };
+
+    /// <summary>Pauses a trial that has no quorum which could write a checkpoint. Each worker saves what it has.</summary>
+    public static TrialDecision GiveUpDevices(TrialState state) =>
+        new(Requeue(state, $"gave up its devices, because {state.PauseReason}"), "")
+        {
+            Dismiss = state.Lease!.Devices,
+            WorkersSave = true,
+            LeavesPool = true,
+            KeepsPlace = true,
         };
 
     public static TrialState AssignLease(TrialState state, Lease lease) =>

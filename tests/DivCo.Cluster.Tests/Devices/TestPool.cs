@@ -51,7 +51,11 @@ internal sealed class TestPool
             from quota in turn.State.Quotas
             let trials = turn.Assignments.FindAll(trial => quota.Users.Names.Contains(trial.Request.Owner))
             where trials.Exists(trial => trial.Added.Count > 0)
-            where trials.Sum(trial => (trial.Held.Count + trial.Added.Count) * trial.Request.Threads) > quota.MaxDevices
+            where
+                trials.Sum(trial =>
+                    (trial.Held.Count(device => device.Cordon?.Cause != CordonCause.Folder) + trial.Added.Count)
+                    * trial.Request.Threads
+                ) > quota.MaxDevices
             select $"{quota.Name} exceeds its limit of devices"
         ).FirstOrDefault();
 
@@ -65,6 +69,9 @@ internal sealed class TestPool
             trial => trial.Request.TrialId,
             trial => trial.Held.Concat(trial.Added.Select(worker => worker[0])).Select(device => device.Silo)
         );
+
+        // A lowered limit only pauses trials, so it counts when one starts.
+        var started = turn.Assignments.Where(trial => trial.Held is []).Select(trial => trial.Request.TrialId).ToList();
         foreach (var lease in state.Leases.Values)
         {
             var others = state.Leases.Values.Where(other => other.TrialId != lease.TrialId).ToList();
@@ -75,8 +82,9 @@ internal sealed class TestPool
                 { IsExclusive: true } when living[lease.TrialId].Intersect(servers).Any() => "shares a server",
                 _ when lease.Devices.Any(device => device.GetClass(lease.Request.Runtime) != lease.GetClass()) =>
                     "mixes hardware classes",
-                _ when others.Count(other => other.Request.Sweep == lease.Request.Sweep)
-                        >= lease.Request.MaxConcurrent => "exceeds its sweep's limit",
+                _ when started.Contains(lease.TrialId)
+                        && others.Count(other => other.Request.Sweep == lease.Request.Sweep)
+                            >= lease.Request.MaxConcurrent => "exceeds its sweep's limit",
                 _ => null,
             };
             if (violation is not null)
@@ -143,6 +151,23 @@ internal sealed class TestPool
         Settle();
     }
 
+    /// <summary>Returns the mean number of devices that each owner has during a day.</summary>
+    public Dictionary<string, double> MeasureDay()
+    {
+        const int Samples = 24 * 12;
+        var means = _requests.Values.Select(request => request.Owner).Distinct().ToDictionary(owner => owner, _ => 0.0);
+        for (var sample = 0; sample < Samples; sample++)
+        {
+            Wait(24 * 3_600 / Samples);
+            foreach (var lease in State.Leases.Values)
+            {
+                means[lease.Request.Owner] += (double)lease.Devices.Count / Samples;
+            }
+        }
+
+        return means;
+    }
+
     /// <summary>Takes turns until nothing changes any more.</summary>
     private void Settle()
     {
@@ -173,7 +198,6 @@ internal sealed class TestPool
         {
             Pauses.Add($"{trial}: {reason}");
             Preempted.AddRange(answer.IsPreempted ? [trial] : []);
-            request = request with { PausedAt = _time.GetUtcNow().AddMilliseconds(1) };
             _pool.Release(trial, lease!.Token, keepsPlace: true);
             _pool.Request(request, token: 0);
         }

@@ -47,8 +47,11 @@ public sealed record WorkerTicket(
     /// <inheritdoc cref="TrialOrder.Inexact"/>
     public bool Inexact { get; init; }
 
-    /// <inheritdoc cref="TrialOrder.Stop"/>
+    /// <inheritdoc cref="TrialState.MustHalt"/>
     public bool Stop { get; init; }
+
+    /// <summary>Tells the trial from one of a deleted sweep with the same id, whose quorum epochs it uses again.</summary>
+    internal (string TrialId, string? Identity) Key => (TrialId, Identity);
 
     /// <summary>Returns true if a worker that got this ticket also does what another one asks for.</summary>
     internal bool HasSameWork(WorkerTicket other) =>
