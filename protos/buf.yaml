@@ -14,3 +14,7 @@ lint:
     # Only workers call these services. The classes that implement them have the names with the suffix.
     SERVICE_SUFFIX:
       - divco_api/exchange
+breaking:
+  # Stored records hold these messages as JSON, so names count as well as numbers. A removed field must reserve both.
+  use:
+    - WIRE_JSON

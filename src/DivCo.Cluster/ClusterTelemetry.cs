@@ -105,6 +105,12 @@ internal static class ClusterTelemetry
         "Trials that are paused, because their checkpoints or metrics can't be written"
     );
 
+    public static readonly UpDownCounter<long> Undecided = _meter.CreateUpDownCounter<long>(
+        "divco.trial.undecided",
+        "{trial}",
+        "Trials that can't continue from their checkpoints until a user decides how, for example after an upgrade"
+    );
+
     private static readonly Gauge<int> _ready = _meter.CreateGauge<int>(
         "divco.server.ready",
         null,

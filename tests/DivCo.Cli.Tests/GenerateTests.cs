@@ -145,7 +145,7 @@ public sealed class GenerateTests : IDisposable
     }
 
     [Fact]
-    public async Task A_manifest_with_a_member_of_another_version_allows_only_an_export()
+    public async Task A_member_that_another_build_has_put_into_a_manifest_is_ignored()
     {
         var checkpoint = new UntrainedCheckpoint().Write(At("model"));
         var file = Path.Combine(checkpoint, "manifest.json");
@@ -155,10 +155,8 @@ public sealed class GenerateTests : IDisposable
         manifest["content_sha256"] = Convert.ToHexStringLower(SHA256.HashData(Encode()));
         File.WriteAllBytes(file, Encode());
 
-        Assert.Mentions(await Refuse(1, checkpoint), "another version", "divco export");
-        var export = await Divco.RunAsync("export", checkpoint, "--output-dir", At("exported"));
-        Assert.Equal(0, export.Code);
-        Assert.Mentions(export.Error, "another version");
+        var generated = await Divco.RunAsync("generate", checkpoint, "--output-dir", At("generated"));
+        Assert.Equal(0, generated.Code);
 
         byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(manifest, _indented);
     }

@@ -39,6 +39,22 @@ public sealed class OtherVersionTests : IDisposable
         Assert.Mentions(resumed.Error, "old", "another version", word);
     }
 
+    [Theory]
+    [InlineData("{")]
+    [InlineData("""{"spec": {"resources": {"priority": "high"}}, "status": {"state": "STATE_STOPPED"}}""")]
+    public async Task A_sweep_that_cannot_be_read_is_listed_and_can_be_deleted(string summary)
+    {
+        var sweep = Directory.CreateDirectory($"{_folder.Path}/old").FullName;
+        File.WriteAllText($"{sweep}/sweep.json", summary);
+
+        var listed = await Divco.RunAsync("list", "--results", _folder);
+        Assert.Equal(0, listed.Code);
+        Assert.Mentions(listed.Out, "old", "failed");
+        var deleted = await Divco.RunAsync("delete", "old", "--yes", "--results", _folder);
+        Assert.Equal(0, deleted.Code);
+        Assert.False(Directory.Exists(sweep));
+    }
+
     [Fact]
     public async Task A_checkpoint_is_exported_but_computes_nothing()
     {

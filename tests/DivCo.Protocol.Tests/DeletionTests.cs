@@ -4,30 +4,28 @@ namespace DivCo.Protocol.Tests;
 
 public sealed class DeletionTests : IDisposable
 {
-    private static readonly TrainedState _old = new(Step: 100, Epoch: 2, "cpu", Arithmetic: 3, IsInexact: false);
+    private static readonly TrainedState _old = new(Step: 100, Epoch: 2, "cpu", IsInexact: false);
 
     private readonly TemporaryFolder _root = new();
 
     [Theory]
-    [InlineData(110, 2u, "cpu", 3, false, true)]
-    [InlineData(100, 3u, "cpu", 3, false, true)]
-    [InlineData(110, 3u, "gpu", 4, true, true)]
-    [InlineData(100, 2u, "cpu", 3, false, false)] // the checkpoint itself
-    [InlineData(99, 3u, "cpu", 3, false, false)] // the trial went back
-    [InlineData(110, 1u, "cpu", 3, false, false)] // a stale worker
-    [InlineData(110, 3u, "gpu", 3, false, false)]
-    [InlineData(110, 3u, "cpu", 4, false, false)]
+    [InlineData(110, 2u, "cpu", false, true)]
+    [InlineData(100, 3u, "cpu", false, true)]
+    [InlineData(110, 3u, "gpu", true, true)]
+    [InlineData(100, 2u, "cpu", false, false)] // the checkpoint itself
+    [InlineData(99, 3u, "cpu", false, false)] // the trial went back
+    [InlineData(110, 1u, "cpu", false, false)] // a stale worker
+    [InlineData(110, 3u, "gpu", false, false)]
     public void A_checkpoint_goes_only_after_a_later_one_of_its_training(
         int step,
         uint epoch,
         string hardware,
-        int arithmetic,
         bool isInexact,
         bool isDeleted
     )
     {
         var folder = Path.GetDirectoryName(Create("s/trials/0/checkpoints/step-000100-e2/weights.safetensors"))!;
-        var later = new TrainedState(step, epoch, hardware, arithmetic, isInexact);
+        var later = new TrainedState(step, epoch, hardware, isInexact);
         Assert.False(Deletion.Delete(new OldCheckpoint(folder, _old, later, IsKept: true)).IsAllowed);
         Assert.False(Deletion.Delete(new OldCheckpoint(folder, _old, Later: null, IsKept: false)).IsAllowed);
         var dropped = new OldCheckpoint(folder, _old, later, IsKept: false) { Files = ["weights.safetensors"] };

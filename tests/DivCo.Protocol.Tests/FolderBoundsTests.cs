@@ -65,7 +65,7 @@ public sealed class FolderBoundsTests : IDisposable
         var refusal = Assert.Throws<OutsideFolderException>(() => _gift.CheckLinks(place.Split('/')[0]));
         Assert.Mentions(refusal.Message, link, "link");
 
-        var state = new TrainedState(4, 1, "cpu", 1, IsInexact: false);
+        var state = new TrainedState(4, 1, "cpu", IsInexact: false);
         var checkpoint = _gift.GetTrial(0).GetCheckpoint("step-000004-e1");
         Deletion.Delete(new OldCheckpoint(checkpoint, state, state with { Step = 8 }, IsKept: false));
         var failure = Record.Exception(() => _gift.DeleteTrials(new DeleteTrialsRequest { Trials = { 0 } }));

@@ -142,22 +142,23 @@ class Checkpoints(Way):
         assert answer.code == 3
         assert re.search(f"7 to {STEPS}.*{self.sweep.id}/0", messages)
 
-    def test_other_hardware_or_arithmetic_is_refused(self):
+    def test_other_hardware_is_refused_but_another_build_with_the_same_bits_is_not(self):
         file = find_checkpoint(self.sweep, 10) / "manifest.json"
         original = file.read_text()
-        manifest = json.loads(original)
-        changes = {
-            "hardware class": ('"hardware_class": "cpu ', '"hardware_class": "cpu other; '),
-            "arithmetic": (f'"arithmetic": {manifest["arithmetic"]}', '"arithmetic": 1'),
-        }
         shutil.copytree("results", "copy", ignore=shutil.ignore_patterns(".divco"), dirs_exist_ok=True)
-        for reason, change in changes.items():
-            unsigned = original.replace(*change).replace(manifest["content_sha256"], "")
+
+        def export_with(old, new):
+            unsigned = original.replace(old, new).replace(json.loads(original)["content_sha256"], "")
             signature = f'"content_sha256": "{hashlib.sha256(unsigned.encode()).hexdigest()}"'
             pathlib.Path("copy", *file.parts[1:]).write_text(unsigned.replace('"content_sha256": ""', signature))
-            answer, messages = self.export(f"{self.sweep.id}/0@11", "--results", "copy")
-            assert answer.code == 1, messages
-            assert re.search(f"{reason}.*--inexact", messages)
+            return self.export(f"{self.sweep.id}/0@11", "--results", "copy")
+
+        answer, messages = export_with('"hardware_class": "cpu ', '"hardware_class": "cpu other; ')
+        assert answer.code == 1, messages
+        assert re.search("hardware class.*--inexact", messages)
+        with mock.patch.dict(os.environ, DIVCO_CACHE=os.path.abspath("other-cache")):
+            answer, messages = export_with('"build": "', '"build": "other ')
+        assert answer.code == 0, messages
 
 
 class Folders(Way):

@@ -124,6 +124,13 @@ groups:
         annotations:
           summary: "a trial has all its devices, but makes no progress ({{ $value }} in total)"
           runbook: "Search the servers' logs for 'has made no progress' to see which. Run divco logs TRIAL to see why. If a server is frozen, kill it."
+      - alert: DivcoTrialNeedsDecision
+        expr: sum(divco_trial_undecided) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a trial can't continue from its checkpoints until somebody decides how ({{ $value }} in total)"
+          runbook: "Run divco list, and divco get SWEEP to see the cause and the choices. After an upgrade, go back to the earlier build, or accept other bits with divco resume SWEEP --inexact."
       - alert: DivcoQueueGrowing
         expr: >
           cluster:divco_queue_for_devices:sum - (cluster:divco_queue_for_devices:sum offset 15m) >= 2

@@ -78,7 +78,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         }
 
         using var connection = NearestServer.Connect(arguments, cancel, id);
-        var (sweep, named) = await connection.GetSweepOrTrial(id);
+        var (sweep, named) = await FindAsync(connection, id, mayBeUnreadable: keep == 0);
         var state = sweep.Status.State;
         if (named?.State.HasEnded() == false)
         {
@@ -102,7 +102,11 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             );
         }
 
-        await DeleteTrialsAsync(connection, sweep, trials: [], isDryRun: true); // a server checks the owner
+        if (!sweep.Status.IsUnreadable)
+        {
+            await DeleteTrialsAsync(connection, sweep, trials: [], isDryRun: true); // a server checks the owner
+        }
+
         if (!state.HasEnded() && state != State.Interrupted)
         {
             throw new CommandException(ExitCode.Failed, $"{id} is {state.Describe()}; stop it first, then delete it");
@@ -110,11 +114,26 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
 
         var place = sweep.IsOnThisMachine() ? Display.FormatPath(sweep.Status.Results) : "the cluster";
         var trials = CountText.Format(sweep.Status.Trials.Count, "trial");
-        return new(
-            sweep,
-            Trials: null,
-            $"{id} ({state.Describe()}, {trials}) with all checkpoints and pictures in {place}"
-        );
+        var facts = sweep.Status.IsUnreadable ? "it can't be read" : $"{state.Describe()}, {trials}";
+        return new(sweep, Trials: null, $"{id} ({facts}) with all checkpoints and pictures in {place}");
+    }
+
+    /// <summary>Only the list has a sweep that can't be read.</summary>
+    private static async Task<(Sweep Sweep, Trial? Trial)> FindAsync(ClusterConnection connection, string id, bool mayBeUnreadable)
+    {
+        try
+        {
+            return await connection.GetSweepOrTrial(id);
+        }
+        catch (RpcException e) when (mayBeUnreadable && e.StatusCode is StatusCode.NotFound or StatusCode.DataLoss)
+        {
+            if ((await connection.ListSweeps()).FirstOrDefault(one => one.Id == id) is { Status.IsUnreadable: true } listed)
+            {
+                return (listed, null);
+            }
+
+            throw;
+        }
     }
 
     /// <summary>Returns the trials that have ended and have checkpoints, except the best ones. Trials that may still train don't count.</summary>
@@ -258,7 +277,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
             return null;
         }
 
-        RequireAtRest(await connection.GetSweep(id));
+        RequireAtRest((await FindAsync(connection, id, mayBeUnreadable: true)).Sweep);
         if (!DiskRoom.Has(results, 16 * DiskRoom.ForServer))
         {
             return null;

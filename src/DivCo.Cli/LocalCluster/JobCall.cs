@@ -42,7 +42,7 @@ internal sealed partial record JobCall(int Restarts, string? SweepId, bool IsRep
         try
         {
             return new FileInfo(path) is { Exists: true, Length: > 0 and <= MaxBytes }
-                ? UntrustedJson.Parse<JobCall>(File.ReadAllBytes(path), UntrustedJson.Strict)
+                ? UntrustedJson.Parse<JobCall>(File.ReadAllBytes(path), UntrustedJson.Stored)
                 : null;
         }
         catch (InvalidDataException)
@@ -54,7 +54,7 @@ internal sealed partial record JobCall(int Restarts, string? SweepId, bool IsRep
     public void Write(string path)
     {
         DurableFolder.Create(Path.GetDirectoryName(path)!);
-        AtomicFile.Write(path, JsonSerializer.Serialize(this, UntrustedJson.Strict));
+        AtomicFile.Write(path, JsonSerializer.Serialize(this, UntrustedJson.Stored));
     }
 
     [GeneratedRegex("[0-9a-f]{64}")]

@@ -83,7 +83,7 @@ internal sealed class DeviceFit
     {
         if (new DeviceFit(Request with { Needs = DeviceNeeds.None }, _announced)._partitions.Count > 0)
         {
-            return new("waiting for a server that can train it", WaitCause.UnfitServers);
+            return new(Request.Needs.Problem ?? "waiting for a server that can train it", WaitCause.UnfitServers);
         }
 
         var own = Request.HardwareClass;

@@ -12,8 +12,12 @@ public sealed record DeviceNeeds
     /// <summary>The random ids of the server processes that can't train the trial, for example because they lack a package.</summary>
     public IReadOnlyList<string> UnfitProcesses { get; init; } = [];
 
+    /// <summary>The reason that the queue shows if only those processes are left. Null for a general one.</summary>
+    public string? Problem { get; init; }
+
     public bool Equals(DeviceNeeds? other) =>
         other is not null
+        && Problem == other.Problem
         && Suspects.SequenceEqual(other.Suspects)
         && UnfitProcesses.SequenceEqual(other.UnfitProcesses);
 

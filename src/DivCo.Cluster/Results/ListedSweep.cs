@@ -1,11 +1,30 @@
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Results;
 
-/// <summary>One sweep's part of a list. A sweep that can't be read only has a warning, so that it hides no others.</summary>
+/// <summary>One sweep's part of a list. A sweep that can't be read is listed too, so that users can find and delete it.</summary>
+/// <param name="Sweep">Null if there is no such sweep.</param>
 internal sealed record ListedSweep(Sweep? Sweep, string? Warning = null)
 {
-    /// <param name="reason">Null if there is no such sweep.</param>
-    public static ListedSweep Skip(string id, string? reason) =>
-        new(null, reason is null ? null : $"skipping {id}: {reason}");
+    /// <summary>Returns the entry of a sweep that can't be read. It counts as failed, unless another build is training it.</summary>
+    public static async Task<ListedSweep> CreateUnreadable(SweepFolder folder, string reason)
+    {
+        var warning = $"{folder.Id} can't be read: {reason}";
+        var isTraining = await new Heartbeat(folder.Decisions, TimeProvider.System).IsAlive();
+        var status = new SweepStatus
+        {
+            State = isTraining ? State.Running : State.Failed,
+            IsUnreadable = true,
+            Reason = warning,
+            Results = folder.Root,
+            Counts = new(),
+        };
+        if (SweepFiles.FindSubmitter(folder, caller: default).Name is { } owner)
+        {
+            status.SubmittedBy = owner;
+        }
+
+        return new(new() { Id = folder.Id, Spec = new(), Status = status }, warning);
+    }
 }

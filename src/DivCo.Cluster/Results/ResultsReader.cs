@@ -203,9 +203,14 @@ public sealed class ResultsReader(string folder) : CallInvoker
         {
             return new(Show(await Observe(id), withTrials: false), otherVersion);
         }
-        catch (RpcException e)
+        catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)
         {
-            return ListedSweep.Skip(id, otherVersion ?? e.Status.Detail);
+            return new(Sweep: null); // it was deleted just now
+        }
+        catch (Exception e)
+        {
+            var fault = e is RpcException failure ? failure.Status.Detail : e.Message;
+            return await ListedSweep.CreateUnreadable(_layout.GetSweep(id), otherVersion ?? fault);
         }
     }
 

@@ -66,7 +66,7 @@ internal sealed record RunFolder(string Root)
         try
         {
             return new FileInfo(NoteFile) is { Exists: true, LinkTarget: null, Length: > 0 and <= MaxNoteBytes }
-                ? UntrustedJson.Parse<RunNote>(File.ReadAllBytes(NoteFile), UntrustedJson.Strict)
+                ? UntrustedJson.Parse<RunNote>(File.ReadAllBytes(NoteFile), UntrustedJson.Stored)
                 : null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
@@ -75,7 +75,7 @@ internal sealed record RunFolder(string Root)
         }
     }
 
-    public void Write(RunNote note) => AtomicFile.Write(NoteFile, JsonSerializer.Serialize(note, UntrustedJson.Strict));
+    public void Write(RunNote note) => AtomicFile.Write(NoteFile, JsonSerializer.Serialize(note, UntrustedJson.Stored));
 
     private static IEnumerable<string> ListEntries(string folder, string pattern)
     {

@@ -224,6 +224,12 @@ internal sealed class CoordinatorGrain(
     public async Task<SweepChange> Delete()
     {
         await RequireFolder();
+        var folder = Folder;
+        if (State.Spec is null && await Task.Run(() => DecisionFile.FindFault(folder)) is not null)
+        {
+            return new SweepChange(null) { KeptFiles = await DeleteResults() };
+        }
+
         if (State.Spec is null || !State.IsAtRest())
         {
             var phase = ClusterTelemetry.ToSnakeCase(State.Phase);

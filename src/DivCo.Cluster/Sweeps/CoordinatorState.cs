@@ -52,7 +52,7 @@ public sealed record CoordinatorState
 
     /// <summary>
     /// True if a user allowed trials to continue from checkpoints of another hardware
-    /// class or arithmetic. The weights then can't be reproduced bit for bit.
+    /// class, or whose proofs fail. The weights then can't be reproduced bit for bit.
     /// </summary>
     public bool Inexact { get; init; }
 

@@ -78,7 +78,7 @@ internal static class SweepControl
     /// Resumes one trial, or the whole sweep if <paramref name="index"/> is null. Returns a refusal if that isn't possible now.
     /// </summary>
     /// <param name="trace">Trace context of the caller. Null if the call isn't traced.</param>
-    /// <param name="inexact">True to let trials continue from checkpoints of another hardware class or arithmetic, if they have to.</param>
+    /// <param name="inexact">True to let trials continue from checkpoints of another hardware class, or whose proofs fail, if they have to.</param>
     /// <param name="needsRepair">True if the trial has succeeded, but its last checkpoint is gone or damaged. It then repeats its last steps.</param>
     public static (CoordinatorState? Next, string? Refusal) Resume(
         CoordinatorState state,

@@ -58,10 +58,7 @@ public sealed record CheckpointEntry(
     /// <summary>Hardware class that computed the weights. Only devices of this class can continue the training exactly.</summary>
     public string HardwareClass { get; init; } = "";
 
-    /// <summary>Version of the arithmetic that computed the weights.</summary>
-    public int Arithmetic { get; init; } = CheckpointManifest.CurrentArithmetic;
-
-    /// <summary>True if the training has moved to another hardware class or arithmetic on its way here.</summary>
+    /// <summary>True if the training has moved to another hardware class, or has failed a proof, on its way here.</summary>
     public bool IsInexact { get; init; }
 
     /// <summary>
@@ -89,7 +86,7 @@ public sealed record CheckpointEntry(
     /// </summary>
     internal bool IsVerifiedByLoading(uint quorumEpoch) => quorumEpoch == Epoch + 1;
 
-    internal TrainedState ToTrainedState() => new(Step, Epoch, HardwareClass, Arithmetic, IsInexact);
+    internal TrainedState ToTrainedState() => new(Step, Epoch, HardwareClass, IsInexact);
 
     /// <summary>Returns true if this is the same checkpoint as <paramref name="known"/>, but with more metrics.</summary>
     public bool Completes(CheckpointEntry known) =>
@@ -123,7 +120,6 @@ public sealed record CheckpointEntry(
                 ? $"has a checkpoint whose {BadRowText.Describe(rows)}"
                 : null,
             HardwareClass = written.Manifest.HardwareClass,
-            Arithmetic = written.Manifest.Arithmetic ?? 1,
             IsInexact = written.Manifest.Inexact == true,
             LeftOut = written.Evaluation is { LeftOut.Count: > 0 } figures ? Describe(figures.LeftOut) : null,
         };

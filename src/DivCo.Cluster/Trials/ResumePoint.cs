@@ -86,16 +86,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
             );
         }
 
-        if (newest is null)
-        {
-            return new ResumePoint(Checkpoint: null);
-        }
-
-        return order.Inexact || newest.Arithmetic == CheckpointManifest.CurrentArithmetic
-            ? new ResumePoint(newest) { HardwareClass = newest.HardwareClass }
-            : WaitUnlessInexact(
-                $"{newest.Name} was trained by a release with other arithmetic (version {newest.Arithmetic}, now {CheckpointManifest.CurrentArithmetic})"
-            );
+        return new ResumePoint(newest) { HardwareClass = newest?.HardwareClass };
     }
 
     /// <summary>Checks that the trial can continue exactly on the hardware class that it has, or that the pool offers instead of its own.</summary>

@@ -5,6 +5,7 @@ namespace DivCo.Cluster.Trials;
 /// <summary>
 /// Pure functions that keep a trial away from unfit servers: those that lack its permission, packages or data, and those with other versions than
 /// its other workers. The trial learns this from its workers, and tries each server's process once. It fails if too few fit devices are left.
+/// But after a failed upgrade it waits, because a user may accept other bits, or the earlier build may come back.
 /// </summary>
 internal static class ServerChoice
 {
@@ -16,6 +17,19 @@ internal static class ServerChoice
     /// <summary>Returns the decision that records what a worker has found, or that ends a trial without servers. Null if the trial can go on.</summary>
     public static TrialDecision? Check(TrialState state, TrialView view)
     {
+        if (state is { Phase: TrialPhase.Queued, Order: { } order } && state.Servers.FindFailedUpgrade() is { } upgrade)
+        {
+            if (order.Inexact)
+            {
+                return ForgetFailedUpgrades(state);
+            }
+
+            if (view.HasNoFitServers)
+            {
+                return new(state, upgrade) { IsWaiting = true, HasProblem = true, Conflict = TrialConflict.NotExact };
+            }
+        }
+
         if (state.Phase == TrialPhase.Queued && view.HasNoFitServers)
         {
             return DecideWithoutServers(state, view);
@@ -41,6 +55,14 @@ internal static class ServerChoice
         }
 
         var trains = present.Exists(device => quorum.FindReport(device)?.Report.Phase == QuorumMemberPhase.Running);
+        if (state.Servers.FindFailedUpgrade() is not null)
+        {
+            // The shards of an iteration only check their proof once they run, so only a new update shows that it has held.
+            var start = state.Quorum.Source?.Commit.Updates;
+            var hasAdvanced = trains && present.Exists(device => quorum.FindReport(device)?.Report.Updates > start);
+            return hasAdvanced ? ForgetFailedUpgrades(state) : null;
+        }
+
         var remarked = trains ? ListAvoided(state).Aggregate(state, (next, text) => next.AddRemark(text)) : state;
         return ReferenceEquals(remarked, state) ? null : new(remarked, "");
     }
@@ -51,6 +73,12 @@ internal static class ServerChoice
             .Servers.Findings.Where(finding => !state.Servers.IsFit(finding))
             .Take(ShownServers)
             .Select(finding => $"avoids server {Describe(finding.Shorten(), state.Servers)}");
+
+    private static TrialDecision ForgetFailedUpgrades(TrialState state)
+    {
+        var others = state.Servers.Findings.Where(finding => !finding.Fitness.IsFailedUpgrade);
+        return new(state with { Servers = state.Servers with { Findings = [.. others] } }, "");
+    }
 
     private static bool IsNews(ServerFinding? known, WorkerFitness fitness) =>
         known is null || (known.Fitness.Lack is null && fitness.Lack is not null);
@@ -165,6 +193,10 @@ public sealed record ServerFindings
     /// <summary>Returns the finding about a device's server. Null if the trial hasn't tried the server since its last start.</summary>
     internal ServerFinding? Find(Device device) =>
         Findings.FirstOrDefault(finding => finding.Server == device.Silo && finding.Process == device.GetProcess());
+
+    /// <summary>Returns the message of the latest <see cref="WorkerFitness.IsFailedUpgrade"/>. Null if there is none.</summary>
+    internal string? FindFailedUpgrade() =>
+        Findings.LastOrDefault(finding => finding.Fitness.IsFailedUpgrade)?.Fitness.Lack;
 
     internal bool IsFit(ServerFinding finding) => finding.Fitness.Lack is null && finding.Fitness.Versions == Versions;
 

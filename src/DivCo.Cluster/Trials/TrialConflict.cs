@@ -5,7 +5,7 @@ public enum TrialConflict
 {
     None,
 
-    /// <summary>The newest checkpoint needs another hardware class or arithmetic. --inexact helps.</summary>
+    /// <summary>The newest checkpoint needs another hardware class, or another build has trained it and its proof fails. --inexact helps.</summary>
     NotExact,
 
     /// <summary>The checkpoints are gone or damaged, or this trial can't read them.</summary>

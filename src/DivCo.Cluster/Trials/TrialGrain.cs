@@ -402,6 +402,7 @@ internal sealed class TrialGrain(
         _lastDecision = last;
         _writeObstacle = writeObstacle;
         _meter.RecordObstacle(State.Phase.HasEnded() ? null : TrialStatus.FindObstacle(last, writeObstacle));
+        _meter.RecordConflict(CurrentStatus.Conflict);
         if (last is { IsWaiting: true })
         {
             _trace.RecordWait(State, last.Reason);

@@ -30,8 +30,8 @@ public sealed record TrialOrder(
     public State StopsAs { get; init; } = State.Stopped;
 
     /// <summary>
-    /// True to let the trial continue from a checkpoint of another hardware class
-    /// or arithmetic, or whose proof fails. The weights then can't be reproduced bit for bit.
+    /// True to let the trial continue from a checkpoint of another hardware class,
+    /// or whose proof fails. The weights then can't be reproduced bit for bit.
     /// </summary>
     public bool Inexact { get; init; }
 

@@ -1,5 +1,6 @@
 using System.Collections;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using Google.Protobuf;
 
@@ -15,9 +16,13 @@ public static class UntrustedJson
     public static IJsonTypeInfoResolver WithoutNulls { get; } =
         new DefaultJsonTypeInfoResolver { Modifiers = { RefuseNulls } };
 
-    /// <summary>Options that also refuse unknown and duplicate members.</summary>
+    /// <summary>Options that also refuse unknown and duplicate members. Only for a spec of data, whose unknown members would change what its bytes mean.</summary>
     public static JsonSerializerOptions Strict { get; } =
         new(JsonSerializerOptions.Strict) { TypeInfoResolver = WithoutNulls };
+
+    /// <summary>Like <see cref="Strict"/>, but ignores unknown members. Other builds read and write the stored files too.</summary>
+    public static JsonSerializerOptions Stored { get; } =
+        new(Strict) { UnmappedMemberHandling = JsonUnmappedMemberHandling.Skip };
 
     /// <param name="options">Options whose resolver is <see cref="WithoutNulls"/>.</param>
     /// <exception cref="InvalidDataException">The text isn't JSON of this type. The message doesn't name the file.</exception>

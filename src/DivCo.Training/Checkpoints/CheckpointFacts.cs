@@ -15,7 +15,7 @@ namespace DivCo.Training.Checkpoints;
 /// </param>
 /// <param name="DatasetSha256">SHA-256 of the training data. Null if unknown.</param>
 /// <param name="ClassNames">Names of the classes, in order. Null if there are none.</param>
-/// <param name="Inexact">True if the trial resumed from a checkpoint with different arithmetic.</param>
+/// <param name="Inexact">True if the trial went on with other hardware or after a failed proof.</param>
 /// <param name="Files">Further files by name, such as the step.json of a Python step. Null if there are none.</param>
 /// <param name="Preparation">Settings with which the images of an image folder were resized and cropped. Null for other data sets.</param>
 public sealed record CheckpointFacts(
@@ -49,6 +49,9 @@ public sealed record CheckpointFacts(
 
     /// <inheritdoc cref="CheckpointManifest.Approximation"/>
     public string? Approximation { get; init; }
+
+    /// <inheritdoc cref="CheckpointManifest.Proofs"/>
+    public IReadOnlyList<TrainedProof>? Proofs { get; init; }
 
     /// <summary>Signs the state of a Python step. Null for a built-in task, whose state has only numbers.</summary>
     public Trust? Trust { get; init; }

@@ -452,7 +452,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             ContentSha256: "",
             facts.DatasetSha256,
             facts.ClassNames,
-            CheckpointManifest.CurrentArithmetic,
+            CheckpointManifest.CurrentBuild,
             facts.Inexact ? true : null,
             facts.Preparation?.LoadSize,
             facts.Preparation?.Crop,
@@ -467,6 +467,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             RecentLoss = facts.RecentLoss,
             Plateau = facts.Plateau,
             Approximation = facts.Approximation,
+            Proofs = facts.Proofs,
         };
         return manifest with { Seal = facts.Trust?.Sign(manifest.DescribeState()) };
     }

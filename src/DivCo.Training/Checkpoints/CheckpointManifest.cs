@@ -35,11 +35,9 @@ public sealed record CheckpointFile(string Sha256, long Bytes);
 /// </param>
 /// <param name="DatasetSha256">SHA-256 of the training data. </param>
 /// <param name="ClassNames">Names of the classes, in order. Absent for data sets without classes.</param>
-/// <param name="Arithmetic">
-/// Version of the arithmetic that computed the weights: see <see cref="CurrentArithmetic"/>.
-/// </param>
+/// <param name="Build">The <see cref="CurrentBuild"/> that has trained the state. Absent if that build was older than this member.</param>
 /// <param name="Inexact">
-/// True if the trial resumed from a checkpoint with different arithmetic, so training from the start wouldn't give the same bits.
+/// True if the trial went on with other hardware or after a failed proof, so training from the start wouldn't give the same bits.
 /// </param>
 /// <param name="LoadSize">
 /// Height to which the images of an image folder were resized. Absent for other data sets.
@@ -62,7 +60,7 @@ public sealed record CheckpointManifest(
     string ContentSha256,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? DatasetSha256 = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] IReadOnlyList<string>? ClassNames = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Arithmetic = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Build = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Inexact = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? LoadSize = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] bool? Crop = null,
@@ -70,12 +68,10 @@ public sealed record CheckpointManifest(
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] PixelFormat? InputFormat = null
 )
 {
-    /// <summary>
-    /// Version of the arithmetic. It increases with each release that computes different bits for the same trial.
-    /// </summary>
-    public const int CurrentArithmetic = 20;
-
     internal const int CurrentFormatVersion = 1;
+
+    /// <summary>The version of the program, with the hash of its sources. Empty in any other process.</summary>
+    public static string CurrentBuild { get; } = AppContext.GetData("DivCo.Version") as string ?? "";
 
     /// <summary>
     /// Settings with which the images of an image folder were resized and cropped. Null for other data sets.
@@ -120,22 +116,24 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Seal? Seal { get; init; }
 
-    /// <summary>True if this release computes the same bits as the one that wrote the checkpoint, so that resuming is exact.</summary>
-    [JsonIgnore]
-    public bool HasCurrentArithmetic => Arithmetic == CurrentArithmetic;
+    /// <summary>The first and the latest steps that another build can recompute, oldest first. Absent if there are none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<TrainedProof>? Proofs { get; init; }
 
-    /// <summary>True if the file is intact, but says something that this release doesn't know. Its weights can still be exported.</summary>
+    /// <summary>True if only evidence can show that this build computes the same bits as the one that has trained the state.</summary>
+    [JsonIgnore]
+    public bool IsOfOtherBuild => Build != CurrentBuild;
+
+    /// <summary>True if the file is intact, but has a format of images that this release doesn't know. Its weights can still be exported.</summary>
     [JsonIgnore]
     public bool IsOfOtherVersion { get; private init; }
 
-    private static readonly JsonSerializerOptions Json = new(JsonSerializerOptions.Strict)
+    private static readonly JsonSerializerOptions Json = new(UntrustedJson.Stored)
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
         Converters = { new NonFiniteAsNullConverter() },
-        UnmappedMemberHandling = JsonUnmappedMemberHandling.Skip,
         WriteIndented = true,
         NewLine = "\n",
-        TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
     /// <summary>
@@ -190,7 +188,7 @@ public sealed record CheckpointManifest(
         }
 
         var hasKnownFormats = manifest.Format?.IsValid != false && manifest.InputFormat?.IsValid != false;
-        return manifest with { IsOfOtherVersion = !hasKnownFormats || !bytes.SequenceEqual(manifest.Encode()) };
+        return manifest with { IsOfOtherVersion = !hasKnownFormats };
     }
 
     private static T Parse<T>(ReadOnlySpan<byte> bytes)

@@ -28,7 +28,7 @@ public sealed record CodeBundle(
     private const int HeaderBytes = 30;
     private const int EndBytes = 22;
 
-    private static readonly JsonSerializerOptions _json = new(UntrustedJson.Strict)
+    private static readonly JsonSerializerOptions _json = new(UntrustedJson.Stored)
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
         Converters = { new JsonStringEnumConverter(JsonNamingPolicy.SnakeCaseLower, allowIntegerValues: false) },

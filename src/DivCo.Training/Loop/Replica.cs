@@ -52,8 +52,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     public IReadOnlyList<StepReport> RecentReports { get; private set; } = [];
 
     /// <summary>
-    /// True if training from the start might not give exactly the same state. The trial has <c>exact: false</c>, has failed an audit, or has resumed from a checkpoint of a
-    /// release or hardware class whose results differ in the last bits, or from one that lacks state which an audit has named.
+    /// True if training from the start might not give exactly the same state. The trial has <c>exact: false</c>, has failed an audit, or has resumed from a checkpoint of
+    /// another hardware class, from one whose proof has failed, or from one that lacks state which an audit has named.
     /// </summary>
     public bool IsInexact
     {
@@ -68,6 +68,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>The step after which a kept start is measured at the latest. It's the first one after which the training reads its losses.</summary>
     public int StartKeptUntil => Math.Min(SkipLimit.CheckEvery, Math.Min(Config.ReportEvery, Config.CheckpointEvery));
+
+    /// <inheritdoc cref="CheckpointManifest.Proofs"/>
+    internal IReadOnlyList<TrainedProof> Proofs { get; private set; } = [];
+
+    /// <summary>True if a rehearsal computes a whole step, with the sum over all shards. The trial then needs no <see cref="Proofs"/>.</summary>
+    private protected virtual bool RehearsesAllShards => false;
 
     /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
     internal bool IsLoaded => _loadedUpdates == Updates;
@@ -127,10 +133,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <param name="path">The checkpoint's full path, or its name in <paramref name="checkpoints"/>.</param>
     /// <param name="trialHash">SHA-256 of the trial that the checkpoint must belong to.</param>
     /// <param name="acceptsInexact">True to go on as inexact if the training no longer computes what it did.</param>
+    /// <param name="isUnproven">True if the checkpoint has failed a <see cref="BuildCheck"/>, so that the trial is inexact.</param>
     /// <returns>The <see cref="Sha256"/> of the loaded state.</returns>
     /// <exception cref="CheckpointException">The checkpoint can't be read or verified, or has other networks. The replica is unchanged.</exception>
     /// <exception cref="TrainingConfigException">A user's step no longer computes what it did. The replica must be discarded.</exception>
-    public string Load(CheckpointFolder checkpoints, string path, string trialHash, bool acceptsInexact = false)
+    public string Load(CheckpointFolder checkpoints, string path, string trialHash, bool acceptsInexact = false, bool isUnproven = false)
     {
         var manifest = checkpoints.ReadManifest(path, trialHash);
         if (manifest is { KeptFrom: null, DatasetSha256: { } trainedOn } && trainedOn != Dataset?.Sha256)
@@ -160,9 +167,10 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         }
 
         _loadedUpdates = Updates;
-        Loaded = new(path, acceptsInexact);
+        Loaded = new(path, acceptsInexact, isUnproven);
         var hasLostState = HasUnsavedState && Step < Config.Steps;
-        IsInexact = manifest.Inexact == true || !ComputesAlike(manifest) || change is not null || hasLostState;
+        IsInexact = !StaysExact(manifest) || isUnproven || change is not null || hasLostState;
+        Proofs = [.. (manifest.Proofs ?? []).Take(2)];
         RecentReports = [];
         UnsavedTime = TimeSpan.Zero;
         return CheckpointManifest.StateHash(
@@ -178,6 +186,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         ResetTensors();
         _loadedUpdates = -1;
         IsInexact = false;
+        Proofs = [];
         RecentReports = [];
         UnsavedTime = TimeSpan.Zero;
     }
@@ -219,6 +228,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         RecentReports = trailer.Reports;
         _loadedUpdates = -1;
         IsInexact = trailer.IsInexact;
+        Proofs = trailer.Proofs;
     }
 
     /// <summary>Keeps the state if it's untrained, and if it can still be measured after some steps. Returns true if the replica has a kept start.</summary>
@@ -240,6 +250,26 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         RecentReports = [.. RecentReports.TakeLast(StateTrailer.CountFitting(report, MaxReports) - 1), report];
         ReplaceHistory(ReadHistory().AfterReport());
     }
+
+    /// <summary>Adds the current state to the <see cref="Proofs"/>, if it's due. Every rank calls it after each step.</summary>
+    internal void RecordProof()
+    {
+        var first = StartFields.GetFirstStep(Config.Spec);
+        var from = Step - TrainedProof.Steps;
+        var isDue = from == first || (from > first && from % Config.CheckpointEvery == 0);
+        if (isDue && !RehearsesAllShards && !IsInexact)
+        {
+            var proof = new TrainedProof(from, Step, Convert.ToHexStringLower(ComputeChecksum()));
+            Proofs = [.. Proofs.Where(old => old.From == first && from > first), proof];
+        }
+    }
+
+    /// <summary>Returns true if <see cref="Load"/> itself finds out whether this build computes a checkpoint's next step as another build did.</summary>
+    internal virtual bool HasWholeRehearsal(WrittenCheckpoint checkpoint) => false;
+
+    /// <summary>Returns true unless the trial is inexact after a checkpoint, whatever its proofs say.</summary>
+    internal bool StaysExact(CheckpointManifest manifest) =>
+        PromisesEqualBits && manifest.Inexact != true && manifest.HardwareClass == HardwareClass;
 
     internal void SetPlateau(Plateau plateau) => ReplaceHistory(ReadHistory() with { Plateau = plateau });
 
@@ -347,10 +377,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         Evaluator = null;
     }
 
-    /// <summary>Returns true if this release and this device compute the bits that those of a checkpoint did.</summary>
-    private protected bool ComputesAlike(CheckpointManifest manifest) =>
-        manifest.HasCurrentArithmetic && manifest.HardwareClass == HardwareClass;
-
     /// <summary>Returns the error for a checkpoint that was just loaded, if the training no longer computes what it did. Otherwise null.</summary>
     private protected virtual Exception? FindChange(string folder, CheckpointManifest manifest) =>
         manifest.KeptFrom is not null && manifest.DatasetSha256 != Dataset?.Sha256
@@ -393,7 +419,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     private protected abstract void FreeDevice();
 
-    private byte[] EncodeTrailer() => new StateTrailer(ReadHistory(), RecentReports, IsInexact).Encode();
+    private byte[] EncodeTrailer() => new StateTrailer(ReadHistory(), RecentReports, IsInexact) { Proofs = Proofs }.Encode();
 
-    private protected sealed record LoadedCheckpoint(string Path, bool AcceptsInexact);
+    private protected sealed record LoadedCheckpoint(string Path, bool AcceptsInexact, bool IsUnproven);
 }

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Diagnosis;
 
 namespace DivCo.Training.Loop;
@@ -11,7 +12,7 @@ namespace DivCo.Training.Loop;
 /// </summary>
 /// <param name="Reports">The reports, oldest first.</param>
 /// <param name="IsInexact">
-/// True if the trial was ever resumed from a checkpoint of another release or hardware class that computes slightly different weights.
+/// True if the trial was ever resumed from a checkpoint of another hardware class, or whose proof has failed.
 /// </param>
 internal sealed record StateTrailer(TrainingHistory History, IReadOnlyList<StepReport> Reports, bool IsInexact = false)
 {
@@ -25,6 +26,9 @@ internal sealed record StateTrailer(TrainingHistory History, IReadOnlyList<StepR
     {
         NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals,
     };
+
+    /// <inheritdoc cref="Replica.Proofs"/>
+    public IReadOnlyList<TrainedProof> Proofs { get; init; } = [];
 
     /// <summary>Returns how many reports like this one surely fit, from 1 to <paramref name="most"/>. A step can have hundreds of metrics with long names.</summary>
     public static int CountFitting(StepReport report, int most)

@@ -128,6 +128,7 @@ public static class TrainingLoop
             checks.AuditAndCompare(due, divergence);
             start.CatchUp(due);
             checks.ThrowIfDiverged(divergence);
+            run.Replica.RecordProof();
             checkpoints.Save(due);
             patience.Check();
             telemetry.EndStep();

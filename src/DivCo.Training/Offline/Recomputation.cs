@@ -38,23 +38,37 @@ public sealed class Recomputation(
     public static int FindEnd(IReadOnlyList<StepReport> reports, int step) =>
         reports.FirstOrDefault(report => report.Step >= step)?.Step ?? step;
 
-    /// <summary>Returns the reasons why this release and a device can't compute the bits that led to a checkpoint.</summary>
-    public static IEnumerable<string> CompareDevice(CheckpointManifest trained, string hardwareClass)
-    {
-        if (!trained.HasCurrentArithmetic)
-        {
-            yield return $"it was trained by a release with other arithmetic (version {trained.Arithmetic}, now {CheckpointManifest.CurrentArithmetic})";
-        }
-
-        if (trained.HardwareClass != hardwareClass)
-        {
-            yield return $"it was trained on another hardware class ({trained.HardwareClass}) than this device has ({hardwareClass})";
-        }
-    }
+    /// <summary>Returns why a device can't compute the bits that led to a checkpoint. Null if it can.</summary>
+    public static string? CompareDevice(CheckpointManifest trained, string hardwareClass) =>
+        trained.HardwareClass == hardwareClass
+            ? null
+            : $"it was trained on another hardware class ({trained.HardwareClass}) than this device has ({hardwareClass})";
 
     /// <summary>Returns true if a checkpoint was trained on other data.</summary>
     public static bool HasOtherData(CheckpointManifest trained, Dataset? dataset) =>
         trained.DatasetSha256 != dataset?.Sha256 || trained.PixelsSha256 != dataset?.PixelsSha256;
+
+    /// <summary>If another build has trained a checkpoint, checks that this one computes the same bits. Call it before all else.</summary>
+    /// <param name="source">The folder and the origin for <see cref="StartFrom"/>. Null if there is none.</param>
+    public void CheckBuild(WrittenCheckpoint trained, (string Folder, string Origin)? source)
+    {
+        if (!trained.Manifest.IsOfOtherBuild || HasOtherData(trained.Manifest, replica.Dataset))
+        {
+            return;
+        }
+
+        var check = new BuildCheck(replica, new(Path.GetDirectoryName(trained.Path)!), TrialHash, abort)
+        {
+            StartFromSource = source is var (folder, origin) ? () => StartFrom(folder, origin) : null,
+        };
+        if (check.FindDoubt(trained) is { } doubt)
+        {
+            differs($"another build has trained it, and {doubt}");
+        }
+
+        TryLoad(trained); // compares its rehearsal
+        replica.Reset();
+    }
 
     /// <summary>Starts from one of the trial's checkpoints. If the data or the step has changed since, takes its tensors as <c>start_from</c> does.</summary>
     /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>

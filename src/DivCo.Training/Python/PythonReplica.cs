@@ -106,6 +106,8 @@ public sealed class PythonReplica : Replica
 
     internal override bool SamplesOnAllRanks => !_state.IsSharded;
 
+    private protected override bool RehearsesAllShards => IsIteration || Config.DataShards == 1;
+
     private protected override bool HasUnsavedState => Python.Carried is not null;
 
     private protected override bool HasFailedAudit => _state.HasFailedAudit;
@@ -177,6 +179,11 @@ public sealed class PythonReplica : Replica
 
         return new ShardedStepRunner(_state, run);
     }
+
+    internal override bool HasWholeRehearsal(WrittenCheckpoint checkpoint) =>
+        RehearsesAllShards
+        && CanCompareRehearsal(checkpoint.Manifest)
+        && PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest).Proof is not null;
 
     internal override void PrepareCheckpoint() => _state.PrepareCheckpoint();
 
@@ -382,7 +389,7 @@ public sealed class PythonReplica : Replica
         var isKept = manifest.KeptFrom is not null;
         var change = outline switch
         {
-            _ when !ComputesAlike(manifest) || WaitsForShards => null,
+            _ when !CanCompareRehearsal(manifest) || WaitsForShards => null,
 
             // The proof would hold, because it's computed with the checkpoint's values.
             _ when isKept && _state.ListOverwritten(outline) is [var name, ..] =>
@@ -437,6 +444,10 @@ public sealed class PythonReplica : Replica
         return files.Share();
     }
 
+    /// <summary>A build that doesn't name itself may have had other checksums. A <see cref="BuildCheck"/> recomputes its checkpoint instead.</summary>
+    private bool CanCompareRehearsal(CheckpointManifest manifest) =>
+        manifest.Build is not null && manifest.HardwareClass == HardwareClass;
+
     /// <summary>Creates the untrained state, without the other workers. Unless there are none, an iteration only starts its shard 0.</summary>
     private PythonState Start(CancellationToken cancel)
     {
@@ -471,7 +482,7 @@ public sealed class PythonReplica : Replica
             if (checkpoint is not null)
             {
                 // Only all shards together can check its proof.
-                Load(run.Checkpoints, checkpoint.Path, run.TrialHash, checkpoint.AcceptsInexact);
+                Load(run.Checkpoints, checkpoint.Path, run.TrialHash, checkpoint.AcceptsInexact, checkpoint.IsUnproven);
             }
             else if (hasTrained)
             {
@@ -503,13 +514,17 @@ public sealed class PythonReplica : Replica
     private Exception CreateRefusal(CheckpointManifest manifest, PythonStepOutline outline, string change, bool fits)
     {
         var versions = outline.CompareVersions(_state.Definition).ToList();
-        var guess = manifest.KeptFrom is { } old
-            ? $"compared with {old}"
-            : "a file that the step reads may have changed";
+        var suspect = manifest.IsOfOtherBuild ? "divco, or a file that the step reads," : "a file that the step reads";
+        var guess = manifest.KeptFrom is { } old ? $"compared with {old}" : $"{suspect} may have changed";
         var cause = new ChildException(
             ChildFault.Changed,
             $"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})"
         );
+        if (fits && manifest is { IsOfOtherBuild: true, KeptFrom: null })
+        {
+            return BuildCheck.CreateRefusal(manifest, cause.Message, cause);
+        }
+
         var message = DescribeChange(manifest, cause.Message, fits);
         var mayFitElsewhere = versions.Count > 0 && manifest.KeptFrom is null;
         return mayFitElsewhere ? ChildException.Missing(message, cause) : new TrainingConfigException(message, cause);

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Packs;
@@ -188,6 +189,7 @@ public static class PythonStepInputs
             config.Accumulation,
             replica.HardwareClass,
             replica.Versions,
+            CheckpointManifest.CurrentBuild,
         ];
         return Hash(causes);
     }

@@ -86,7 +86,7 @@ public sealed class ResumePointTests : IDisposable
     }
 
     [Fact]
-    public void Another_hardware_class_or_arithmetic_needs_a_decision()
+    public void Another_hardware_class_needs_a_decision()
     {
         Write(50, epoch: 1);
         var state = Queued();
@@ -94,10 +94,6 @@ public sealed class ResumePointTests : IDisposable
         Assert.Null(Choose(state).On(TrainedFolder.Hardware, state.Order!).Problem);
         Assert.Equal(TrialConflict.NotExact, Choose(state).On("gpu", state.Order!).Conflict);
         Assert.Equal(50, Choose(state).On("gpu", inexact).Checkpoint!.Step);
-
-        var older = new FoundCheckpoints(1, [Specs.Checkpoint(50, 1) with { Arithmetic = 1 }], []);
-        Assert.Equal(TrialConflict.NotExact, ResumePoint.Choose(state, older).Conflict);
-        Assert.Null(ResumePoint.Choose(state with { Order = inexact }, older).Problem);
     }
 
     [Fact]

@@ -17,6 +17,7 @@ public sealed class ServerChoiceTests
     private readonly Dictionary<Device, WorkerFitness> _cluster = [];
     private DateTimeOffset _now = DateTimeOffset.UnixEpoch;
     private TrialState _state = new();
+    private TrialConflict _conflict;
     private int _leases;
 
     [Fact]
@@ -100,6 +101,32 @@ public sealed class ServerChoiceTests
         Assert.Equal(returns ? TrialPhase.Running : TrialPhase.Failed, _state.Phase);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void After_a_failed_upgrade_a_trial_waits_for_a_rollback_or_for_consent(bool rollsBack)
+    {
+        Add("a", new() { Lack = "other bits", IsFailedUpgrade = true });
+        Assert.Empty(Start(workers: 1));
+        _now += TimeSpan.FromDays(3);
+        Assert.Empty(Continue());
+        Assert.Equal((TrialPhase.Queued, TrialConflict.NotExact, 1), (_state.Phase, _conflict, _leases));
+
+        if (rollsBack)
+        {
+            _cluster.Clear();
+            Add("a", _old);
+        }
+        else
+        {
+            _cluster[_cluster.Keys.Single()] = _old;
+            _state = TrialLifecycle.ApplyOrder(_state, _state.Order! with { Inexact = true });
+        }
+
+        Assert.Equal(["a/0"], Continue());
+        Assert.Null(_state.Remark);
+    }
+
     private void Add(string server, WorkerFitness fitness, int devices = 1)
     {
         var process = $"{Guid.NewGuid():n}";
@@ -131,6 +158,7 @@ public sealed class ServerChoiceTests
             var view = resume.CreateView(_state, answer, _now) with { Announced = [.. _cluster.Keys] };
             var decision = TrialLifecycle.Next(_state, view, QuorumTimeouts.Default);
             _state = decision.Done ?? decision.State;
+            _conflict = decision.Conflict;
             if (_state.Phase == TrialPhase.Failed || decision.IsWaiting)
             {
                 return [];

@@ -62,7 +62,7 @@ public sealed class SharedFolderTests
     }
 
     [Fact]
-    public async Task A_server_skips_a_sweep_of_another_version()
+    public async Task A_server_lists_and_deletes_a_sweep_of_another_version()
     {
         await using var scenario = new Scenario();
         await scenario.Server("lab", devices: 0);
@@ -75,8 +75,11 @@ public sealed class SharedFolderTests
         File.WriteAllText(old.Decisions, decisions.Replace("batch_size", "rows_per_step", StringComparison.Ordinal));
 
         var listed = await scenario.Run("list");
-        Assert.Mentions(listed.Output, "new");
+        Assert.Mentions(listed.Output, "new", "old");
         Assert.Mentions(listed.Errors, "old", "another version", "rows_per_step");
+
+        (await scenario.Run("delete", "old", "--yes")).MustSucceed();
+        Assert.False(Directory.Exists(old.Root));
     }
 
     private static string[] Run(Scenario scenario, string id, int steps) =>

@@ -6,7 +6,7 @@ namespace DivCo.Training.Tests.Golden;
 
 /// <summary>
 /// Tests that no change alters the weights, on processors of both makers. <c>divco run</c> gives the same hashes for the files in <c>Recorded</c>.
-/// If you change the arithmetic on purpose, raise <c>CheckpointManifest.CurrentArithmetic</c> and record them again.
+/// If you change the arithmetic on purpose, record them again, and say so in the changelog.
 /// </summary>
 public sealed class RecordedWeightsTests
 {

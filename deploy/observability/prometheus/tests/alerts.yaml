@@ -252,6 +252,21 @@ tests:
               summary: "Redis uses 80% of its memory"
               runbook: "No trial starts when it's full. Give Redis more memory: raise its maxmemory, or the limit of its pod."
 
+  - name: trials whose proofs fail after an upgrade
+    interval: 1m
+    input_series:
+      - {series: 'up{job="divco", instance="a:7402"}', values: "1x20"}
+      - {series: 'divco_trial_undecided{instance="a:7402"}', values: "0x10 2x10"}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: DivcoTrialNeedsDecision}
+      - eval_time: 20m
+        alertname: DivcoTrialNeedsDecision
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "a trial can't continue from its checkpoints until somebody decides how (2 in total)"
+              runbook: "Run divco list, and divco get SWEEP to see the cause and the choices. After an upgrade, go back to the earlier build, or accept other bits with divco resume SWEEP --inexact."
+
   - name: a results folder that became read-only
     interval: 1m
     input_series:

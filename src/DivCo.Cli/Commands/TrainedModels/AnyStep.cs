@@ -93,7 +93,7 @@ internal static class AnyStep
 
         var devices = await trial.ChooseDeviceAsync(spec, trained);
         var (hardwareClass, createReplica) = await OpenDeviceAsync(trial, spec, config, devices, recording);
-        foreach (var reason in trained is null ? [] : Recomputation.CompareDevice(trained, hardwareClass))
+        if (trained is not null && Recomputation.CompareDevice(trained, hardwareClass) is { } reason)
         {
             differences.Add(reason);
         }
@@ -166,13 +166,22 @@ internal static class AnyStep
 
         WrittenCheckpoint Recompute(Recomputation recomputation)
         {
+            if (source is not null)
+            {
+                SweepTrust.AcceptState(source, trial.CommandLine);
+            }
+
+            if (nearest is not null)
+            {
+                recomputation.CheckBuild(nearest, source is null ? null : (source, spec.Origin));
+            }
+
             if (start is not null)
             {
                 recomputation.Load(start);
             }
             else if (source is not null)
             {
-                SweepTrust.AcceptState(source, trial.CommandLine);
                 recomputation.StartFrom(source, spec.Origin);
             }
 

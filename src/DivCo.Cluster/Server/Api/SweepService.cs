@@ -134,7 +134,7 @@ internal sealed class SweepService(
         while (response.Sweeps.Count < size && examined < Math.Min(ids.Count, MaxExamined))
         {
             var next = ids.Take(MaxExamined).Skip(examined).Take(size - response.Sweeps.Count);
-            var sweeps = await Task.WhenAll(next.Select(GetOrSkip));
+            var sweeps = await Task.WhenAll(next.Select(GetForList));
             var readable = sweeps.Select(one => one.Sweep).OfType<Sweep>();
             response.Warnings.AddRange(sweeps.Select(one => one.Warning).OfType<string>());
             response.Sweeps.AddRange(readable.Where(request.Matches).Select(SweepAnswers.Summarize));
@@ -256,7 +256,10 @@ internal sealed class SweepService(
 
     public override async Task<DeleteSweepResponse> Delete(DeleteSweepRequest request, ServerCallContext context)
     {
-        var change = await Change(RequireValidId(request.Id), context, (coordinator, _) => coordinator.Delete());
+        var id = RequireValidId(request.Id);
+        var change = (await GetForList(id)).Sweep is { Status.IsUnreadable: true } unreadable
+            ? await DeleteUnreadable(unreadable, context)
+            : await Change(id, context, (coordinator, _) => coordinator.Delete());
         return new DeleteSweepResponse { KeptFiles = { change.KeptFiles.Take(100) } };
     }
 
@@ -476,6 +479,23 @@ internal sealed class SweepService(
         };
     }
 
+    private async Task<SweepChange> DeleteUnreadable(Sweep sweep, ServerCallContext context)
+    {
+        RefuseOutsideRun(sweep.Id);
+        if (FindDenial(sweep, context) is { } denial)
+        {
+            throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial));
+        }
+
+        if (!sweep.Status.State.HasEnded() || FindOtherRun(sweep.Id) is not null)
+        {
+            throw ApiErrors.Refused($"another cluster or run is training {sweep.Id}; stop it there first");
+        }
+
+        var change = await GetCoordinator(sweep.Id).Delete();
+        return change.Refusal is { } refusal ? throw ApiErrors.Refused(refusal) : change;
+    }
+
     /// <summary>Returns a sweep, without its trials, if the caller may change it.</summary>
     private async Task<Sweep> GetForChange(string id, ServerCallContext context)
     {
@@ -525,18 +545,25 @@ internal sealed class SweepService(
             ? await FromFolder.GetSweep(id, withTrials)
             : await GetCoordinator(id).Get(withTrials, changedAfter);
 
-    private async Task<ListedSweep> GetOrSkip(string id)
+    private async Task<ListedSweep> GetForList(string id)
     {
+        var folder = options.GetSweepFolder(id);
+        string? fault;
         try
         {
-            return await Find(id, withTrials: false) is { } sweep
-                ? new(sweep)
-                : ListedSweep.Skip(id, await Task.Run(() => DecisionFile.FindFault(options.GetSweepFolder(id))));
+            if (await Find(id, withTrials: false) is { } sweep)
+            {
+                return new(sweep);
+            }
+
+            fault = await Task.Run(() => DecisionFile.FindFault(folder));
         }
         catch (Exception e) when (!IsOutage(e))
         {
-            return ListedSweep.Skip(id, e.GetBaseException().Message);
+            fault = e.GetBaseException().Message;
         }
+
+        return fault is null ? new(Sweep: null) : await ListedSweep.CreateUnreadable(folder, fault);
 
         static bool IsOutage(Exception e) =>
             e.GetBaseException() is OrleansException or TimeoutException or System.Net.Sockets.SocketException

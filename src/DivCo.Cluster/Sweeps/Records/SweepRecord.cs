@@ -77,13 +77,16 @@ internal sealed class SweepRecord(
         var batches = await ReadJournal();
         var content = await Task.Run(_copy.Open);
         _confirmed = _copy.Mark;
-        if (batches is not [.., { Sweep.IsDeleted: false } last] || await Task.Run(() => IsOfOtherVersion(batches)))
+        if (
+            batches is not [.., { Sweep.IsDeleted: false } last]
+            || await Task.Run(() => IsOfOtherVersion(batches))
+            || TryRead(() => SweepBatch.Combine(batches)) is not { } stored
+        )
         {
             await OpenFolder(Takeover.OnRequest);
             return;
         }
 
-        var stored = SweepBatch.Combine(batches);
         var ownership = RecordMatch.Decide(last.Mark, last.Confirmed, content, _copy.Mark);
         if (ownership.IsLost)
         {
@@ -253,17 +256,33 @@ internal sealed class SweepRecord(
             .Distinct()
             .Any(path => ParameterPath.Find(path) is null);
 
+    /// <summary>Returns no batches if one can't be read. The folder's copy counts then.</summary>
     private async Task<List<SweepBatch>> ReadJournal()
     {
-        List<SweepBatch> batches = [];
+        List<SweepBatch?> batches = [];
         await foreach (var (number, content) in journal.Read(_name, after: 0))
         {
-            batches.Add(SweepBatch.Parse(content));
+            batches.Add(TryRead(() => SweepBatch.Parse(content)));
             _firstBatch = number - batches.Count + 1;
             _lastBatch = number;
         }
 
-        return batches;
+        return batches.Contains(null) ? [] : [.. batches.OfType<SweepBatch>()];
+    }
+
+    /// <summary>Returns null if the journal is damaged, or has values that only another build knows.</summary>
+    private T? TryRead<T>(Func<T> read)
+        where T : class
+    {
+        try
+        {
+            return read();
+        }
+        catch (InvalidDataException e)
+        {
+            log.LogWarning("{Sweep}: its record can't be read, so only its folder counts: {Fault}", id, e.Message);
+            return null;
+        }
     }
 
     /// <summary>Loads the sweep from its folder, because the journal has no sweep that the folder belongs to.</summary>

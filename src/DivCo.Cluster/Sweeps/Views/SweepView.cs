@@ -117,7 +117,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         }
 
         return trial.Checkpoints is [.., { IsInexact: true }]
-            ? "it failed an audit or a proof, or continued on another hardware class or arithmetic"
+            ? "it failed an audit or a proof, or continued on another hardware class"
             : null;
     }
 

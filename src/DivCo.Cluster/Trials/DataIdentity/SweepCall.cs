@@ -13,11 +13,10 @@ internal sealed record SweepCall(string Settings)
 {
     private const int MaxBytes = 3 << 20;
 
-    private static readonly JsonSerializerOptions _json = new(UntrustedJson.Strict)
+    private static readonly JsonSerializerOptions _json = new(UntrustedJson.Stored)
     {
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
         Converters = { new JsonStringEnumConverter(JsonNamingPolicy.SnakeCaseLower, allowIntegerValues: false) },
-        UnmappedMemberHandling = JsonUnmappedMemberHandling.Skip,
         WriteIndented = true,
     };
 

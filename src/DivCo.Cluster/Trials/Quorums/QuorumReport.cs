@@ -40,7 +40,7 @@ public sealed record QuorumReport(
     /// </summary>
     public long Updates { get; init; }
 
-    /// <summary>The worker's progress in reading its images. Empty if there is none to show yet, and null once it has read them.</summary>
+    /// <summary>The worker's progress in reading its images, or in checking another build's checkpoint. Empty if there is none to show yet, and null afterwards.</summary>
     public string? Reading { get; init; }
 
     /// <summary>True until the worker has tried to create its networks. If it joined earlier, the others would wait for that.</summary>

@@ -11,6 +11,7 @@ internal sealed class TrialMeter(TrialId id, TimeProvider time)
     private readonly StateCount _count = new(ClusterTelemetry.Trials);
     private readonly GrainGauge _stalled = new(ClusterTelemetry.Stalled);
     private readonly GrainGauge _blocked = new(ClusterTelemetry.Blocked);
+    private readonly GrainGauge _undecided = new(ClusterTelemetry.Undecided);
     private Dictionary<string, double> _lastReport = [];
     private long? _formingSince;
 
@@ -79,12 +80,15 @@ internal sealed class TrialMeter(TrialId id, TimeProvider time)
         _blocked.Set(obstacle is { StalledFor: null } ? 1 : 0);
     }
 
+    public void RecordConflict(TrialConflict conflict) => _undecided.Set(conflict == TrialConflict.None ? 0 : 1);
+
     /// <summary>Removes the trial from this silo's metrics. If the trial's grain moves to another silo, that silo counts the trial.</summary>
     public void StopCounting()
     {
         _count.SetState(null);
         ClusterTelemetry.Live.Remove($"{id}");
         RecordObstacle(null);
+        RecordConflict(TrialConflict.None);
     }
 
     /// <summary>Only a trial with devices has its own series, so that the devices bound their number.</summary>

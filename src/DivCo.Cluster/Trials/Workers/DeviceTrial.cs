@@ -43,6 +43,9 @@ internal abstract class DeviceTrial<TReplica>(
 
     private volatile bool _isPreloading = true;
 
+    /// <summary>Null unless a <see cref="BuildCheck"/> is recomputing steps.</summary>
+    private volatile Recomputing? _recomputing;
+
     /// <summary>Null while the worker doesn't train.</summary>
     private volatile StepFlag? _stepFlag;
 
@@ -63,7 +66,7 @@ internal abstract class DeviceTrial<TReplica>(
 
     public override long Updates => Replica?.Updates ?? 0;
 
-    public override string? Reading => _images.Reading;
+    public override string? Reading => _recomputing?.Describe(Time) ?? _images.Reading;
 
     /// <summary>True if even the initial weights are worth measuring.</summary>
     protected virtual bool MayBePretrained => false;
@@ -142,7 +145,7 @@ internal abstract class DeviceTrial<TReplica>(
             replica.TryKeepStart();
         }
 
-        return source.Member is null ? Load(replica, source, epoch) : Receive(replica, source, epoch, abort);
+        return source.Member is null ? Load(replica, source, epoch, abort) : Receive(replica, source, epoch, abort);
     }
 
     /// <summary>
@@ -229,6 +232,11 @@ internal abstract class DeviceTrial<TReplica>(
             ReportLack(failure.Message);
         }
 
+        if (failure is TrainingConfigException { IsFailedUpgrade: true })
+        {
+            ReportLack(failure.Message, isFailedUpgrade: true);
+        }
+
         if (Fitness?.Lack is { } lack)
         {
             return (QuorumExit.Interrupted, lack);
@@ -265,10 +273,10 @@ internal abstract class DeviceTrial<TReplica>(
     protected abstract long EstimateHostBytes(TReplica replica);
 
     /// <summary>Records what this machine lacks. The trial then leaves this server, and tries others.</summary>
-    protected void ReportLack(string lack)
+    protected void ReportLack(string lack, bool isFailedUpgrade = false)
     {
         Log.LogWarning("{Trial}: {Device} can't train it: {Lack}", Ticket.TrialId, owner.Device.Id, lack);
-        Fitness = new() { Lack = lack };
+        Fitness = new() { Lack = lack, IsFailedUpgrade = isFailedUpgrade };
     }
 
     /// <summary>Saves the step that the worker is in.</summary>
@@ -437,7 +445,7 @@ internal abstract class DeviceTrial<TReplica>(
         return new DeviceExit(QuorumExit.Received, Held, $"received {source}");
     }
 
-    private DeviceExit Load(TReplica replica, QuorumSource source, uint epoch)
+    private DeviceExit Load(TReplica replica, QuorumSource source, uint epoch, CancellationToken abort)
     {
         var here = Assignment!.Members.Count(member => member.Silo == options.Name);
         CheckMemory(replica.Config, here);
@@ -454,7 +462,7 @@ internal abstract class DeviceTrial<TReplica>(
         try
         {
             var sha256 = source.Checkpoint is { } checkpoint
-                ? replica.Load(_checkpoints, checkpoint.Name, Ticket.TrialHash, Ticket.Inexact)
+                ? LoadCheckpoint(replica, checkpoint.Name, abort)
                 : replica.Sha256();
             Held = source.Commit with { Sha256 = sha256 };
         }
@@ -465,6 +473,53 @@ internal abstract class DeviceTrial<TReplica>(
         }
 
         return new DeviceExit(QuorumExit.Received, Held, $"ready to train from {source}");
+    }
+
+    /// <summary>Returns the hash of the loaded state.</summary>
+    private string LoadCheckpoint(TReplica replica, string name, CancellationToken abort)
+    {
+        var checkpoint = _checkpoints.Find(name, Ticket.TrialHash);
+        var doubt = CheckBuild(replica, checkpoint, abort);
+        if (doubt is not null && !Latest.Inexact)
+        {
+            throw BuildCheck.CreateRefusal(checkpoint.Manifest, doubt);
+        }
+
+        return replica.Load(_checkpoints, name, Ticket.TrialHash, Latest.Inexact, isUnproven: doubt is not null);
+    }
+
+    /// <inheritdoc cref="BuildCheck.FindDoubt"/>
+    private string? CheckBuild(TReplica replica, WrittenCheckpoint checkpoint, CancellationToken abort)
+    {
+        var began = Time.GetTimestamp();
+        var check = new BuildCheck(replica, _checkpoints, Ticket.TrialHash, abort)
+        {
+            StartFromSource = () => StartFromSource(replica),
+            Recomputing = (from, to) =>
+            {
+                Held = null;
+                _recomputing = from < to ? new(from, to, began) : _recomputing;
+            },
+        };
+        try
+        {
+            var doubt = check.FindDoubt(checkpoint);
+            if (doubt is null && _recomputing is { } done)
+            {
+                Log.LogInformation(
+                    "{Trial}: this build has recomputed the steps from {From} to {To} of another build, and got the same bits",
+                    Ticket.TrialId,
+                    done.From,
+                    done.To
+                );
+            }
+
+            return doubt;
+        }
+        finally
+        {
+            _recomputing = null;
+        }
     }
 
     private void StartFromSource(TReplica replica)
@@ -547,5 +602,13 @@ internal abstract class DeviceTrial<TReplica>(
             ReportLack(e.Message);
             throw;
         }
+    }
+
+    /// <param name="Began">A timestamp.</param>
+    private sealed record Recomputing(int From, int To, long Began)
+    {
+        /// <summary>The trial waits for as long as this text changes. <see cref="StallWatch"/> ends a step that hangs.</summary>
+        public string Describe(TimeProvider time) =>
+            $"recomputes the steps from {From} to {To}, which another build has trained; {(int)time.GetElapsedTime(Began).TotalMinutes} min so far";
     }
 }

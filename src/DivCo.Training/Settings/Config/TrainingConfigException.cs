@@ -3,4 +3,8 @@ namespace DivCo.Training.Settings;
 /// <summary>
 /// Thrown if a trial can't be trained with its settings. The message names the field, the value, the allowed values and what to change.
 /// </summary>
-public sealed class TrainingConfigException(string message, Exception? inner = null) : Exception(message, inner);
+public sealed class TrainingConfigException(string message, Exception? inner = null) : Exception(message, inner)
+{
+    /// <summary>True if this build can't show that it continues another build's checkpoint exactly. The trial then waits for a decision.</summary>
+    public bool IsFailedUpgrade { get; init; }
+}
