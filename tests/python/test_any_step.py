@@ -156,8 +156,7 @@ class Checkpoints(Way):
         answer, messages = export_with('"hardware_class": "cpu ', '"hardware_class": "cpu other; ')
         assert answer.code == 1, messages
         assert re.search("hardware class.*--inexact", messages)
-        with mock.patch.dict(os.environ, DIVCO_CACHE=os.path.abspath("other-cache")):
-            answer, messages = export_with('"build": "', '"build": "other ')
+        answer, messages = export_with('"build": "', '"build": "other ')
         assert answer.code == 0, messages
 
 
