@@ -119,7 +119,11 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
     }
 
     /// <summary>Only the list has a sweep that can't be read.</summary>
-    private static async Task<(Sweep Sweep, Trial? Trial)> FindAsync(ClusterConnection connection, string id, bool mayBeUnreadable)
+    private static async Task<(Sweep Sweep, Trial? Trial)> FindAsync(
+        ClusterConnection connection,
+        string id,
+        bool mayBeUnreadable
+    )
     {
         try
         {
@@ -127,7 +131,10 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         }
         catch (RpcException e) when (mayBeUnreadable && e.StatusCode is StatusCode.NotFound or StatusCode.DataLoss)
         {
-            if ((await connection.ListSweeps()).FirstOrDefault(one => one.Id == id) is { Status.IsUnreadable: true } listed)
+            if (
+                (await connection.ListSweeps()).FirstOrDefault(one => one.Id == id) is
+                { Status.IsUnreadable: true } listed
+            )
             {
                 return (listed, null);
             }

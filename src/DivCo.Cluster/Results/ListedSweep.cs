@@ -10,13 +10,12 @@ internal sealed record ListedSweep(Sweep? Sweep, string? Warning = null)
     /// <summary>Returns the entry of a sweep that can't be read. It counts as failed, unless another build is training it.</summary>
     public static async Task<ListedSweep> CreateUnreadable(SweepFolder folder, string reason)
     {
-        var warning = $"{folder.Id} can't be read: {reason}";
         var isTraining = await new Heartbeat(folder.Decisions, TimeProvider.System).IsAlive();
         var status = new SweepStatus
         {
             State = isTraining ? State.Running : State.Failed,
             IsUnreadable = true,
-            Reason = warning,
+            Reason = reason,
             Results = folder.Root,
             Counts = new(),
         };
@@ -25,6 +24,12 @@ internal sealed record ListedSweep(Sweep? Sweep, string? Warning = null)
             status.SubmittedBy = owner;
         }
 
-        return new(new() { Id = folder.Id, Spec = new(), Status = status }, warning);
+        var sweep = new Sweep
+        {
+            Id = folder.Id,
+            Spec = new(),
+            Status = status,
+        };
+        return new(sweep, $"{folder.Id} is unreadable: {reason}");
     }
 }

@@ -26,7 +26,12 @@ internal static class ServerChoice
 
             if (view.HasNoFitServers)
             {
-                return new(state, upgrade) { IsWaiting = true, HasProblem = true, Conflict = TrialConflict.NotExact };
+                return new(state, upgrade)
+                {
+                    IsWaiting = true,
+                    HasProblem = true,
+                    Conflict = TrialConflict.NotExact,
+                };
             }
         }
 

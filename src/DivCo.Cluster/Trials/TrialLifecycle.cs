@@ -267,7 +267,10 @@ internal static class TrialLifecycle
 
         if (next is { Phase: TrialPhase.Running, Order.Stop: true } && quorum.Reading is not null)
         {
-            next = StopWaiting(next) with { Reason = "stopped on request while it read its images, or checked a proof" };
+            next = StopWaiting(next) with
+            {
+                Reason = "stopped on request while it read its images, or checked a proof",
+            };
         }
 
         // Without a quorum that could write a checkpoint, each worker saves what it has.

@@ -133,7 +133,12 @@ public sealed record TrialState
 
     /// <summary>Returns the devices that the trial stays away from.</summary>
     internal DeviceNeeds GetNeeds() =>
-        new() { Suspects = RetryLimit.ListSuspects(this), UnfitProcesses = Servers.ListUnfitProcesses(), Problem = Servers.FindFailedUpgrade() };
+        new()
+        {
+            Suspects = RetryLimit.ListSuspects(this),
+            UnfitProcesses = Servers.ListUnfitProcesses(),
+            Problem = Servers.FindFailedUpgrade(),
+        };
 
     /// <summary>Returns the state with a reason that isn't routine. Commands print it, even if the next reason follows at once.</summary>
     internal TrialState AddIncident(string reason) =>

@@ -23,9 +23,15 @@ public sealed class BuildCheck(Replica replica, CheckpointFolder checkpoints, st
 
     /// <summary>Returns the error that makes a trial wait, with the user's choices.</summary>
     /// <param name="doubt">The evidence that has failed or is missing.</param>
-    public static TrainingConfigException CreateRefusal(CheckpointManifest manifest, string doubt, Exception? cause = null)
+    public static TrainingConfigException CreateRefusal(
+        CheckpointManifest manifest,
+        string doubt,
+        Exception? cause = null
+    )
     {
-        var build = manifest.Build is { Length: > 0 } known ? $"the build {Violation.Shorten(known)}" : "an earlier build";
+        var build = manifest.Build is { Length: > 0 } known
+            ? $"the build {Violation.Shorten(known)}"
+            : "an earlier build";
         var message =
             $"the trial can't continue exactly from step {manifest.Step}, which {build} has trained: {doubt}. Its checkpoints are kept. "
             + "You can go back to that build, go on as inexact with divco resume --inexact (inexact=True), "

@@ -137,7 +137,13 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <returns>The <see cref="Sha256"/> of the loaded state.</returns>
     /// <exception cref="CheckpointException">The checkpoint can't be read or verified, or has other networks. The replica is unchanged.</exception>
     /// <exception cref="TrainingConfigException">A user's step no longer computes what it did. The replica must be discarded.</exception>
-    public string Load(CheckpointFolder checkpoints, string path, string trialHash, bool acceptsInexact = false, bool isUnproven = false)
+    public string Load(
+        CheckpointFolder checkpoints,
+        string path,
+        string trialHash,
+        bool acceptsInexact = false,
+        bool isUnproven = false
+    )
     {
         var manifest = checkpoints.ReadManifest(path, trialHash);
         if (manifest is { KeptFrom: null, DatasetSha256: { } trainedOn } && trainedOn != Dataset?.Sha256)
@@ -419,7 +425,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     private protected abstract void FreeDevice();
 
-    private byte[] EncodeTrailer() => new StateTrailer(ReadHistory(), RecentReports, IsInexact) { Proofs = Proofs }.Encode();
+    private byte[] EncodeTrailer() =>
+        new StateTrailer(ReadHistory(), RecentReports, IsInexact) { Proofs = Proofs }.Encode();
 
     private protected sealed record LoadedCheckpoint(string Path, bool AcceptsInexact, bool IsUnproven);
 }

@@ -116,10 +116,10 @@ public sealed class ResultsReaderTests : IDisposable
     [InlineData("{}")]
     [InlineData("{\"status\": {\"trials\": [{}]}}")]
     [InlineData("{\"status\":")]
-    public async Task A_damaged_sweep_is_skipped_with_a_warning(string json)
+    public async Task A_damaged_sweep_is_listed_with_a_warning(string json)
     {
         Write("sweep.json", json);
-        Assert.Empty((await Read<ListSweepsResponse>("list")).Sweeps);
+        Assert.True(Assert.Single((await Read<ListSweepsResponse>("list")).Sweeps).Status.IsUnreadable);
         Assert.Mentions((await Call("list")).Error, "photos-1", "sweep.json");
     }
 

@@ -153,7 +153,7 @@ public sealed class TrainedWorkTests
         await server.Start();
         var listed = await scenario.Run("list");
         listed.MustSucceed();
-        Assert.Mentions(listed.Errors, "s can't be read", records);
+        Assert.Mentions(listed.Errors, "s is unreadable", records);
         Assert.Mentions((await scenario.Run("get", "s")).Errors, records);
         await server.Stop();
         Directory.Move(records, records + ".old");

@@ -70,13 +70,22 @@ public sealed class BuildCheckTests : IDisposable
     private static WrittenCheckpoint OfOtherBuild(WrittenCheckpoint checkpoint, bool hasProofs) =>
         checkpoint with
         {
-            Manifest = checkpoint.Manifest with { Build = "other", Proofs = hasProofs ? checkpoint.Manifest.Proofs : null },
+            Manifest = checkpoint.Manifest with
+            {
+                Build = "other",
+                Proofs = hasProofs ? checkpoint.Manifest.Proofs : null,
+            },
         };
 
     private string? FindDoubt(WrittenCheckpoint checkpoint, TrainingConfig config)
     {
         using var replica = _trial.Replica(config);
-        var check = new BuildCheck(replica, _trial.Checkpoints, TrainingFolder.TrialHash, TestContext.Current.CancellationToken)
+        var check = new BuildCheck(
+            replica,
+            _trial.Checkpoints,
+            TrainingFolder.TrialHash,
+            TestContext.Current.CancellationToken
+        )
         {
             Recomputing = (from, to) => _recomputed = from < to ? (from, to) : _recomputed,
         };
