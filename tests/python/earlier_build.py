@@ -1,16 +1,20 @@
 """A cluster that an earlier build has left with unfinished trials. tests/earlier-build/renew runs this file."""
 
 import contextlib
+import hashlib
 import json
 import os
 import pathlib
+import platform
 import shutil
 import socket
 import subprocess
 import sys
 import tarfile
+import time
 from unittest import mock
 
+import torch
 import workspace
 from divco._program import find_program
 
@@ -65,6 +69,7 @@ def wait_for_trial(sweep, accepts_decision=False):
     status = {}
 
     def is_settled():
+        time.sleep(1)  # each command takes processor time from the server
         status.update(json.loads(call("get", sweep, "--output=json"))["status"])
         needs_decision = any(trial.get("needs_decision") for trial in status.get("trials", []))
         has_ended = status["state"] in ("STATE_SUCCEEDED", "STATE_STOPPED", "STATE_FAILED")
@@ -72,6 +77,12 @@ def wait_for_trial(sweep, accepts_decision=False):
 
     workspace.wait_until(f"{sweep} has ended", is_settled)
     return status["trials"][0]
+
+
+def identify_pytorch():
+    """Returns a digest that also separates two builds of one version of PyTorch."""
+    lines = [line for line in torch.__config__.show().splitlines() if "CPU capability" not in line]
+    return hashlib.sha256(repr([torch.__version__, platform.libc_ver(), lines]).encode()).hexdigest()
 
 
 def submit_all(suffix):
@@ -85,6 +96,7 @@ def submit_all(suffix):
 
 def renew():
     os.environ["DIVCO_CPU_INSTRUCTIONS"] = "avx2"  # as in the tests
+    os.environ.pop("PYTHONPATH", None)  # the bundles would keep this path
     with workspace.enter():
         shutil.copy(FOLDER / "train.py", ".")
         with run_redis() as redis:
@@ -102,9 +114,9 @@ def renew():
                     call("resume", name)
 
         hashes = {name: trial["checkpoint"]["weights_sha256"] for name, trial in whole.items()}
-        pathlib.Path("hashes.json").write_text(json.dumps(hashes))
+        pathlib.Path("expected.json").write_text(json.dumps({"weights": hashes, "pytorch": identify_pytorch()}))
         with tarfile.open(ARCHIVE, "w:xz") as archive:
-            for name in ("results", "steps", "dump.rdb", "hashes.json"):
+            for name in ("results", "steps", "dump.rdb", "expected.json"):
                 archive.add(name, filter=_forget_owner)
     print(f"wrote {ARCHIVE}: {ARCHIVE.stat().st_size // 1000} kB")
 
