@@ -24,18 +24,18 @@ internal static class ServerChoice
                 return ForgetFailedUpgrades(state);
             }
 
-            if (view.HasNoFitServers)
+            if (view.Wait == WaitCause.UnfitServers)
             {
                 return new(state, upgrade)
                 {
                     IsWaiting = true,
-                    HasProblem = true,
+                    Wait = WaitCause.Problem,
                     Conflict = TrialConflict.NotExact,
                 };
             }
         }
 
-        if (state.Phase == TrialPhase.Queued && view.HasNoFitServers)
+        if (state.Phase == TrialPhase.Queued && view.Wait == WaitCause.UnfitServers)
         {
             return DecideWithoutServers(state, view);
         }
@@ -131,7 +131,7 @@ internal static class ServerChoice
                 : state;
             var reason =
                 $"waiting up to {Patience.TotalMinutes} minutes for server {awaited.Server}, because the others can't train it";
-            return new(waiting, reason) { IsWaiting = true, HasProblem = true };
+            return new(waiting, reason) { IsWaiting = true, Wait = WaitCause.Problem };
         }
 
         // Fit workers still hold the trial, and perhaps its newest state.
