@@ -6,6 +6,7 @@ The model keeps FSDP's mixed precision, because its code may depend on those typ
 import contextlib
 import functools
 import importlib
+import importlib.util
 import inspect
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, Protocol, runtime_checkable
@@ -17,6 +18,8 @@ from torch.distributed.utils import _apply_to_tensors, _replace_by_prefix
 
 from divco._child.patches.fsdp import cast_own_buffers
 
+_SECOND_VERSION = "torch.distributed.fsdp._fully_shard"
+_COPIES = "torch.distributed._composable.replicate_with_fsdp"
 _INNER = "_fsdp_wrapped_module."
 
 
@@ -25,8 +28,11 @@ def keeping_whole(device: str) -> Iterator[None]:
     """Surrounds such a constructor. It also reaches code that has imported FSDP's names earlier."""
     managed: set[nn.Module] = set()
     first = importlib.import_module("torch.distributed.fsdp.fully_sharded_data_parallel")
-    second = importlib.import_module("torch.distributed.fsdp._fully_shard._fully_shard")
-    with _replace_wrapper(device, managed, first), _replace_function(device, managed, second):
+    with contextlib.ExitStack() as undo:
+        undo.enter_context(_replace_wrapper(device, managed, first))
+        if importlib.util.find_spec(_SECOND_VERSION):  # load() also gets here for steps without FSDP, in any PyTorch
+            second = importlib.import_module(f"{_SECOND_VERSION}._fully_shard")
+            undo.enter_context(_replace_function(device, managed, second))
         yield
 
 
@@ -140,7 +146,9 @@ def _do_nothing(*_: object, **__: object) -> None:
 def _replace_function(device: str, managed: set[nn.Module], source: Any) -> Iterator[None]:
     """Replaces `fully_shard`, and `replicate`, which is FSDP with whole copies."""
     contract = importlib.import_module("torch.distributed._composable.contract")
-    copies = importlib.import_module("torch.distributed._composable.replicate_with_fsdp")
+    functions = [source.fully_shard]
+    if importlib.util.find_spec(_COPIES):
+        functions.append(importlib.import_module(_COPIES).replicate)
     methods = [name for name in vars(source.FSDPModule) if not name.startswith("_") or name.startswith("_set_")]
 
     def fully_shard(given: Any, *, mp_policy: Any = None, ignored_params: Any = None, **_: object) -> Any:
@@ -155,11 +163,10 @@ def _replace_function(device: str, managed: set[nn.Module], source: Any) -> Iter
                 vars(module).pop(key, None)
         return given
 
-    with (
-        _replace_decorated(source.fully_shard, fully_shard),
-        _replace_decorated(copies.replicate, fully_shard),
-        mock.patch.object(source, "FSDPModule", _Unit),
-    ):
+    with contextlib.ExitStack() as undo:
+        for function in functions:
+            undo.enter_context(_replace_decorated(function, fully_shard))
+        undo.enter_context(mock.patch.object(source, "FSDPModule", _Unit))
         yield
 
 
