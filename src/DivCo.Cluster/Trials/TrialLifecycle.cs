@@ -270,7 +270,10 @@ internal static class TrialLifecycle
 
         if (next is { Phase: TrialPhase.Running, Order.Stop: true } && quorum.Reading is not null)
         {
-            next = StopWaiting(next) with { Reason = "stopped on request while it read its images" };
+            next = StopWaiting(next) with
+            {
+                Reason = "stopped on request while it read its images, or checked a proof",
+            };
         }
 
         var isWaiting = quorum.IsShort || quorum.Reading is not null;
