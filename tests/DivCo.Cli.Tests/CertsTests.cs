@@ -51,7 +51,8 @@ public sealed class CertsTests : IDisposable
         var file = Path.Combine(_folder, "tokens");
         var old = AccessToken.CreateLine("ann", AccessRole.Viewer, "hers");
         File.WriteAllLines(file, ["# ours", $"{old} team=vision max-devices=200000"]);
-        var token = (await Run("bob", "--team", "vision", "--max-priority", "-1", "--max-devices", "8")).LastLine;
+        Assert.Equal("user bob max-devices=8", (await Run("bob", "--max-devices", "8")).LastLine); // creates no token
+        var token = (await Run("bob", "--role", "submitter", "--team", "vision", "--max-priority", "-1")).LastLine;
         Assert.Equal(
             "user bob team=vision max-devices=2",
             (await Run("bob", "--max-priority", "none", "--max-devices", "2")).LastLine
@@ -68,8 +69,8 @@ public sealed class CertsTests : IDisposable
                 "# ours",
                 old,
                 "user ann team=vision",
-                AccessToken.CreateLine("bob", AccessRole.Submitter, token),
                 "user bob team=vision max-devices=2",
+                AccessToken.CreateLine("bob", AccessRole.Submitter, token),
                 "team vision max-devices=32",
             ],
             File.ReadAllLines(file)

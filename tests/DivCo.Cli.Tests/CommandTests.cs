@@ -75,7 +75,7 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(new[] { "resume", "demo/0" }, "demo queued")]
     [InlineData(new[] { "devices" }, "silo-0/cpu1")]
     [InlineData(new[] { "devices" }, "waiting for 4 devices")]
-    [InlineData(new[] { "devices" }, "ann 0.4, bob 5.2")]
+    [InlineData(new[] { "devices" }, "ann 0.40, bob 5.24")]
     [InlineData(new[] { "why", "demo" }, "  training        45:00   75%  trained new steps")]
     [InlineData(new[] { "get", "demo" }, "time: queued 15:00, training 45:00, 1.50 device-hours")]
     [InlineData(new[] { "get", "demo/0" }, "time: unknown")]

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
@@ -7,10 +8,13 @@ namespace DivCo.Cluster.Results;
 /// <param name="Sweep">Null if there is no such sweep.</param>
 internal sealed record ListedSweep(Sweep? Sweep, string? Warning = null)
 {
+    /// <summary>By path. Each remembers its last answer, which takes five seconds to get.</summary>
+    private static readonly ConcurrentDictionary<string, Heartbeat> _heartbeats = [];
+
     /// <summary>Returns the entry of a sweep that can't be read. It counts as failed, unless another build is training it.</summary>
     public static async Task<ListedSweep> CreateUnreadable(SweepFolder folder, string reason)
     {
-        var isTraining = await new Heartbeat(folder.Decisions, TimeProvider.System).IsAlive();
+        var isTraining = await _heartbeats.GetOrAdd(folder.Decisions, path => new(path, TimeProvider.System)).IsAlive();
         var status = new SweepStatus
         {
             State = isTraining ? State.Running : State.Failed,

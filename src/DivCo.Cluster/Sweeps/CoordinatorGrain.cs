@@ -296,6 +296,12 @@ internal sealed class CoordinatorGrain(
     public async Task ReceiveReminder(string reminderName, TickStatus status)
     {
         await Refresh();
+        var folder = Folder;
+        if (State.Spec is null && await Task.Run(() => OtherVersion.Explain(folder)) is not null)
+        {
+            return; // the build that can read the sweep needs the reminder to continue it
+        }
+
         if (State.IsAtRest())
         {
             await _record.CompleteCopy();

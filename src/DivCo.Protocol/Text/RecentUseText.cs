@@ -9,7 +9,7 @@ public static class RecentUseText
     public static IEnumerable<string> ListLines(ListDevicesResponse pool) =>
         from use in pool.RecentUse
         orderby use.Devices
-        group $"{use.Owner} {use.Devices:0.0}" by use.Group into owners
+        group $"{use.Owner} {use.Devices:0.00}" by use.Group into owners
         where owners.Count() > 1
         orderby owners.Key
         select $"recent use of group {owners.Key}, in devices (less goes first): {string.Join(", ", owners)}";

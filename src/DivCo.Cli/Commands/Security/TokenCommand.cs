@@ -19,10 +19,18 @@ internal static class TokenCommand
         var name = arguments.GetValue(Arguments.TokenName);
         var file = arguments.GetRequiredValue(Arguments.TokenFile);
         var lines = new TokenLines(File.Exists(file) ? await File.ReadAllLinesAsync(file, cancel) : []);
-        if (name is null || lines.HasToken(name))
+
+        // A limit alone creates no token, because its user may have been revoked.
+        var hasLimit = ReadChanges(arguments, Arguments.MaxPriority, Arguments.MaxDevices) is not [];
+        if (name is null || lines.HasToken(name) || (hasLimit && !DescribesToken(arguments)))
         {
             var limits = name is null ? LimitTeam(arguments, lines) : LimitUser(arguments, lines, name);
             await SaveAsync(file, lines);
+            if (name is not null && !lines.HasToken(name))
+            {
+                terminal.WriteRemark($"{name} has no token in {file}; to create one, run: divco token {name}");
+            }
+
             terminal.WriteRemark(
                 $"changed {file}; servers that read it apply this within seconds, also to running trials"
             );

@@ -579,7 +579,7 @@ internal sealed class SweepService(
     /// <summary>Returns the error for a sweep that the cluster doesn't know. Its folder may exist, but have a malformed record.</summary>
     private async Task<RpcException> ExplainMissing(string id) =>
         await Task.Run(() => DecisionFile.FindFault(options.GetSweepFolder(id))) is { } fault
-            ? new RpcException(new Grpc.Core.Status(StatusCode.NotFound, $"there is no sweep '{id}': {fault}"))
+            ? new RpcException(new Grpc.Core.Status(StatusCode.NotFound, $"the sweep '{id}' can't be read: {fault}"))
             : ApiErrors.NotFound(id);
 
     private async Task<Trial> FindTrial(TrialId id) =>
