@@ -143,8 +143,10 @@ share_cluster() {
 
     cordon
     upgrade
-    stop_and_compare_weights long
-    stop_and_compare_weights modest
+    divco stop long
+    divco stop modest
+    compare_weights long
+    compare_weights modest
 
     follow Uninstall
     await has_no_pods
