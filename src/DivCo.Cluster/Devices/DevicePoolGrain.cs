@@ -76,7 +76,8 @@ internal sealed class DevicePoolGrain(
         return null;
     }
 
-    public Task<Cordon[]> ListCordons() => Task.FromResult(ListCordons(ListDevices([])).ToArray());
+    public Task<Cordon[]> ListCordons() =>
+        Task.FromResult(ListCordons(ListDevices([])).OrderBy(cordon => cordon.Name, StringComparer.Ordinal).ToArray());
 
     public Task Close(string silo, IReadOnlyList<Device> devices)
     {
