@@ -44,8 +44,8 @@ internal static class Comparison
         await Task.WhenAll(
             Ids(trials)
                 .Select(async id => new ComparedTrial(
-                    await cluster.GetSweep(TrialId.Parse(id).Sweep),
-                    await cluster.GetTrial(id),
+                    await cluster.GetSweepAsync(TrialId.Parse(id).Sweep),
+                    await cluster.GetTrialAsync(id),
                     await TrialEndpoints.Steps(cluster, id)
                 ))
         );

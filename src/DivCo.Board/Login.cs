@@ -69,7 +69,7 @@ public static class Login
             call.Items[_token] = token;
             try
             {
-                await (await Api.BindAsync(call))!.ListDevices();
+                await (await Api.BindAsync(call))!.ListDevicesAsync();
                 return await StartSession(call, token, to);
             }
             catch (RpcException e) when (e.StatusCode == StatusCode.Unauthenticated)
@@ -80,7 +80,7 @@ public static class Login
         // Programs such as divco call this to get a login address, which they can print without revealing the token.
         board.MapPost("login/address", async (HttpContext call, Api cluster) =>
         {
-            await cluster.ListDevices();
+            await cluster.ListDevicesAsync();
             return HeaderOf(call.Request) is { } token
                 ? Results.Text(await SessionsOf(call).AddressFor(token))
                 : Results.Unauthorized();

@@ -62,11 +62,11 @@ public static class Routes
                 ])
         );
         board.MapGet("devices", async (HttpContext call, Api cluster) =>
-            await Html.Page<DevicesPage>(call, new { Pool = await cluster.ListDevices() })
+            await Html.Page<DevicesPage>(call, new { Pool = await cluster.ListDevicesAsync() })
         );
         board.MapGet("devices/live", (HttpContext call, Api cluster) =>
             Live.Stream(call, async () =>
-                [await Live.RenderPart<DeviceList>(call, "devices", new { Pool = await cluster.ListDevices() })]
+                [await Live.RenderPart<DeviceList>(call, "devices", new { Pool = await cluster.ListDevicesAsync() })]
             )
         );
         board.MapGet("compare", Comparison.Page);
@@ -79,7 +79,7 @@ public static class Routes
         sweep.MapGet("trials.csv", SweepEndpoints.Csv);
         sweep.MapGet("curves", SweepEndpoints.Curves);
         sweep.MapPost("extend", SweepEndpoints.Extend);
-        sweep.MapPost("stop", (Api cluster, string id) => Act(id, cluster.Stop(id)));
+        sweep.MapPost("stop", (Api cluster, string id) => Act(id, cluster.StopAsync(id)));
         sweep.MapPost("resume", (Api cluster, string id) => Act(id, cluster.Resume(id)));
 
         var trial = sweep.MapGroup("{trial:int}");
@@ -92,7 +92,7 @@ public static class Routes
         trial.MapGet("samples/{step}/rows", TrialEndpoints.Rows);
         trial.MapGet("samples/{step}/sounds/{sound:int}", TrialEndpoints.Sound);
         trial.MapGet("log", TrialEndpoints.Log);
-        trial.MapPost("stop", (Api cluster, string id, int trial) => Act(trial, cluster.Stop($"{id}/{trial}")));
+        trial.MapPost("stop", (Api cluster, string id, int trial) => Act(trial, cluster.StopAsync($"{id}/{trial}")));
         trial.MapPost("resume", (Api cluster, string id, int trial) => Act(trial, cluster.Resume($"{id}/{trial}")));
     }
 
@@ -127,7 +127,7 @@ public static class Routes
     }
 
     /// <summary>Returns all sweeps. The page filters them itself, because it offers all owners and states as choices.</summary>
-    private static Task<IReadOnlyList<Sweep>> ListSweeps(Api cluster) => cluster.ListSweeps(withSizes: true);
+    private static Task<IReadOnlyList<Sweep>> ListSweeps(Api cluster) => cluster.ListSweepsAsync(withSizes: true);
 
     /// <summary>
     /// Runs before and after the method that handles a request. Sets the security headers, identifies the user, rejects changes that other websites

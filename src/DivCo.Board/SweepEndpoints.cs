@@ -14,7 +14,7 @@ internal static class SweepEndpoints
 
     public static async Task<IResult> Page(HttpContext call, Api cluster, string id)
     {
-        var sweep = await cluster.GetSweep(id);
+        var sweep = await cluster.GetSweepAsync(id);
         var best = await ChooseCards(cluster, sweep);
         return await Html.Page<SweepPage>(
             call,
@@ -40,7 +40,7 @@ internal static class SweepEndpoints
         IReadOnlyList<Trial> problemTrials = [];
         return Live.Stream(call, async () =>
         {
-            var sweep = await cluster.GetSweep(id);
+            var sweep = await cluster.GetSweepAsync(id);
             mayAct ??= await cluster.MayChange(sweep);
             IReadOnlyList<Trial> changed = [];
             if (sweep.Status.Revision != seen)
@@ -90,7 +90,7 @@ internal static class SweepEndpoints
     /// <summary>Returns the data of all trials, for the table and the charts.</summary>
     public static async Task<IResult> Trials(HttpContext call, Api cluster, string id)
     {
-        var sweep = await cluster.GetSweep(id);
+        var sweep = await cluster.GetSweepAsync(id);
         var (trials, revision) = await cluster.GetChangedTrials(sweep, after: 0);
         return CompressedJson.Send(
             call,
@@ -103,7 +103,7 @@ internal static class SweepEndpoints
 
     public static async Task<IResult> Csv(Api cluster, string id)
     {
-        var sweep = await cluster.GetSweep(id);
+        var sweep = await cluster.GetSweepAsync(id);
         var (trials, _) = await cluster.GetChangedTrials(sweep, after: 0);
         var csv = TrialsCsv.Write([.. trials.OrderBy(DisplayText.Index)]);
         return Results.File(Encoding.UTF8.GetBytes(csv), "text/csv; charset=utf-8", $"{id}-trials.csv");
@@ -115,7 +115,7 @@ internal static class SweepEndpoints
     {
         const int MaxCurves = 24,
             MaxPoints = 200;
-        var metric = (await cluster.GetSweep(id)).Spec.Goal[0].Name;
+        var metric = (await cluster.GetSweepAsync(id)).Spec.Goal[0].Name;
         var curves = await Task.WhenAll(
             trials
                 .Split(',')

@@ -12,15 +12,15 @@ internal static class TrialEndpoints
 
     public static async Task<IResult> Page(HttpContext call, Api cluster, string id, int trial)
     {
-        var sweep = await cluster.GetSweep(id);
+        var sweep = await cluster.GetSweepAsync(id);
         return await Html.Page<TrialPage>(
             call,
             new
             {
                 Sweep = sweep,
-                Trial = await cluster.GetTrial($"{id}/{trial}"),
+                Trial = await cluster.GetTrialAsync($"{id}/{trial}"),
                 Steps = await Steps(cluster, $"{id}/{trial}"),
-                Checkpoints = await cluster.ListCheckpoints($"{id}/{trial}"),
+                Checkpoints = await cluster.ListCheckpointsAsync($"{id}/{trial}"),
                 Routes.Now,
                 MayAct = await cluster.MayChange(sweep),
             }
@@ -38,9 +38,9 @@ internal static class TrialEndpoints
         List<SseItem<string>> parts = [];
         return Live.Stream(call, async () =>
         {
-            sweep ??= await cluster.GetSweep(id);
+            sweep ??= await cluster.GetSweepAsync(id);
             mayAct ??= await cluster.MayChange(sweep);
-            var now = await cluster.GetTrial(name);
+            var now = await cluster.GetTrialAsync(name);
             var facts = await Live.RenderPart<TrialFacts>(
                 call,
                 "facts",
@@ -65,7 +65,7 @@ internal static class TrialEndpoints
                 await Live.RenderPart<TrialCheckpoints>(
                     call,
                     "checkpoints",
-                    new { Sweep = sweep, Checkpoints = await cluster.ListCheckpoints(name) }
+                    new { Sweep = sweep, Checkpoints = await cluster.ListCheckpointsAsync(name) }
                 ),
                 Live.Data("samples", await Steps(cluster, name)),
                 Live.Data("history", History(reports, now)),
@@ -79,7 +79,7 @@ internal static class TrialEndpoints
     public static async Task<IResult> History(HttpContext call, Api cluster, string id, int trial) =>
         CompressedJson.Send(
             call,
-            History(await cluster.GetHistory($"{id}/{trial}"), await cluster.GetTrial($"{id}/{trial}"))
+            History(await cluster.GetHistory($"{id}/{trial}"), await cluster.GetTrialAsync($"{id}/{trial}"))
         );
 
     public static async Task<IResult> PictureSteps(HttpContext call, Api cluster, string id, int trial) =>

@@ -114,7 +114,7 @@ public sealed class ClusterClient : IDisposable
         string id,
         bool withTrials = false,
         CancellationToken cancellationToken = default
-    ) => CallAsync(api => api.GetSweep(id, withTrials), cancellationToken);
+    ) => CallAsync(api => api.GetSweepAsync(id, withTrials), cancellationToken);
 
     /// <summary>Returns all sweeps, without their trials.</summary>
     /// <param name="owner">The name of the user who submitted them. Null for all users.</param>
@@ -123,27 +123,27 @@ public sealed class ClusterClient : IDisposable
         string? owner = null,
         IEnumerable<State>? states = null,
         CancellationToken cancellationToken = default
-    ) => CallAsync(api => api.ListSweeps(owner: owner, states: states), cancellationToken);
+    ) => CallAsync(api => api.ListSweepsAsync(owner: owner, states: states), cancellationToken);
 
     /// <summary>Returns a trial with all its fields.</summary>
     /// <param name="id">Id of the trial, such as <c>photos/0</c>.</param>
     public Task<Trial> GetTrialAsync(string id, CancellationToken cancellationToken = default) =>
-        CallAsync(api => api.GetTrial(id), cancellationToken);
+        CallAsync(api => api.GetTrialAsync(id), cancellationToken);
 
     /// <summary>Returns the checkpoints of a trial, oldest first.</summary>
     public Task<IReadOnlyList<Checkpoint>> ListCheckpointsAsync(
         string trialId,
         CancellationToken cancellationToken = default
-    ) => CallAsync(api => api.ListCheckpoints(trialId), cancellationToken);
+    ) => CallAsync(api => api.ListCheckpointsAsync(trialId), cancellationToken);
 
     /// <summary>Returns the devices of the cluster.</summary>
     public Task<ListDevicesResponse> ListDevicesAsync(CancellationToken cancellationToken = default) =>
-        CallAsync(api => api.ListDevices(), cancellationToken);
+        CallAsync(api => api.ListDevicesAsync(), cancellationToken);
 
     /// <summary>Stops a sweep or a trial with a checkpoint. Returns before it has stopped.</summary>
     /// <param name="id">Id of a sweep or a trial.</param>
     public Task<Sweep> StopAsync(string id, CancellationToken cancellationToken = default) =>
-        CallAsync(api => api.Stop(id), cancellationToken);
+        CallAsync(api => api.StopAsync(id), cancellationToken);
 
     /// <summary>Returns a sweep with all its trials, now and after each change, until it has ended. Reconnects for up to five minutes.</summary>
     /// <exception cref="RpcException">The sweep doesn't exist, its folder was removed or replaced, or no server answered for too long.</exception>
@@ -186,7 +186,7 @@ public sealed class ClusterClient : IDisposable
     }
 
     private static async Task<Checkpoint> GetLastCheckpointAsync(ClusterApi api, string trial) =>
-        (await api.ListCheckpoints(trial)).LastOrDefault()
+        (await api.ListCheckpointsAsync(trial)).LastOrDefault()
         ?? throw new ClientException(
             StatusCode.NotFound,
             $"{trial} has no checkpoint: it hasn't saved one yet, or they were deleted"

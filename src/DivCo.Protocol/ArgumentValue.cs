@@ -33,6 +33,14 @@ public static partial class ArgumentValue
     /// <summary>Returns true for the path of an argument below a trial, such as <c>arguments.width</c>.</summary>
     public static bool IsAt(string path) => path.StartsWith($"{Group}.", StringComparison.Ordinal);
 
+    /// <summary>Returns a searched path as its user writes it: <c>lr</c> for <c>arguments.lr</c>, unless that could mean a setting of the sweep too.</summary>
+    /// <param name="searched">All searched paths. Any sweep may add <c>seed</c> to them, to test its winner.</param>
+    public static string ShortenPath(string path, IEnumerable<string> searched)
+    {
+        var name = IsAt(path) ? path[(Group.Length + 1)..] : path;
+        return name == "seed" || searched.Contains(name) ? path : name;
+    }
+
     public static Value ForFloat(double number) =>
         double.IsFinite(number) && !double.IsInteger(number)
             ? Value.ForNumber(number)

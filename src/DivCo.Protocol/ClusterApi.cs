@@ -33,11 +33,13 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
     /// <param name="owner">The name of the user who submitted them. Null for all users.</param>
     /// <param name="states">Null for all states.</param>
     /// <param name="withSizes">True to add the space that each takes on disk.</param>
-    public async Task<IReadOnlyList<Sweep>> ListSweeps(
+    /// <param name="cancellationToken">Ends only this call.</param>
+    public async Task<IReadOnlyList<Sweep>> ListSweepsAsync(
         List<string>? warnings = null,
         string? owner = null,
         IEnumerable<State>? states = null,
-        bool withSizes = false
+        bool withSizes = false,
+        CancellationToken cancellationToken = default
     )
     {
         List<Sweep> sweeps = [];
@@ -50,7 +52,7 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
         var pages = 0;
         do
         {
-            var answer = await Sweeps.ListAsync(request, Deadline);
+            var answer = await CallAsync(async options => await Sweeps.ListAsync(request, options), cancellationToken);
             sweeps.AddRange(answer.Sweeps);
             warnings?.AddRange(answer.Warnings);
             request.PageToken = answer.NextPageToken;
@@ -59,16 +61,44 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
         return sweeps;
     }
 
-    public async Task<Sweep> GetSweep(string id, bool withTrials = false)
-    {
-        if (!withTrials)
-        {
-            return await Sweeps.GetAsync(new() { Id = id }, Deadline);
-        }
+    public Task<Sweep> GetSweepAsync(
+        string id,
+        bool withTrials = false,
+        CancellationToken cancellationToken = default
+    ) =>
+        CallAsync(
+            async options =>
+                withTrials ? await GetWholeAsync(id, options) : await Sweeps.GetAsync(new() { Id = id }, options),
+            cancellationToken
+        );
 
+    public Task<Trial> GetTrialAsync(string id, CancellationToken cancellationToken = default) =>
+        CallAsync(async options => await Sweeps.GetTrialAsync(new() { Id = id }, options), cancellationToken);
+
+    /// <summary>Returns the checkpoints of a trial, oldest first.</summary>
+    public Task<IReadOnlyList<Checkpoint>> ListCheckpointsAsync(
+        string trial,
+        CancellationToken cancellationToken = default
+    ) =>
+        CallAsync<IReadOnlyList<Checkpoint>>(
+            async options => (await Checkpoints.ListAsync(new() { TrialId = trial }, options)).Checkpoints,
+            cancellationToken
+        );
+
+    public Task<ListDevicesResponse> ListDevicesAsync(CancellationToken cancellationToken = default) =>
+        CallAsync(async options => await Cluster.ListDevicesAsync(new(), options), cancellationToken);
+
+    /// <summary>Stops a sweep or a trial with a checkpoint. Returns before it has stopped.</summary>
+    /// <param name="id">Id of a sweep or a trial.</param>
+    /// <param name="cancellationToken">Ends only this call.</param>
+    public Task<Sweep> StopAsync(string id, CancellationToken cancellationToken = default) =>
+        CallAsync(async options => await Sweeps.StopAsync(new() { Id = id }, options), cancellationToken);
+
+    private async Task<Sweep> GetWholeAsync(string id, CallOptions options)
+    {
         var sweep = new Sweep();
-        using var call = Sweeps.GetWhole(new() { Id = id }, Deadline);
-        while (await call.ResponseStream.MoveNext(cancel))
+        using var call = Sweeps.GetWhole(new() { Id = id }, options);
+        while (await call.ResponseStream.MoveNext(options.CancellationToken))
         {
             sweep.MergeFrom(call.ResponseStream.Current);
         }
@@ -76,20 +106,11 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
         return sweep;
     }
 
-    public async Task<Trial> GetTrial(string id) => await Sweeps.GetTrialAsync(new() { Id = id }, Deadline);
-
-    /// <summary>Returns the checkpoints of a trial, oldest first.</summary>
-    public async Task<IReadOnlyList<Checkpoint>> ListCheckpoints(string trial) =>
-        (await Checkpoints.ListAsync(new() { TrialId = trial }, Deadline)).Checkpoints;
-
-    public async Task<ListDevicesResponse> ListDevices() => await Cluster.ListDevicesAsync(new(), Deadline);
-
-    public async Task<SetCordonResponse> SetCordon(SetCordonRequest request) =>
-        await Cluster.SetCordonAsync(request, Deadline);
-
-    /// <summary>Stops a sweep or a trial with a checkpoint. Returns before it has stopped.</summary>
-    /// <param name="id">Id of a sweep or a trial.</param>
-    public async Task<Sweep> Stop(string id) => await Sweeps.StopAsync(new() { Id = id }, Deadline);
+    private async Task<T> CallAsync<T>(Func<CallOptions, Task<T>> call, CancellationToken cancellationToken)
+    {
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancel, cancellationToken);
+        return await call(Deadline.WithCancellationToken(either.Token));
+    }
 
     private CallOptions Within(TimeSpan timeout) =>
         new(deadline: TimeProvider.System.GetUtcNow().UtcDateTime + timeout, cancellationToken: cancel);

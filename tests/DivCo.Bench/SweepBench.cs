@@ -162,7 +162,7 @@ internal static class SweepBench
         try
         {
             using var connection = servers.Connect(cancel);
-            return await connection.GetSweep(Id);
+            return await connection.GetSweepAsync(Id, cancellationToken: cancel);
         }
         catch (RpcException) when (!cancel.IsCancellationRequested)
         {

@@ -153,13 +153,13 @@ def measure_divco(options, folder, route, processes, is_exact=True):
         "checkpoint": {"every": size["steps"]},
     }
     resources = {"workers": options.workers, "route": route}
-    spec = {"goal": "loss_denoise", "resources": resources, "trial": trial}
+    spec = {"resources": resources, "trial": trial}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "ddp"}, "spec": spec}
     (folder / "sweep.yaml").write_text(json.dumps(sweep))
     devices = "gpu" if options.gpus else f"cpu:{options.workers // processes}"  # each server gets all named devices
     command = [options.divco or find_program(), "run", "sweep.yaml", "-o", "json"]
     command += [f"--devices={devices}", f"--processes={processes}", "--results=results"]
-    variables = os.environ | {"DIVCO_STEPS": f"{folder}/steps", "DIVCO_PYTHON": sys.executable}
+    variables = os.environ | {"DIVCO_TRUSTED_CODE": f"{folder}/steps", "DIVCO_PYTHON": sys.executable}
     if options.gpus:
         variables["CUDA_VISIBLE_DEVICES"] = select_gpus(options.gpus)
     run = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=PATIENCE_SECONDS)

@@ -138,7 +138,9 @@ def main():
     measured = collections.defaultdict(list)
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
-        os.environ.update(DIVCO_CACHE=f"{folder}/cache", DIVCO_STEPS=f"{folder}/steps", DIVCO_PYTHON=sys.executable)
+        os.environ.update(
+            DIVCO_CACHE=f"{folder}/cache", DIVCO_TRUSTED_CODE=f"{folder}/steps", DIVCO_PYTHON=sys.executable
+        )
         for source in (describe_sweep(options.photos), options.photos):
             Job(find_program(), "validate", source).finish()
         shutil.copytree("cache", "prepared")

@@ -250,7 +250,9 @@ def main():
         torch.set_num_threads(options.threads)
 
     with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
-        os.environ.update(DIVCO_CACHE=f"{folder}/cache", DIVCO_STEPS=f"{folder}/steps", DIVCO_PYTHON=sys.executable)
+        os.environ.update(
+            DIVCO_CACHE=f"{folder}/cache", DIVCO_TRUSTED_CODE=f"{folder}/steps", DIVCO_PYTHON=sys.executable
+        )
         loop = Loop(options.case)
         run = Run(options.case, options.threads)
         try:

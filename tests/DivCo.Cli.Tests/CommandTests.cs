@@ -96,10 +96,12 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(0.18, "mode_seeking", "lambda_ms")]
     [InlineData(0.18, "none", "diversity_loss: divco")]
     [InlineData(0.7, "divco", null)]
+    [InlineData(0.18, "divco", null, 8)]
     public async Task The_table_names_a_dial_if_the_best_trial_hardly_varies(
         double ratio,
         string objective,
-        string? dial
+        string? dial,
+        int steps = 500
     )
     {
         _cluster.Change(sweep =>
@@ -111,6 +113,7 @@ public sealed class CommandTests : IAsyncLifetime
             };
             sweep.Status.Best = best.Id;
             best.State = State.Succeeded;
+            best.Step = steps;
             best.Parameters.Clear();
             best.Metrics["spread_ratio"] = ratio;
             best.Metrics["sample_variance"] = 0.01;

@@ -24,6 +24,18 @@ public sealed class OtherVersionTests : IDisposable
         Assert.Mentions(resumed.Error, "old", "another version", "average");
     }
 
+    [Fact]
+    public async Task The_list_does_not_advise_to_resume_it()
+    {
+        var sweep = Directory.CreateDirectory($"{_folder.Path}/old").FullName;
+        File.WriteAllText($"{sweep}/decisions.jsonl", """{"sweep": {"spec": {"method": "evolution"}}}""");
+        File.WriteAllText($"{sweep}/sweep.json", """{"spec": {}, "status": {"state": "STATE_RUNNING"} }""");
+
+        var listed = await Divco.RunAsync("list", "--results", _folder, "--output", "json");
+        Assert.Mentions(listed.Out, "INTERRUPTED", "its own version");
+        Assert.DoesNotContain("divco resume", listed.Out, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("""{"sweep": {"spec": {"method": "evolution"}}}""", "evolution")]
     [InlineData("""{"sweep": {"spec": {"goal": [{"name": "psnr", "sign": -1}]}}}""", "sign")]

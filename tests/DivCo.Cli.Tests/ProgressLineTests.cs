@@ -60,7 +60,7 @@ public sealed class ProgressLineTests
         _sweep.Status.State = State.Running;
         _sweep.Spec.Trial = new() { Module = "train.py:main" };
         First.Metrics.Clear();
-        First.Metrics.Add(new Dictionary<string, double> { ["loss_train_step"] = 3, ["samples_per_s"] = 7 });
+        First.Metrics.Add(new Dictionary<string, double> { ["loss_denoise"] = 3, ["samples_per_s"] = 7 });
         var lines = new SweepLines(_time, isBrief: true).Take(_sweep);
         Assert.Mentions(lines[1].Text, "step 30/40 loss 3 samples_per_s 7");
     }

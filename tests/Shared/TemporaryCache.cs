@@ -20,7 +20,7 @@ internal static class TemporaryCache
 
         var folder = Path.Combine(Path.GetTempPath(), $"{Prefix}{Guid.NewGuid():N}");
         Environment.SetEnvironmentVariable(Variable, folder);
-        Environment.SetEnvironmentVariable("DIVCO_STEPS", Path.Combine(folder, "steps"));
+        Environment.SetEnvironmentVariable("DIVCO_TRUSTED_CODE", Path.Combine(folder, "steps"));
         AppDomain.CurrentDomain.ProcessExit += (_, _) =>
         {
             if (Directory.Exists(folder))

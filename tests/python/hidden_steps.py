@@ -15,7 +15,7 @@ from torch import nn
 class AverageInAttribute(Base):
     """A running mean in a plain tensor, as in LeCam's regulariser or a policy gradient's baseline."""
 
-    named = "step.anchor"
+    named = "self.anchor"
 
     def setup(self):
         self.anchor = torch.zeros(())
@@ -29,7 +29,7 @@ class AverageInAttribute(Base):
 class CounterInAttribute(Base):
     """A warm-up of a term over 10,000 steps, counted in a plain tensor."""
 
-    named = "step.count"
+    named = "self.count"
 
     def setup(self):
         self.count = torch.zeros(())
@@ -43,7 +43,7 @@ class CounterInAttribute(Base):
 class ScaleFromFirstBatch(Base):
     """Like scale_by_std in latent diffusion."""
 
-    named = "step.is_ready"
+    named = "self.is_ready"
 
     def setup(self):
         self.is_ready = False
@@ -59,7 +59,7 @@ class ScaleFromFirstBatch(Base):
 class AnchorAtFirstCall(Base):
     """A penalty on the distance from the pretrained weights."""
 
-    named = "step.start"
+    named = "self.start"
 
     start = None
 
@@ -73,7 +73,7 @@ class AnchorAtFirstCall(Base):
 class SchedulerAsAnnealer(Base):
     """A library's object counts the steps."""
 
-    named = "step."
+    named = "self."
 
     def setup(self):
         self.dial = torch.optim.SGD([torch.zeros(1)], lr=1.0)
@@ -85,7 +85,7 @@ class SchedulerAsAnnealer(Base):
 
 
 class AnnealedFloat(Base):
-    named = "step.temperature"
+    named = "self.temperature"
 
     def setup(self):
         self.temperature = 1.0
@@ -98,7 +98,7 @@ class AnnealedFloat(Base):
 class BranchOnMeanOfLog(Base):
     """Like skipping a discriminator while its recent accuracy is high."""
 
-    named = "step.recent"
+    named = "self.recent"
 
     def setup(self):
         self.recent = []
@@ -118,7 +118,7 @@ class Benchmark(Base):
 
 
 class LazyGenerator(Base):
-    named = "step.rng"
+    named = "self.rng"
 
     rng = None
 
@@ -135,7 +135,7 @@ class Entropy(Base):
 
 
 class FirstBatchScale(Base):
-    named = "step.scale"
+    named = "self.scale"
 
     scale = None
 
@@ -162,7 +162,7 @@ class RandomCache(Base):
 class DrawsAfterCache(Base):
     """A cache of a constant, which uses up random numbers when it's filled."""
 
-    named = "step.fixed"
+    named = "self.fixed"
 
     fixed = None
 
@@ -172,7 +172,7 @@ class DrawsAfterCache(Base):
 
 
 class LateCounter(Base):
-    named = "step.calls"
+    named = "self.calls"
 
     calls = 0
 
@@ -184,7 +184,7 @@ class LateCounter(Base):
 class LateObject(Base):
     """Counts in an object that __init__ hasn't created."""
 
-    named = "step.calls"
+    named = "self.calls"
 
     calls = None
 
@@ -195,7 +195,7 @@ class LateObject(Base):
 
 
 class LooseMean(Base):
-    named = "step.mean"
+    named = "self.mean"
 
     def setup(self):
         self.mean = torch.zeros(8)
@@ -205,7 +205,7 @@ class LooseMean(Base):
 
 
 class Pool(Base):
-    named = "step.pool"
+    named = "self.pool"
 
     def setup(self):
         self.pool = []
@@ -218,7 +218,7 @@ class Pool(Base):
 class ClearedAfterEachUpdate(Base):
     """Between two steps, the state is that of a new child. But it passes from one shard of a worker to the next."""
 
-    named = "step.seen"
+    named = "self.seen"
 
     def setup(self):
         self.seen = []
@@ -284,7 +284,7 @@ class CachingDataset(Base):
 class RareBranch(Base):
     """The state only matters in step 5, which has no audit."""
 
-    named = "step.last"
+    named = "self.last"
 
     last = 1.0
 
@@ -300,5 +300,5 @@ RARE_CASES = [BranchOnMeanOfLog, RareBranch]
 CASES = [case for case in Base.__subclasses__() if hasattr(case, "named") and case not in RARE_CASES]
 
 NOT_DATA = [LazyGenerator, LateObject]
-DATA_CASES = [case for case in CASES if case.named.startswith("step.") and case not in NOT_DATA]
+DATA_CASES = [case for case in CASES if case.named.startswith("self.") and case not in NOT_DATA]
 """Checkpoints hold their state, unless several shards of an update change it."""

@@ -156,4 +156,4 @@ class Project:
 
 
 def read_bundle(packed):
-    return pathlib.Path(os.environ["DIVCO_STEPS"], f"{packed.value.rpartition(':')[2]}.zip").read_bytes()
+    return pathlib.Path(os.environ["DIVCO_TRUSTED_CODE"], f"{packed.value.rpartition(':')[2]}.zip").read_bytes()

@@ -82,7 +82,7 @@ class Loop:
         owned = {weight for one in self.own for weight in list_weights(one)}
         remaining = [name for name, weights in self.weights.items() if owned.isdisjoint(weights.values())]
         self.adams = {name: self.create_adam(name) for name in remaining}
-        self.generators = Generators({"step": step, "optimizers": [*self.own, *self.adams.values()]})
+        self.generators = Generators({"self": step, "optimizers": [*self.own, *self.adams.values()]})
 
         self.averages = {
             name: weight.detach().clone()

@@ -251,7 +251,7 @@ class TestStepWithFolder(Folders, Steps):
 
     def test_code_of_others_runs_only_with_permission(self):
         address = f"{self.sweep.id}/0@6"
-        with mock.patch.dict(os.environ, DIVCO_STEPS=os.path.abspath("stranger")):
+        with mock.patch.dict(os.environ, DIVCO_TRUSTED_CODE=os.path.abspath("stranger")):
             answer, messages = self.export(address)
             assert answer.code == 2
             assert "--trust-code" in messages

@@ -13,6 +13,7 @@ import numpy
 import pytest
 import torch
 from assertions import assert_mentions
+from divco._client.progress import read_parameters
 from divco._client.settings import to_changes, to_mapping
 from divco._core.arguments import decode_all
 from divco._core.errors import StepError
@@ -144,7 +145,7 @@ def test_arguments_reach_the_workers_and_come_back_in_the_results():
     sweep = divco.run(module=Reporting, arguments=fixed, parameters={path: depths}, **settings, **place)
 
     table = sweep.trials()
-    assert repr(list(table[f"params.{path}"])) == repr(depths)
+    assert repr(list(table["params.config.model.depth"])) == repr(depths)
     for depth, seen in zip(depths, table["metrics.loss_seen"]):
         fixed["config"]["model"]["depth"] = depth
         assert seen == summarize(fixed)
@@ -152,5 +153,11 @@ def test_arguments_reach_the_workers_and_come_back_in_the_results():
     assert sweep[3].replay(1).module.seen == summarize(fixed)
 
     again = divco.run(pathlib.Path("results", sweep.id, "spec.yaml"), name="again", **place).trials()
-    assert repr(list(again[f"params.{path}"])) == repr(depths)
+    assert repr(list(again["params.config.model.depth"])) == repr(depths)
     assert list(again["metrics.loss_seen"]) == list(table["metrics.loss_seen"])
+
+
+def test_a_searched_argument_keeps_its_prefix_only_if_its_name_could_mean_a_setting():
+    paths = ["arguments.lr", "arguments.seed", "arguments.threads", "threads"]
+    parameters = read_parameters({"parameters": dict.fromkeys(paths, 1)})
+    assert list(parameters) == ["lr", "arguments.seed", "arguments.threads", "threads"]

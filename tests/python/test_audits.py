@@ -120,7 +120,7 @@ def test_a_value_that_only_the_first_step_passes_between_its_updates_is_refused(
         def shrink(self, batch):
             return self.G(batch["x"]).square() * (self.scale.mean if self.scale and batch["step"] == 0 else 1)
 
-    with pytest.raises(StepError, match="step 0.*shrink.*step.scale"):
+    with pytest.raises(StepError, match="step 0.*shrink.*self.scale"):
         Trial(Step, shards=1).train(1, AUDITS)
 
 

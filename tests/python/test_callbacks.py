@@ -155,11 +155,11 @@ class Recorder:
         assert {0, 10, 20} <= {report.step for report in own if report.picture and "error" in report.metrics}
         assert len({report.run_id for report in own}) == 1
         assert own[0].parameters == trial.parameters
-        assert own[0].settings.items() >= (trial.parameters | {"batch_size": 4}).items()
+        assert own[0].settings.items() >= {"arguments.lr": trial.parameters["lr"], "batch_size": 4}.items()
 
         history = pathlib.Path("results", trial.id.replace("/", "/trials/"), "metrics.jsonl")
         for line in map(json.loads, history.read_text().splitlines()):
-            for name in line["metrics"].keys() & {"loss_fit", "error"}:
+            for name in line["metrics"].keys() & {"train_loss", "error"}:
                 assert own[line["step"]].metrics[name] == line["metrics"][name]
 
 

@@ -296,10 +296,10 @@ class TestWarnings:
         trial = Trial(FlagOfAnUpdate).train(4, AUDITS)
         assert trial.warning is None
         trial.audit()
-        assert "step.is_warm" in trial.warning
+        assert "self.is_warm" in trial.warning
 
     def test_a_queue_for_threads_is_named(self):
-        assert "step.queue" in train(Queue).warning
+        assert "self.queue" in train(Queue).warning
 
     def test_globals_closures_and_iterators_get_advice_instead_of_a_line(self):
         calls = 0
@@ -314,7 +314,7 @@ class TestWarnings:
                 SEEN.append(next(self.counter))
 
         warning = train(Step).warning
-        assert_mentions(warning, "test_carried.SEEN", "To save calls", "attribute", "step.counter", "numbers")
+        assert_mentions(warning, "test_carried.SEEN", "To save calls", "attribute", "self.counter", "numbers")
         assert find_line(warning) is None
 
     def test_times_and_replaced_modules_get_advice_instead_of_a_line(self):
@@ -329,9 +329,9 @@ class TestWarnings:
                     self.criterion = nn.L1Loss()
 
         warning = train(Step).warning
-        assert_mentions(warning, "save step.criterion", "__init__", "save step.times", "repeat")
+        assert_mentions(warning, "save self.criterion", "__init__", "save self.times", "repeat")
         assert find_line(warning) is None
-        with pytest.raises(StepError, match="declared step.times"):
+        with pytest.raises(StepError, match="declared self.times"):
             train(type("Step", (Step,), {"replicated": ("times",)}))
 
     def test_a_changed_weight_of_a_term_is_refused(self):
@@ -361,7 +361,7 @@ class TestWarnings:
             def move(self, step):
                 self.G[0].bias.add_(self.mean)
 
-        with pytest.raises(StepError, match="step 1.*step.mean.*per_shard"):
+        with pytest.raises(StepError, match="step 1.*self.mean.*per_shard"):
             train(Step)
 
     def test_a_missing_logged_value_shows_its_error_and_blames_no_weights(self):
@@ -416,7 +416,7 @@ class TestMeasuring:
             def measure(self, batch, sample):
                 return self.outside[0].bias.add_(1)
 
-        with pytest.raises(StepError, match="measure.*step.outside.0.bias"):
+        with pytest.raises(StepError, match="measure.*self.outside.0.bias"):
             Trial(Step).measure()
 
     def test_the_checksum_shows_a_changed_optimizer(self):
@@ -447,7 +447,7 @@ class LazyLimit(Quiet):
 
 @pytest.mark.long
 def test_one_shard_keeps_the_steps_before_a_failed_audit(folder):
-    with pytest.raises(RuntimeError, match="step 16.*step.calls"):
+    with pytest.raises(RuntimeError, match="step 16.*self.calls"):
         divco.run(module=LateObject, steps=20, batch_size=8)
     assert [path.name[:11] for path in folder.glob("results/*/trials/0/checkpoints/step-*")] == ["step-000016"]
 
@@ -456,7 +456,7 @@ def test_one_shard_keeps_the_steps_before_a_failed_audit(folder):
 def test_a_trial_that_fails_its_last_audit_keeps_its_weights(folder):
     with pytest.raises(RuntimeError) as raised:
         divco.run(module=LazyLimit, steps=20, batch_size=8, shards={"data": 2}, resources={"workers": 2})
-    assert_mentions(raised.value, "step 19", "step.limit")
+    assert_mentions(raised.value, "step 19", "self.limit")
     [results] = folder.glob("results/*/trials")
     trial = divco.Sweep(results.parent)[0]
     assert trial.inexact

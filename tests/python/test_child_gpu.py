@@ -72,7 +72,7 @@ class TestFaults:
         assert re.search("^out_of_memory: out of GPU memory.*NVML", found)
 
     def test_a_gpu_that_another_process_holds_names_the_compute_mode(self):
-        assert re.search("^device: .*exclusive mode.*--steps-only", run(NULLGPU_FAIL="malloc:46"))
+        assert re.search("^device: .*exclusive mode.*--python-only", run(NULLGPU_FAIL="malloc:46"))
 
     def test_a_full_gpu_is_an_oom(self):
         assert re.search("^out_of_memory: ", run(NULLGPU_FULL="0"))

@@ -172,7 +172,7 @@ class TestNames:
             replicated = ("ema",)
 
         _, stored = Trial(lambda: Undeclared("nested")).train(3, audits=[2]).save()
-        assert "step.model.calls" in StoredValues.parse(stored, stored.get).nodes
+        assert "self.model.calls" in StoredValues.parse(stored, stored.get).nodes
 
 
 def test_a_recipe_reads_the_features_of_a_compiled_network():

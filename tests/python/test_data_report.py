@@ -93,7 +93,7 @@ class TestReport:
     def test_a_recipe_refuses_images_from_to_tensor_unless_its_ranges_are_removed(self):
         rows = [{"image": image} for image in torch.rand(12, 1, 16, 16)]
         error = refuse(divco.InputError, run, rows, module=create_tokenizer())
-        assert_mentions(error, "image * 2 - 1", "step.ranges = {}")
+        assert_mentions(error, "image * 2 - 1", "self.ranges = {}")
 
         step = create_tokenizer()
         step.ranges = {}

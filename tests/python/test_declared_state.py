@@ -288,10 +288,10 @@ class TestRules:
     @pytest.mark.long
     @pytest.mark.parametrize(
         "case",
-        [case for case in hidden_steps.CASES + hidden_steps.RARE_CASES if case.named.startswith("step.")],
+        [case for case in hidden_steps.CASES + hidden_steps.RARE_CASES if case.named.startswith("self.")],
     )
     def test_one_line_fixes_a_step_with_a_hidden_attribute(self, case):
-        path = case.named.removeprefix("step.") or "scheduler"
+        path = case.named.removeprefix("self.") or "scheduler"
         declared = type("Declared", (case,), {"per_shard": (path,)})
         if case in hidden_steps.NOT_DATA:
             with pytest.raises(StepError, match=f"{path}.*in __init__"):

@@ -282,7 +282,7 @@ class TestData:
             def finish(self, step):
                 self.ema.count += 1
 
-        assert list_saved(Trial(Step, shards=1).train(2, AUDITS).save()) == ["step.ema.count"]
+        assert list_saved(Trial(Step, shards=1).train(2, AUDITS).save()) == ["self.ema.count"]
         assert FOUND not in Trial(Loop, shards=1).train(2).save()[1]
 
     def test_a_secret_is_left_out(self, monkeypatch):
@@ -292,7 +292,7 @@ class TestData:
                 self.latest = int(step)
 
         monkeypatch.setenv("HUB_TOKEN", 'a-long-"value"')
-        assert list_saved(Trial(Step, shards=1).train(2).save()) == ["step.latest"]
+        assert list_saved(Trial(Step, shards=1).train(2).save()) == ["self.latest"]
 
     def test_the_loss_of_a_skipped_step_spoils_no_state(self):
         class Step(Loop):
@@ -300,7 +300,7 @@ class TestData:
                 self.last = torch.tensor(torch.nan)
 
         trial = Trial(Step, shards=1).train(1)
-        assert list_saved(trial.save()) == ["step.last"]
+        assert list_saved(trial.save()) == ["self.last"]
         assert trial.worker.state.inspect_state()["non_finite"] == []
 
     def test_a_trial_that_starts_from_it_takes_it_unless_it_has_other_weights(self):
@@ -361,7 +361,7 @@ class TestShards:
     def test_updates_share_what_follows_them_but_not_what_a_shard_has_left(self):
         alone = Trial(AfterUpdates).train(2, AUDITS)
         checkpoint = alone.save()
-        assert list_saved(checkpoint) == ["step.ema.count", "step.ema.shadows"]
+        assert list_saved(checkpoint) == ["self.ema.count", "self.ema.shadows"]
         continued = Trial(AfterUpdates, workers=2).load(2, checkpoint).train(5, AUDITS)
         assert continued.hash() == alone.train(5, AUDITS).hash()
         assert continued.measure() == measure_live(alone)
@@ -382,13 +382,13 @@ class TestOtherState:
         trial = Trial(LazyObject, shards=1, is_exact=is_exact).train(5, AUDITS if is_exact else ())
         with pytest.raises(StepError) as raised:
             trial.measure()
-        assert_mentions(raised.value, "measure", "step.ema", "rank", "__init__")
+        assert_mentions(raised.value, "measure", "self.ema", "rank", "__init__")
 
     def test_so_it_is_in_a_new_child_that_only_has_the_checkpoint(self):
         source = Trial(LazyObject, shards=1).train(5, AUDITS)
         trial = Trial(LazyObject, shards=1).load(5, source.save())
         trial.lost = source.lost
-        with pytest.raises(StepError, match="step.ema"):
+        with pytest.raises(StepError, match="self.ema"):
             trial.measure()
 
     @pytest.mark.parametrize("is_absent", [False, True])
@@ -405,7 +405,7 @@ class TestOtherState:
             def predict(self, x):
                 return self.G(x) + 0 * len(getattr(self, "teachers", []))
 
-        with pytest.raises(StepError, match="step.teachers"):
+        with pytest.raises(StepError, match="self.teachers"):
             Trial(Step, shards=1).train(5, AUDITS).measure()
 
     def test_so_it_is_for_a_huge_tensor_until_it_is_declared(self, monkeypatch):
@@ -420,13 +420,13 @@ class TestOtherState:
                 return self.G(x) + self.bank.sum()
 
         monkeypatch.setattr("divco._child.training.state.object_graph._MOST_COPIED_BYTES", 0)
-        with pytest.raises(StepError, match=r'step.bank.*per_shard = \("bank",\)'):
+        with pytest.raises(StepError, match=r'self.bank.*per_shard = \("bank",\)'):
             Trial(Step, shards=1).train(2).measure()
 
     def test_it_only_gets_a_warning_if_no_metric_reads_it(self):
         trial = Trial(type("Step", (LazyObject,), {"predict": Loop.predict}), shards=1).train(5, AUDITS)
         assert trial.measure()
-        assert_mentions(trial.warning, "step.ema", "__init__")
+        assert_mentions(trial.warning, "self.ema", "__init__")
 
 
 class Guarded(WithAverage):
@@ -467,9 +467,9 @@ class TestForgedFiles:
     @pytest.mark.parametrize("node", [{"origin": None, "class": "Average"}, {"link": "os.system"}])
     def test_a_value_is_data_or_an_object_of_the_step(self, node):
         step = Guarded()
-        values = FoundValues(step, [locate({ROOT: step}, "step.forwarding.new")], "cpu", optimizers=[])
+        values = FoundValues(step, [locate({ROOT: step}, "self.forwarding.new")], "cpu", optimizers=[])
         with pytest.raises(ChangedError):
-            values.install({"step.forwarding.new": node}, {}.get)
+            values.install({"self.forwarding.new": node}, {}.get)
 
     @pytest.mark.parametrize("tree", [{}, {"values": [], "buffers": [], "added": [], "dropped": []}])
     def test_a_damaged_text_is_refused(self, tree):
@@ -519,12 +519,12 @@ class TestProgram:
         assert TOTALS == {}
 
     def test_a_trial_whose_metric_reads_other_state_keeps_its_weights_and_has_no_rank(self, folder):
-        with pytest.raises(RuntimeError, match="step.ema"):
+        with pytest.raises(RuntimeError, match="self.ema"):
             divco.run(module=LazyObject, steps=4, batch_size=8, checkpoint={"every": 2})
         [results] = folder.glob("results/*/trials")
         trial = divco.Sweep(results.parent)[0]
         assert trial.rank is None
-        assert trial.warning.count("carries step.ema") == 1
-        with pytest.warns(UserWarning, match="step.ema"):
+        assert trial.warning.count("carries self.ema") == 1
+        with pytest.warns(UserWarning, match="self.ema"):
             last, measured = trial.load(), trial.load(at_step=2)
         assert not last.G[0].bias.equal(measured.G[0].bias)

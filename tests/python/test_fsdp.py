@@ -283,11 +283,11 @@ class TestRefusals:
     @pytest.mark.parametrize(
         ("create", "words"),
         [
-            (LeavesUnreduced, ["step.critic", "set_requires_gradient_sync(True)"]),
-            slow(LeavesUnsynced, ["step.critic", "no_sync"]),
-            slow(CountsOnWrapper, ["calls", "step.average", "attribute module"]),
+            (LeavesUnreduced, ["self.critic", "set_requires_gradient_sync(True)"]),
+            slow(LeavesUnsynced, ["self.critic", "no_sync"]),
+            slow(CountsOnWrapper, ["calls", "self.average", "attribute module"]),
             slow(SplitsColumns, ["extra.weight", "shard_placement_fn"]),
-            slow(Offloads, ["step.student", "offload_policy"]),
+            slow(Offloads, ["self.student", "offload_policy"]),
             slow(NeedsParts, ["FSDP switched off", "to_local", "isinstance"]),
             slow(ForgetsCritic, ["critic.first.weight", "Wrap its network"]),
             slow(SeedsEachCopy, ["student.first", "one seed"]),

@@ -197,7 +197,7 @@ def test_plan_predicts_the_memory_of_four_shards_on_a_gpu_that_holds_one(gpus, m
     monkeypatch.setenv("NULLGPU_SHARED", str(folder))
     monkeypatch.setenv("DIVCO_PYTHON", sys.executable)
     trial = {"module": f"{memory_meter.__file__}:LargeIteration", "steps": 8, "batch_size": 8, "shards": {"data": 4}}
-    spec = {"goal": "loss_fit", "resources": {"dataloader_workers": 1}, "trial": trial}
+    spec = {"resources": {"dataloader_workers": 1}, "trial": trial}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "large"}, "spec": spec}
     command = [find_program(), "plan", json.dumps(sweep), f"--devices={gpus}", "-o", "json"]
     host = memory_meter.find_peak(samples)

@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
 def server(shared_folder):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("NULLGPU_LOG", str(shared_folder))
-        with workspace.serve("--steps-only", "--devices=cuda:0,1") as address:
+        with workspace.serve("--python-only", "--devices=cuda:0,1") as address:
             yield address
 
 

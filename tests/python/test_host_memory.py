@@ -54,7 +54,7 @@ class TestLentCopy:
                 return super().run({**batch, "x": batch["x"] * len(self.calls)})
 
         trial = Trial(Counting, shards=1).train(1)
-        with trial.lending(trial.save()), pytest.raises(StepError, match="step.calls"):
+        with trial.lending(trial.save()), pytest.raises(StepError, match="self.calls"):
             trial.audit()
 
     @pytest.mark.parametrize(

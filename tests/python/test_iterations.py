@@ -204,7 +204,7 @@ class TestCurves:
     @pytest.mark.parametrize(
         ("kind", "names"),
         [
-            (steps.Plain, [["run"]] * 2),
+            (steps.Plain, [["loss"]] * 2),
             (steps.NeverCleared, [[]] * 2),
             (steps.Accumulating, [["mse"], ["mse", "norm"]]),
         ],

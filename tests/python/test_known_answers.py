@@ -87,7 +87,7 @@ class TestTrueDistribution:
     def judge_all(self, step, **tensors):
         search = {"method": "grid", "parameters": {"arguments.kind": KINDS}}
         sweep = divco.run(StackDataset(**tensors), module=step, **search, **SHORT)
-        table = sweep.trials().set_index("params.arguments.kind")
+        table = sweep.trials().set_index("params.kind")
         print(step.__name__, table.filter(regex="image_distance|_gap|spread").round(3).to_string(), sep="\n")
         return table.rename(columns=lambda name: name.removeprefix("metrics."))
 

@@ -129,7 +129,7 @@ def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
 
 def list_trials(sweep):
     trials = [divco.Trial(sweep, status) for status in read_statuses(sweep)]
-    return {trial.parameters["arguments.case"]: trial for trial in trials}
+    return {trial.parameters["case"]: trial for trial in trials}
 
 
 def find_folder(trial):
@@ -144,7 +144,7 @@ def read_results(trial, step):
     metrics = {name: value for report in reports for name, value in report.items() if name != "samples_per_s"}
     pictures = [picture.read_bytes() for picture in find_folder(trial).glob(f"samples/*{step:06}*.png")]
     assert "trace" in metrics
-    assert pictures or trial.parameters["arguments.case"] == "with_divco:classifier"
+    assert pictures or trial.parameters["case"] == "with_divco:classifier"
     return json.loads(file.read_text())["state_sha256"], metrics, pictures
 
 

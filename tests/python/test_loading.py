@@ -154,7 +154,7 @@ def load_without_program(trial, create):
     answer = {
         "expect": {"reads": [], "results": None, "refusals": {}},
         "open": trial.children[0].open_fields | {"dataloader_workers": None},
-        "bundle": f"{os.environ['DIVCO_STEPS']}/{digest}.zip",
+        "bundle": f"{os.environ['DIVCO_TRUSTED_CODE']}/{digest}.zip",
         "weights": store("weights", weights),
         "optimizer": store("optimizer", optimizer) if listed["has_declared_state"] else None,
         "outline": {"frozen": listed["frozen"], "attributes": listed["attributes"]},
@@ -211,7 +211,7 @@ class TestSearchedStep:
         assert trial.load(at_step=2).net.level == 0.25
 
     def test_load_runs_a_strangers_code_only_with_trust(self, trial, monkeypatch):
-        monkeypatch.setenv("DIVCO_STEPS", os.path.abspath("other-steps"))
+        monkeypatch.setenv("DIVCO_TRUSTED_CODE", os.path.abspath("other-steps"))
         with pytest.raises(divco.InputError, match="trust_code=True"):
             trial.load()
         assert measure(trial.load(trust_code=True)) == pytest.approx(trial.value)

@@ -22,7 +22,7 @@ def train(*faults, **settings):
     search = {"parameters": {"arguments.fault": names}, "method": "grid"}
     sweep = divco.run(module=f"{cases.__file__}:create", progress=False, **search, **(SMALL | settings))
     assert_finite_checkpoints()
-    trials = {trial.parameters["arguments.fault"]: trial for trial in list_trials(sweep)}
+    trials = {trial.parameters["fault"]: trial for trial in list_trials(sweep)}
     assert trials["Base"].skipped_updates == 0
     return {fault: trials[fault.__name__] for fault in faults}
 

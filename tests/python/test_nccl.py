@@ -109,7 +109,7 @@ def train(step, shared_mib, victim="nobody"):
         "batch_size": 4,
         "shards": {"data": 2},
     }
-    spec = {"goal": "loss_fit", "resources": {"workers": 2, "dataloader_workers": 1}, "trial": trial}
+    spec = {"resources": {"workers": 2, "dataloader_workers": 1}, "trial": trial}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "small"}, "spec": spec}
     result = call([find_program(), "run", json.dumps(sweep), "--devices=cuda:0,1"], shared_mib, NO_PEERS)
     assert pathlib.Path("left.txt").read_text() == ""

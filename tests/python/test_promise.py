@@ -91,7 +91,7 @@ class TestFaults:
 
 class TestInexact:
     def test_state_that_several_shards_change_is_refused_with_the_way_out(self):
-        with pytest.raises(StepError, match="(?s)step.calls.*exact: false"):
+        with pytest.raises(StepError, match="(?s)self.calls.*exact: false"):
             Trial(promised_steps.Fit, arguments={"counts": True}).train(2, audits=[0, 1])
 
     @pytest.mark.long

@@ -276,7 +276,7 @@ class TestOnServer:
 
         call = {"server": server, "name": "declared"}
         write_counting_step('__import__("collections").UserList()')
-        with pytest.raises(RuntimeError, match="step.seen"):
+        with pytest.raises(RuntimeError, match="self.seen"):
             run(**call)
 
         # The checkpoint lacks the counter, so it can't be continued exactly.

@@ -218,7 +218,7 @@ class TestState:
                 2, lambda seat: list_warnings(forked_shards.Shard(seat, main))
             )
         assert known is None
-        assert "step.cache" in changed
+        assert "self.cache" in changed
 
     def test_validation_may_not_read_what_no_checkpoint_holds(self):
         def main():
@@ -232,7 +232,7 @@ class TestState:
 
             return divco.Loop(train_step, POINTS, validate=lambda batch: {"error": (ema or model)(batch[0]).mean()})
 
-        with pytest.raises(StepError, match=r"step\.ema"):
+        with pytest.raises(StepError, match=r"self\.ema"):
             Trial(main, shards=1).train(1).measure()
 
 
@@ -440,6 +440,8 @@ def test_a_killed_sweep_over_a_namespace_equals_ddp_and_all_its_results_take_pai
     handlers = list(logging.getLogger().handlers)
     trained = trial.load()
     assert (logging.getLogger().handlers, torch.is_anomaly_enabled()) == (handlers, False)
+    with pytest.warns(UserWarning, match="restores no optimizer.*start_from"):
+        assert not trained.optimizer.state
     expected, _ = forked_shards.run_with_gloo(2, lambda: train_plainly(lr=0.05, is_distributed=True))
     assert_equal(read(trained), expected)
 

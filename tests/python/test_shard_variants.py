@@ -151,7 +151,7 @@ class TestAudits:
 
         first, second = run_shards(2, work)
         assert first is None
-        assert_mentions(second, "step.memory")
+        assert_mentions(second, "self.memory")
 
 
 def list_collectives(create):

@@ -90,7 +90,7 @@ class TestShards:
             ("send", f"shard 1.*{find_line('distributed.send(loss, 0)')} uses send"),
             ("drift", 'different values of D.bias.*per_shard = ."pool", "'),
             ("zero", "shard 1.*uses ZeroRedundancyOptimizer"),
-            ("counter", "shard 1.*step.calls.*__init__"),
+            ("counter", "shard 1.*self.calls.*__init__"),
         ],
         ids=lambda text: text[:8],
     )

@@ -73,7 +73,7 @@ def serve():
         patch.syspath_prepend(os.path.abspath("usual/site-packages"))
         patch.setenv("PYTHONPATH", os.path.abspath("usual/site-packages"), prepend=os.pathsep)
         patch.setenv("TMPDIR", os.path.abspath("scratch"))
-        with workspace.serve("--devices=cpu:3", "--steps-only", "--scratch-gigabytes=0.01") as address:
+        with workspace.serve("--devices=cpu:3", "--python-only", "--scratch-gigabytes=0.01") as address:
             yield {"server": address, "module": "model.py:Step", "batch_size": 4, "shards": {"data": 2}, "steps": 8}
 
 

@@ -263,7 +263,7 @@ def test_a_fork_trains_with_the_argument_that_it_reports():
     fork = divco.run(module=ScheduledNoise, parameters=parameters, trials=1, start_from=f"{source.id}@10", **settings)[
         0
     ]
-    assert repr(fork.parameters["arguments.noise"]) == repr(fork.metrics["loss_noise"])
+    assert repr(fork.parameters["noise"]) == repr(fork.metrics["loss_noise"])
     assert read_curve(fork, "lr/G")[20] < 0.125 / 2**5
     assert_mentions(fork.warning, "at step 10", "keep", "noise")
     assert fork.replay(11).difference is None

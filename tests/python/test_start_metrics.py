@@ -127,7 +127,7 @@ def read_start(trial):
 def test_the_start_follows_the_first_report_and_only_equal_trials_share_it(workers, ignored):
     trials = run(Drifting, {"arguments.shift": [1, 2], ignored: [0.1, 0.2]}, workers)
     for trial in trials:
-        assert read_start(trial) == (1, trial.parameters["arguments.shift"])
+        assert read_start(trial) == (1, trial.parameters["shift"])
     assert len(list(pathlib.Path().glob("measured-*"))) == 2 * workers
 
 

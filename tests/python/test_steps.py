@@ -56,7 +56,7 @@ class TestOwnData:
         assert np.max(found.errors) < 1e-4, found.errors
 
     def test_an_audit_fails_the_trial_and_names_the_attribute(self):
-        with pytest.raises(RuntimeError, match="step.calls"):
+        with pytest.raises(RuntimeError, match="self.calls"):
             divco.run(module=hidden_steps.LateCounter, steps=20, batch_size=8, shards={"data": 2}, progress=False)
 
 

@@ -121,7 +121,7 @@ def test_a_copy_of_a_running_sweep_only_continues_with_trust(monkeypatch):
 
     shutil.copytree("results", "other/results")
     monkeypatch.chdir("other")
-    monkeypatch.setenv("DIVCO_STEPS", os.path.abspath("steps"))
+    monkeypatch.setenv("DIVCO_TRUSTED_CODE", os.path.abspath("steps"))
     with workspace.serve("--devices=cpu:1") as server:
         copy = divco.Sweep(sweep.id, server=server, progress=False)
         assert copy.wait().state == "stopped"
@@ -224,7 +224,7 @@ class TestAFolderCopiedAlone:
         assert stat.S_IMODE((copy / "reads.json").stat().st_mode) == 0o600
 
     def test_another_user_exports_it_and_loads_it_with_trust(self, copy, monkeypatch, tmp_path):
-        monkeypatch.setenv("DIVCO_STEPS", str(tmp_path / "steps"))
+        monkeypatch.setenv("DIVCO_TRUSTED_CODE", str(tmp_path / "steps"))
         assert divco.Sweep(copy).export(tmp_path / "exported")
         assert divco.Sweep(copy)[0].load(trust_code=True).config == "builtins.str"
 

@@ -144,7 +144,7 @@ class TestPerplexity:
 
         with contextlib.redirect_stderr(io.StringIO()) as notices:
             run(self.data, Called)
-        assert re.search("warning.*step.metric.*reduce_measures", notices.getvalue())
+        assert re.search("warning.*self.metric.*reduce_measures", notices.getvalue())
         with pytest.raises(divco.InputError, match="earlier batches.*running.*reduce_measures"):
             run(self.data, Running)
 

@@ -29,7 +29,7 @@ def enter():
         folder = pathlib.Path(name).resolve()
         patch.chdir(folder)
         patch.setenv("DIVCO_CACHE", str(folder / "cache"))
-        patch.setenv("DIVCO_STEPS", str(folder / "steps"))
+        patch.setenv("DIVCO_TRUSTED_CODE", str(folder / "steps"))
         patch.setenv(MARK, name)
         try:
             yield folder

@@ -44,7 +44,7 @@ internal static class BoardCommand
     private static async Task WriteAddressAsync(ClusterConnection server, Terminal terminal, CancellationToken cancel)
     {
         // Check that the server answers and allows access. If not, this call fails with a clear message.
-        await server.ListDevices();
+        await server.ListDevicesAsync(cancel);
         if (IsOutputAFile(terminal))
         {
             terminal.WriteInfo($"{server.Address}");

@@ -132,7 +132,7 @@ internal sealed class DeleteCommand(ParseResult arguments, Terminal terminal, Ca
         catch (RpcException e) when (mayBeUnreadable && e.StatusCode is StatusCode.NotFound or StatusCode.DataLoss)
         {
             if (
-                (await connection.ListSweeps()).FirstOrDefault(one => one.Id == id) is
+                (await connection.ListSweepsAsync()).FirstOrDefault(one => one.Id == id) is
                 { Status.IsUnreadable: true } listed
             )
             {

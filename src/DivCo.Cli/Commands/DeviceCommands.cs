@@ -19,7 +19,7 @@ internal static class DeviceCommands
         }
 
         using var connection = NearestServer.ConnectToAny(arguments, cancel);
-        var answer = await connection.ListDevices();
+        var answer = await connection.ListDevicesAsync(cancel);
         var devices = answer.Devices;
         if (terminal.Json)
         {
@@ -73,7 +73,7 @@ internal static class DeviceCommands
             Lift = arguments.GetValue(Arguments.Lift),
         };
         using var connection = NearestServer.ConnectToAny(arguments, cancel);
-        var answer = await connection.SetCordon(request);
+        var answer = await connection.Cluster.SetCordonAsync(request, connection.Deadline);
         if (terminal.Json)
         {
             terminal.WriteJson(answer);

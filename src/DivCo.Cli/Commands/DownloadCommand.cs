@@ -41,7 +41,7 @@ internal static class DownloadCommand
         }
 
         using var connection = NearestServer.Connect(arguments, cancel, address.Sweep);
-        var sweep = await connection.GetSweep(address.Sweep);
+        var sweep = await connection.GetSweepAsync(address.Sweep, cancellationToken: cancel);
         var transfer = new Transfer(connection, terminal, cancel);
         var isWhole = SweepId.IsValid(id) && !isPicture;
         var to = arguments.GetValue(To) ?? (isWhole ? Arguments.UsualResults : ".");
@@ -57,7 +57,9 @@ internal static class DownloadCommand
         }
 
         var warning = sweep.HasEnded() ? "" : $"; the sweep is still {sweep.Status.State.Describe()}";
-        var advice = isWhole ? $"\nto use its best trial: {Display.Program} generate {path}" : "";
+        var advice = isWhole
+            ? $"\nto use its best trial: {new NextCommands().UseAt(Display.QuoteForShell(path), sweep)}"
+            : "";
         terminal.WriteResult(
             new
             {

@@ -60,12 +60,15 @@ internal static class ExtendCommand
         using var connection = NearestServer.Connect(arguments, cancel);
         if (request.Spec is { } asked && (TrainingWay.Of(asked) == TrainingWay.Python || EpochFields.AreSet(asked)))
         {
-            request.Spec = KeepFindings(asked, (await connection.GetSweep(request.Id!)).Spec);
+            request.Spec = KeepFindings(
+                asked,
+                (await connection.GetSweepAsync(request.Id!, cancellationToken: cancel)).Spec
+            );
         }
 
         if (connection.Folder is not null)
         {
-            var before = await connection.GetSweep(request.Id!);
+            var before = await connection.GetSweepAsync(request.Id!, cancellationToken: cancel);
             return await new SweepAmendment(before, Plan(before.Spec, request), SendAsync).TrainAsync(
                 arguments,
                 terminal,

@@ -71,7 +71,7 @@ internal sealed class ForegroundSweep(
     private async Task StartAsync(ServerGroup servers)
     {
         using var connection = servers.Connect(cancel);
-        foreach (var device in (await connection.ListDevices()).Devices.Where(one => one.CordonReason.Length > 0))
+        foreach (var device in (await connection.ListDevicesAsync()).Devices.Where(one => one.CordonReason.Length > 0))
         {
             terminal.WriteInfo(
                 $"{device.Model} of {device.Silo} is cordoned until it works again: {device.CordonReason}"
@@ -204,7 +204,7 @@ internal sealed class ForegroundSweep(
             try
             {
                 using var connection = servers.Connect(giveUp);
-                await connection.Stop(id);
+                await connection.StopAsync(id, giveUp);
                 return;
             }
             catch (RpcException)

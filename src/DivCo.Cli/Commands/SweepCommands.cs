@@ -62,7 +62,7 @@ internal static class SweepCommands
         if (nearest.Reader is { } reader)
         {
             await terminal.ShowAsync(feed.WatchAsync(reader.Follow(id, cancel), cancel));
-            var still = await nearest.GetSweep(id, withTrials: true);
+            var still = await nearest.GetSweepAsync(id, withTrials: true, cancel);
             await feed.FinishAsync(still, cancel);
             terminal.WriteSweep(still, commands);
             return GetExitCode(still);
@@ -115,7 +115,7 @@ internal static class SweepCommands
         var shown = trial ?? sweep.Status.Trials.FirstOrDefault(one => one.Id == sweep.Status.Best);
         if (shown?.Checkpoint is not null)
         {
-            var kept = await connection.ListCheckpoints(shown.Id);
+            var kept = await connection.ListCheckpointsAsync(shown.Id, cancel);
             BestCheckpoint.Mention(shown.Id, kept, sweep.Spec?.Goal.FirstOrDefault(), terminal.Out.WriteLine);
         }
 
@@ -135,11 +135,12 @@ internal static class SweepCommands
         using var connection = NearestServer.Connect(arguments, cancel);
         List<string> warnings = [];
         State[] states = States.FindOfSweep(arguments.GetValue(Arguments.SweepState)) is { } state ? [state] : [];
-        var sweeps = await connection.ListSweeps(
+        var sweeps = await connection.ListSweepsAsync(
             warnings,
             arguments.GetValue(Arguments.Owner),
             states,
-            withSizes: true
+            withSizes: true,
+            cancel
         );
         warnings.ForEach(warning => terminal.Write(new Message(MessageKind.Warning, warning)));
         if (arguments.GetValue(Arguments.Tag) is { Length: > 0 } tag)
@@ -180,7 +181,7 @@ internal static class SweepCommands
         var hasEnded = ListStates(sweep, trial).All(state => state.HasEnded());
         if (!hasEnded || await OverrulesAsync(connection, sweep))
         {
-            sweep = await connection.Stop(id);
+            sweep = await connection.StopAsync(id, cancel);
         }
 
         terminal.WriteResult(sweep, hasEnded ? DescribeUnchanged(sweep, trial, "stop") : Display.FormatState(sweep));

@@ -24,7 +24,7 @@ internal static class WhyCommand
         var id = arguments.GetValue(Arguments.SweepOrTrial)!;
         if (TrialId.TryParse(id, out _))
         {
-            var trial = await connection.GetTrial(id);
+            var trial = await connection.GetTrialAsync(id, cancel);
             terminal.WriteResult(trial, Explain(trial));
             if (!terminal.Json)
             {
@@ -33,7 +33,7 @@ internal static class WhyCommand
         }
         else
         {
-            var sweep = await connection.GetSweep(id, withTrials: true);
+            var sweep = await connection.GetSweepAsync(id, withTrials: true, cancel);
             terminal.WriteResult(sweep, Explain(sweep));
         }
     }

@@ -48,7 +48,7 @@ internal sealed class ClusterConnection : ClusterApi, IDisposable
     public async Task<(Sweep Sweep, Trial? Trial)> GetSweepOrTrial(string id)
     {
         var isTrial = TrialId.TryParse(id, out var named);
-        var sweep = await GetSweep(isTrial ? named.Sweep : id, withTrials: true);
+        var sweep = await GetSweepAsync(isTrial ? named.Sweep : id, withTrials: true);
         var trial = sweep.Status.Trials.FirstOrDefault(one => one.Id == id);
         return isTrial && trial is null
             ? throw new CommandException(ExitCode.NotFound, $"{named.Sweep} has no trial {named.Index} yet")

@@ -58,11 +58,11 @@ internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
             TrustCode = TrustsCode,
             SourceManifest = await new Transfer(server, terminal, cancel).UploadSourceAsync(Source),
         };
-        var present = Continues is null ? null : await server.GetSweep(Id);
+        var present = Continues is null ? null : await server.GetSweepAsync(Id, cancellationToken: cancel);
         if (present?.HasEnded() == false && present.Status.SubmittedAt.Equals(Continues))
         {
             terminal.WriteNotice($"stopping {Id}, whose trials save checkpoints first");
-            await WaitUntilStoppedAsync(server, await server.Stop(Id), cancel);
+            await WaitUntilStoppedAsync(server, await server.StopAsync(Id, cancel), cancel);
         }
 
         var sweep = await server.Sweeps.SubmitAsync(request, server.CheckDeadline);

@@ -35,7 +35,7 @@ internal sealed class PendingDecisions(ServerGroup servers)
         {
             using var connection = servers.Connect(cancel);
 
-            await connection.Stop(sweep);
+            await connection.StopAsync(sweep, cancel);
             Unanswered = trial;
         }
         catch (RpcException e) when (RpcFailure.IsUnreachable(e))

@@ -87,8 +87,8 @@ internal sealed class RunServers(string results, Action<string> log, Cancellatio
         async Task WarmUpAsync()
         {
             using var connection = servers.Connect(abandon);
-            await connection.ListDevices();
-            await connection.GetSweep("warm-up");
+            await connection.ListDevicesAsync(abandon);
+            await connection.GetSweepAsync("warm-up", cancellationToken: abandon);
         }
     }
 

@@ -74,7 +74,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
             "--parent-pid",
             $"{Environment.ProcessId}",
             .. options.StopAfterStep is { } last ? ["--stop-after-step", $"{last}"] : (string[])[],
-            .. options.Code.Hashes is [_, ..] hashes ? ["--allowed-steps", string.Join(',', hashes)] : (string[])[],
+            .. options.Code.Hashes is [_, ..] hashes ? ["--allowed-modules", string.Join(',', hashes)] : (string[])[],
             .. options.ExtraArguments,
         ];
         var start = new ProcessStartInfo("/bin/sh", arguments) { UseShellExecute = false };

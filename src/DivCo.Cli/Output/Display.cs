@@ -34,12 +34,12 @@ internal static class Display
 
     public static string FormatParameters(Trial trial) => FormatParameters(trial.Parameters);
 
-    public static string FormatParameters(IEnumerable<KeyValuePair<string, Value>> parameters) =>
+    public static string FormatParameters(IDictionary<string, Value> parameters) =>
         string.Join(
             " ",
             parameters
                 .OrderBy(drawn => drawn.Key, StringComparer.Ordinal)
-                .Select(drawn => $"{drawn.Key}={Format(drawn.Value)}")
+                .Select(drawn => $"{ArgumentValue.ShortenPath(drawn.Key, parameters.Keys)}={Format(drawn.Value)}")
         );
 
     public static double? Metric(this Trial trial, string name) =>

@@ -15,14 +15,17 @@ internal sealed class NextCommands(string place = "")
     public string Confirm(Sweep sweep) => Format($"extend {sweep.Id} --confirm");
 
     /// <summary>Returns the command that puts a sweep's best model to use.</summary>
-    public string Use(Sweep sweep) =>
+    public string Use(Sweep sweep) => sweep.IsOnThisMachine() ? UseAt(sweep.Id, sweep) : Format($"download {sweep.Id}");
+
+    /// <summary>Like <see cref="Use"/>, for a sweep whose files are on this machine.</summary>
+    /// <param name="address">Its id, or the path of its folder.</param>
+    public string UseAt(string address, Sweep sweep) =>
         Format(
             sweep switch
             {
-                _ when !sweep.IsOnThisMachine() => $"download {sweep.Id}",
-                _ when TrainingWay.Of(sweep.Spec ?? new()) == TrainingWay.Python => $"export {sweep.Id}",
-                { Spec.Trial.Task: Tasks.Paired or Tasks.Unpaired } => $"generate {sweep.Id} --input FOLDER",
-                _ => $"generate {sweep.Id}",
+                _ when TrainingWay.Of(sweep.Spec ?? new()) == TrainingWay.Python => $"export {address}",
+                { Spec.Trial.Task: Tasks.Paired or Tasks.Unpaired } => $"generate {address} --input FOLDER",
+                _ => $"generate {address}",
             }
         );
 }

@@ -1,5 +1,6 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Pictures;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Output;
@@ -93,7 +94,8 @@ internal static class SweepOutcome
 
         var width = rows.Max(row => row.Value.Length);
         var direction = goal.Direction == SweepSpecRules.Maximize ? "higher" : "lower";
-        var meaning = goal.Name == MetricNames.RecentLoss ? "the training loss; " : "";
+        var meaning =
+            goal.Name == MetricNames.RecentLoss ? "mean of the first returned loss over the last 10 % of steps; " : "";
         var kind = means.Count > 0 ? ", mean over seeds ± standard error" : "";
         return
         [
@@ -128,7 +130,7 @@ internal static class SweepOutcome
     private static IEnumerable<string> ListNextSteps(Sweep sweep, NextCommands commands)
     {
         var best = sweep.Status.Trials.FirstOrDefault(trial => trial.Id == sweep.Status.Best);
-        if (best is not null && File.Exists(best.Sample))
+        if (best is not null && ShowsSamples(best.Sample))
         {
             yield return $"Samples:  {Display.FormatPath(best.Sample)}";
         }
@@ -142,6 +144,20 @@ internal static class SweepOutcome
         if (best is not null && sweep.Status.State == State.Succeeded)
         {
             yield return $"Next:     {commands.Use(sweep)}";
+        }
+    }
+
+    /// <summary>Returns false if a picture isn't on this machine, or only has examples of the data, because the module can't sample.</summary>
+    private static bool ShowsSamples(string picture)
+    {
+        try
+        {
+            var cells = PictureFile.Parse(File.ReadAllBytes(picture)).Rows.SelectMany(row => row.Cells).ToList();
+            return cells.Count == 0 || cells.Exists(cell => cell.Draw is not null);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)
+        {
+            return false;
         }
     }
 }

@@ -275,7 +275,8 @@ internal static class SweepTables
             .ToList();
         var areDistinct = values.DistinctBy(Display.Format).Count() == values.Count;
         Func<Value, string> format = areDistinct ? Display.Format : ArgumentValue.Format;
-        return new(path, 0, trial => trial.Parameters.TryGetValue(path, out var value) ? format(value) : "-");
+        var heading = ArgumentValue.ShortenPath(path, trials.SelectMany(trial => trial.Parameters.Keys));
+        return new(heading, 0, trial => trial.Parameters.TryGetValue(path, out var value) ? format(value) : "-");
     }
 
     /// <summary>Explains the metric by which trials are compared.</summary>

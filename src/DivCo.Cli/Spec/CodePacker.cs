@@ -146,7 +146,7 @@ internal static class CodePacker
         );
         start.WorkingDirectory = folder;
         start.Environment[Programs.SafePathVariable] = "1";
-        start.Environment["DIVCO_STEPS"] = Trust.UserFolder;
+        start.Environment["DIVCO_TRUSTED_CODE"] = Trust.UserFolder;
         try
         {
             var end = await ChildProcess.RunAsync(start, Encoding.UTF8.GetBytes(request), cancel);

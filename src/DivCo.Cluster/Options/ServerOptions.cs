@@ -160,7 +160,7 @@ internal sealed record ServerOptions
     public string? FindCodeRefusal(string step)
     {
         var name = Violation.Shorten(UploadName.Split(step).Name);
-        if (Settings.AllowedSteps is { } hashes)
+        if (Settings.AllowedModules is { } hashes)
         {
             return hashes.Split(',').Contains(UploadFields.HashOf(step))
                 ? null

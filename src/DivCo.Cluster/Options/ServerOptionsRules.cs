@@ -199,9 +199,9 @@ internal static class ServerOptionsRules
             return null;
         }
 
-        if (settings.StepsOnly)
+        if (settings.PythonOnly)
         {
-            return "it was started with --steps-only; start it without this option";
+            return "it was started with --python-only; start it without this option";
         }
 
         // A user who has named a libtorch wants it, so an error in that name ends the server.
@@ -228,6 +228,6 @@ internal static class ServerOptionsRules
         }
 
         var hasGpusForSteps = unused is not null && withoutLibtorch is null && GpuDriver.Start([]).Missing is null;
-        return (devices, hasGpusForSteps ? $"{unused}; your own modules can use them with --steps-only" : unused);
+        return (devices, hasGpusForSteps ? $"{unused}; your own modules can use them with --python-only" : unused);
     }
 }

@@ -77,7 +77,7 @@ internal sealed class ServerSettings
     [Description(
         "Train only users' own modules: load no libtorch, and leave the GPUs to their PyTorch (default: only if there is no libtorch)"
     )]
-    public bool StepsOnly { get; init; }
+    public bool PythonOnly { get; init; }
 
     [Description("Duration of a step on simulated devices (default: 1ms)")]
     [Browsable(false)]
@@ -193,7 +193,7 @@ internal sealed class ServerSettings
         RegularExpression("[0-9a-f]{64}(,[0-9a-f]{64})*", ErrorMessage = "must be SHA-256 hashes, separated by commas")
     ]
     [Browsable(false)]
-    public string? AllowedSteps { get; init; }
+    public string? AllowedModules { get; init; }
 
     [Description(
         "Serve Prometheus metrics at /metrics of the admin port; to export over OTLP, set OTEL_EXPORTER_OTLP_ENDPOINT"

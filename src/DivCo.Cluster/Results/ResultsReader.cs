@@ -201,7 +201,13 @@ public sealed class ResultsReader(string folder) : CallInvoker
         var otherVersion = OtherVersion.Explain(_layout.GetSweep(id));
         try
         {
-            return new(Show(await Observe(id), withTrials: false), otherVersion);
+            var sweep = Show(await Observe(id), withTrials: false);
+            if (otherVersion is not null && sweep.Status.State == State.Interrupted)
+            {
+                sweep.Status.Reason = "only its own version of divco can continue it";
+            }
+
+            return new(sweep, otherVersion);
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)
         {

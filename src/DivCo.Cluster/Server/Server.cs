@@ -176,7 +176,7 @@ internal static class Server
 
     private static async Task<Trust> LoadTrust(ServerOptions options, RedisRecords? records, ClusterKey key)
     {
-        var isRun = options.Settings.AllowedSteps is not null;
+        var isRun = options.Settings.AllowedModules is not null;
         var secret = options switch
         {
             _ when records is not null => await records.GetOrSet(
@@ -229,7 +229,7 @@ internal static class Server
             );
         }
 
-        if (options is { WithoutLibtorch: { } cause, Settings.StepsOnly: false })
+        if (options is { WithoutLibtorch: { } cause, Settings.PythonOnly: false })
         {
             log.LogWarning("This server only trains PyTorch modules, and no built-in tasks: {Reason}", cause);
         }

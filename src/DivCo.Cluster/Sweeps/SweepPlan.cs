@@ -416,7 +416,8 @@ internal static class SweepPlan
         var settings =
             from setting in parameters.Fields.OrderBy(setting => setting.Key, StringComparer.Ordinal)
             let value = setting.Value
-            select $"{setting.Key}={(value.HasNumberValue ? $"{value.NumberValue:g4}" : ArgumentValue.Show(value))}";
+            let name = ArgumentValue.ShortenPath(setting.Key, parameters.Fields.Keys)
+            select $"{name}={(value.HasNumberValue ? $"{value.NumberValue:g4}" : ArgumentValue.Show(value))}";
         return LiveGauge.Shorten(string.Join(' ', settings));
     }
 

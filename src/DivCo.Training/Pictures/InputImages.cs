@@ -20,21 +20,24 @@ public sealed record InputImage(string Path, string Name, (int Width, int Height
 /// <param name="LeftOut">The other files and folders, each with the reason.</param>
 public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList<string> LeftOut)
 {
-    /// <summary>Lists files, and the images in folders and their subfolders. If there are several paths, a folder's images keep its name too.</summary>
+    /// <summary>Lists files, and the images in folders and their subfolders. If there are several paths, a folder's images keep its name too, and files their path below the folder that they share.</summary>
     /// <param name="half">The half of each file to use, see <see cref="InputImage.Half"/>.</param>
     /// <exception cref="DatasetException">A path doesn't exist, an image has 16 bits, or two results would have the same name.</exception>
     public static InputImages Find(IReadOnlyList<string> paths, BatchRunner runner, int? half = null)
     {
         List<(string Path, string Name)> files = [];
         List<string> leftOut = [];
-        foreach (var path in paths.Select(path => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))).Distinct())
+        var given = paths.Select(path => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))).Distinct().ToList();
+        var folderOfFiles = FindSharedFolder(given.FindAll(File.Exists));
+        foreach (var path in given)
         {
             if (!Directory.Exists(path))
             {
+                var advice = path.Contains('*') ? "; leave out the quotes, so that your shell lists the files" : "";
                 files.Add(
                     File.Exists(path)
-                        ? (path, Path.GetFileName(path))
-                        : throw new DatasetException($"there is no file or folder {path}")
+                        ? (path, Path.GetRelativePath(folderOfFiles, path))
+                        : throw new DatasetException($"there is no file or folder {path}{advice}")
                 );
                 continue;
             }
@@ -187,5 +190,17 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
         public override IReadOnlyList<string> DomainNames => ["A", "B"];
 
         private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw) { }
+    }
+
+    /// <summary>Returns the deepest folder that has all of some absolute paths.</summary>
+    private static string FindSharedFolder(List<string> files)
+    {
+        var folder = Path.GetDirectoryName(files.FirstOrDefault());
+        while (folder is not null && !files.TrueForAll(file => file.StartsWith($"{folder}/", StringComparison.Ordinal)))
+        {
+            folder = Path.GetDirectoryName(folder);
+        }
+
+        return folder ?? "/";
     }
 }

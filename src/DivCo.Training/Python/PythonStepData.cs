@@ -80,7 +80,7 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
             }
         }
 
-        const string WayOut = "If the values are right as they are, remove that check: step.ranges = {}";
+        const string WayOut = "If the values are right as they are, remove that check: self.ranges = {}";
         var lines = errors.ConvertAll(error => $"trial.{PythonStepFields.Path}: {error}. {WayOut}.");
         return lines.Count == 0 ? warnings : throw new TrainingConfigException(string.Join('\n', lines));
     }

@@ -39,9 +39,9 @@ internal static class PythonStepLosses
         }
     }
 
-    /// <summary>Returns the metric of a curve: loss_NAME, or train_NAME for a value in the dictionary that an iteration returns.</summary>
+    /// <summary>Returns the metric of a curve: loss_NAME, or train_NAME for a value that an iteration returns.</summary>
     /// <remarks>The prefixes keep curves apart from validation metrics. A name such as train_loss gets no second train_.</remarks>
-    /// <param name="iteration">The name of the iteration, which is also that of a loss that it returns alone. Null for updates.</param>
+    /// <param name="iteration">The name of the iteration, which is also that of the loss that we add to Lightning's curves. Null for updates.</param>
     /// <exception cref="ChildException">A metric can't have this name.</exception>
     public static string NameMetric(string curve, string? iteration)
     {

@@ -48,7 +48,7 @@ def create_command(name, shards, gpus=1, iterates=False):
     }
     if not iterates:
         trial["precision"] = case.precision
-    spec = {"goal": "loss_run" if iterates else case.goal, "resources": {"workers": gpus}, "trial": trial}
+    spec = {"goal": "recent_loss" if iterates else case.goal, "resources": {"workers": gpus}, "trial": trial}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}
     return [find_program(), "run", json.dumps(sweep)]
 
@@ -63,7 +63,7 @@ def run(command, gpus=1):
             "METER_LIBRARY": str(LIBRARY),
             "METER_LOG": str(log),
             "DIVCO_CACHE": f"{folder}/cache",
-            "DIVCO_STEPS": f"{folder}/steps",
+            "DIVCO_TRUSTED_CODE": f"{folder}/steps",
             "DIVCO_PYTHON": sys.executable,
             "PYTHONPATH": str(HERE.parents[2] / "src" / "python"),
         }

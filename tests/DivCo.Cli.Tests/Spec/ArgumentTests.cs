@@ -136,6 +136,14 @@ public sealed class ArgumentTests
         );
     }
 
+    [Theory]
+    [InlineData("arguments.lr", "lr")]
+    [InlineData("arguments.seed", "arguments.seed")]
+    [InlineData("arguments.threads", "arguments.threads")]
+    [InlineData("threads", "threads")]
+    public void A_searched_one_keeps_its_prefix_only_if_its_name_could_mean_a_setting(string path, string shown) =>
+        Assert.Equal(shown, ArgumentValue.ShortenPath(path, [path, "threads"]));
+
     private static void AssertRoundTrip(Value value)
     {
         var text = ArgumentValue.Format(value);

@@ -89,7 +89,7 @@ public sealed class DirectRouteTests : IAsyncDisposable
     {
         TestPython.Require("torch");
         _scenario.Environment["DIVCO_PYTHON"] = TestPython.Program;
-        return _scenario.Server(name, devices, node, options: ["--allow-code", "--steps-only", .. options]);
+        return _scenario.Server(name, devices, node, options: ["--allow-code", "--python-only", .. options]);
     }
 
     /// <summary>Trains a trial, and compares its hashes with those of a single worker.</summary>

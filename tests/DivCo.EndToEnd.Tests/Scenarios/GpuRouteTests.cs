@@ -101,7 +101,11 @@ public sealed class GpuRouteTests : IAsyncDisposable
     private int Count(string kind) => _scenario.GpuLog.Events.Count(one => one.Kind == kind);
 
     private Task<Server> Serve(string name, string devices, NetworkNode? node = null, params string[] options) =>
-        _scenario.Server(name, node: node, options: ["--allow-code", "--steps-only", "--devices", devices, .. options]);
+        _scenario.Server(
+            name,
+            node: node,
+            options: ["--allow-code", "--python-only", "--devices", devices, .. options]
+        );
 
     /// <param name="fault">A word of the reason for which the trial must leave the direct route. Null if it must not.</param>
     private async Task<Hashes> Train(string resources, TrialText trial, string? fault = null, string warned = "")

@@ -48,7 +48,7 @@ public sealed class ServerTrafficTests(ITestOutputHelper output)
         Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
 
         Task<Server> Serve(string name, NetworkNode node, string? kill) =>
-            scenario.Server(name, devices, node, kill, "--allow-code", "--steps-only");
+            scenario.Server(name, devices, node, kill, "--allow-code", "--python-only");
 
         async Task<long[]> CountAt(DirectoryInfo gate)
         {
@@ -70,7 +70,6 @@ public sealed class ServerTrafficTests(ITestOutputHelper output)
                 kind: Sweep
                 metadata: {name: traffic}
                 spec:
-                  goal: loss_fit
                   resources: {workers: {{workers}}, dataloader_workers: 0}
                   trial:
                     module: {{Installation.Repository}}/tests/python/traffic_steps.py:{{step}}

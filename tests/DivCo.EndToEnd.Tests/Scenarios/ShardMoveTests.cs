@@ -45,7 +45,7 @@ public sealed class ShardMoveTests : IAsyncDisposable
     {
         TestPython.Require("torch");
         _scenario.Environment["DIVCO_PYTHON"] = TestPython.Program;
-        return _scenario.Server(name, devices: 1, options: ["--allow-code", "--steps-only"]);
+        return _scenario.Server(name, devices: 1, options: ["--allow-code", "--python-only"]);
     }
 
     private string Describe(int shards, string resources) =>
@@ -54,7 +54,6 @@ public sealed class ShardMoveTests : IAsyncDisposable
             kind: Sweep
             metadata: {name: moved}
             spec:
-              goal: loss_run
               resources: { {{resources}} }
               trial:
                 module: {{Installation.Repository}}/tests/python/shard_steps.py:Braked

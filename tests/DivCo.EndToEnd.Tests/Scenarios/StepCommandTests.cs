@@ -45,7 +45,7 @@ public sealed class StepCommandTests
 
         (await scenario.Run("download", "s", "--to", "copy")).MustSucceed();
         File.Delete(Path.Combine(scenario.Folder, "train.py"));
-        scenario.Environment["DIVCO_STEPS"] = Path.Combine(scenario.Folder, "stranger");
+        scenario.Environment["DIVCO_TRUSTED_CODE"] = Path.Combine(scenario.Folder, "stranger");
         string[] again = ["run", "copy/s/spec.yaml", "--results", "again", "--devices", "cpu:1"];
         Assert.Mentions((await scenario.Run(again)).Errors, "train.py:Step", "--trust-code");
         (await scenario.Run([.. again, "--trust-code"])).MustSucceed();

@@ -160,7 +160,7 @@ public sealed class StepServerTests
         scenario.Environment["PYTHONPATH"] = modules;
         scenario.Environment["LIBRARY"] = "rare_library";
         scenario.Environment["ROWS_FILE"] = Path.Combine(scenario.Folder, rows);
-        var server = await scenario.Server(name, options: ["--allow-code", "--steps-only", .. options]);
+        var server = await scenario.Server(name, options: ["--allow-code", "--python-only", .. options]);
 
         // Submitting creates the step too, and reads its rows.
         scenario.Environment.Remove("PYTHONPATH");

@@ -42,7 +42,7 @@ internal static class ModuleFiles
             """
             import os, pathlib, mine
             from divco._bundle.packing import Request, pack
-            os.environ["DIVCO_STEPS"] = "."
+            os.environ["DIVCO_TRUSTED_CODE"] = "."
             names = [name for name, value in vars(mine).items() if isinstance(value, type)]
             values = [pack(Request(f"{mine.__file__}:{name}", is_step=False)).value for name in names]
             pathlib.Path("values").write_text("\n".join(values))

@@ -136,7 +136,7 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
         }
 
         // Read in this order: whatever the checkpoints call complete is then in the history and among the pictures.
-        var checkpoints = await connection.ListCheckpoints(trial.Id);
+        var checkpoints = await connection.ListCheckpointsAsync(trial.Id, cancel);
         var request = new HistoryRequest { TrialId = trial.Id, AfterStep = Math.Max(afterStep, 0) };
         using var history = connection.Sweeps.History(request, connection.CheckDeadline);
         var lines = await history.ResponseStream.ReadAllAsync(cancel).ToListAsync(cancel);
@@ -147,7 +147,7 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
         var hasContinued =
             CompleteSteps.IsHalted(trial.State)
             && !sweep.HasEnded()
-            && (await connection.GetTrial(trial.Id)).Runs != trial.Runs;
+            && (await connection.GetTrialAsync(trial.Id, cancel)).Runs != trial.Runs;
         var state = hasContinued ? State.Running : trial.State;
         var spec = SweepDefaults.Resolve(sweep.Spec, trial.Parameters);
         var reports = CompleteSteps.Take(spec, state, checkpoints, lines, pictures.Select(one => one.Key), afterStep);

@@ -90,9 +90,9 @@ internal static class CallObserver
 
         try
         {
-            var sweep = await sweeps.GetSweep(address.Sweep);
+            var sweep = await sweeps.GetSweepAsync(address.Sweep);
             var id = $"{address.ChooseTrial(sweep)}";
-            var source = address.Choose(id, await sweeps.ListCheckpoints(id), sweep.Spec.Goal.FirstOrDefault());
+            var source = address.Choose(id, await sweeps.ListCheckpointsAsync(id), sweep.Spec.Goal.FirstOrDefault());
             return StartFields.FormatOrigin(source.Step, source.StateSha256);
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)

@@ -23,7 +23,7 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
     /// <summary>Lists all sweeps without their trials. In a folder, that includes those whose summary is missing or damaged.</summary>
     public static async Task<List<Sweep>> ListAsync(ClusterConnection sweeps, List<string> warnings)
     {
-        var all = (await sweeps.ListSweeps(warnings)).Where(sweep => sweep.Spec?.Trial is not null).ToList();
+        var all = (await sweeps.ListSweepsAsync(warnings)).Where(sweep => sweep.Spec?.Trial is not null).ToList();
         var folders = sweeps.Folder is { } results ? new ResultsLayout(results).ListSweeps() : [];
         var unlisted = folders.ExceptBy(all.Select(sweep => sweep.Id), folder => folder.Id);
         List<Sweep> found = [.. all, .. unlisted.Select(ReadWithoutSummary).OfType<Sweep>()];
@@ -36,7 +36,10 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
     public static async Task<RecordedSweep> ReadAsync(ClusterConnection sweeps, Sweep listed)
     {
         var call = await ReadCallAsync(sweeps, listed.Id);
-        return new(listed.Status.Counts is null ? listed : await sweeps.GetSweep(listed.Id, withTrials: true), call);
+        return new(
+            listed.Status.Counts is null ? listed : await sweeps.GetSweepAsync(listed.Id, withTrials: true),
+            call
+        );
     }
 
     public static async Task<SweepCall> ReadCallAsync(ClusterConnection sweeps, string id)

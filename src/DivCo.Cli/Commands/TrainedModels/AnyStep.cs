@@ -35,8 +35,8 @@ internal static class AnyStep
             return null;
         }
 
-        var id = address.ChooseTrial(await connection.GetSweep(address.Sweep));
-        var isKept = (await connection.ListCheckpoints($"{id}")).Any(kept => kept.Step == step);
+        var id = address.ChooseTrial(await connection.GetSweepAsync(address.Sweep, cancellationToken: cancel));
+        var isKept = (await connection.ListCheckpointsAsync($"{id}", cancel)).Any(kept => kept.Step == step);
         return isKept ? null : (await OfflineTrial.OpenAsync(connection, id, arguments, terminal, cancel), step);
     }
 

@@ -12,9 +12,9 @@ internal static class BestCheckpoint
     /// <summary>Returns the checkpoint that an address means. Mentions equally good ones, and a better one than a trial's last.</summary>
     public static async Task<Checkpoint> ChooseAsync(ClusterApi cluster, CheckpointAddress address, Terminal terminal)
     {
-        var sweep = await cluster.GetSweep(address.Sweep);
+        var sweep = await cluster.GetSweepAsync(address.Sweep);
         var trial = address.ChooseTrial(sweep).ToString();
-        var all = await cluster.ListCheckpoints(trial);
+        var all = await cluster.ListCheckpointsAsync(trial);
         var chosen = address.Choose(trial, all, sweep.Spec.Goal.FirstOrDefault());
         terminal.WriteNotice($"using step {chosen.Step} of {trial}");
         if (address.Trial is null && sweep.Status is { SeedTest.HasLead: false, Verdict: not "" })
@@ -37,7 +37,7 @@ internal static class BestCheckpoint
             Mention(trial, all, sweep.Spec.Goal.FirstOrDefault(), terminal.WriteNotice);
         }
 
-        if (sweep.Status.State != State.Succeeded && FindNewer(sweep, await cluster.ListSweeps()) is { } newer)
+        if (sweep.Status.State != State.Succeeded && FindNewer(sweep, await cluster.ListSweepsAsync()) is { } newer)
         {
             terminal.WriteNotice(
                 $"{sweep.Id} hasn't finished, and there is a newer sweep of {sweep.Spec.Name}: {newer}"
@@ -53,7 +53,7 @@ internal static class BestCheckpoint
         try
         {
             var address = CheckpointAddress.Parse(spec.Trial?.StartFrom ?? "");
-            if (address is not null && (await cluster.ListSweeps()).All(sweep => sweep.Id != id))
+            if (address is not null && (await cluster.ListSweepsAsync()).All(sweep => sweep.Id != id))
             {
                 await ChooseAsync(cluster, address, terminal);
             }

@@ -14,14 +14,16 @@ internal static class CheckpointsCommand
     {
         var trial = arguments.GetValue(Arguments.Trial)!;
         using var connection = NearestServer.Connect(arguments, cancel);
-        var checkpoints = await connection.ListCheckpoints(trial);
+        var checkpoints = await connection.ListCheckpointsAsync(trial, cancel);
         if (terminal.Json)
         {
             terminal.WriteJson(new ListCheckpointsResponse { Checkpoints = { checkpoints } });
             return;
         }
 
-        var metric = SweepTables.ComparedMetric(await connection.GetSweep(TrialId.Parse(trial).Sweep));
+        var metric = SweepTables.ComparedMetric(
+            await connection.GetSweepAsync(TrialId.Parse(trial).Sweep, cancellationToken: cancel)
+        );
         terminal.WriteTable(
             "no checkpoints yet",
             checkpoints,

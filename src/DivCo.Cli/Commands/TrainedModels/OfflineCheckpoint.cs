@@ -377,7 +377,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             : chosen.Path;
         return new(folder, SweepFolder.Containing(chosen.Path), chosen, await FetchReadsAsync(folder))
         {
-            Resources = (await connection.GetSweep(address.Sweep)).Spec?.Resources,
+            Resources = (await connection.GetSweepAsync(address.Sweep, cancellationToken: cancel)).Spec?.Resources,
         };
 
         async Task<SweepFolder?> FetchReadsAsync(string checkpoint) =>

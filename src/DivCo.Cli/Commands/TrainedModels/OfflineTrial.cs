@@ -59,13 +59,13 @@ internal sealed class OfflineTrial(
         CancellationToken cancel
     )
     {
-        var kept = await connection.ListCheckpoints($"{id}");
+        var kept = await connection.ListCheckpointsAsync($"{id}", cancel);
         using var history = connection.Sweeps.History(new() { TrialId = $"{id}" }, connection.CheckDeadline);
         var lines = await history.ResponseStream.ReadAllAsync(cancel).ToListAsync(cancel);
         return new(connection, arguments, terminal, cancel)
         {
-            Sweep = await connection.GetSweep(id.Sweep),
-            Trial = await connection.GetTrial($"{id}"),
+            Sweep = await connection.GetSweepAsync(id.Sweep, cancellationToken: cancel),
+            Trial = await connection.GetTrialAsync($"{id}", cancel),
             Kept = kept,
             Reports = [.. lines.GroupBy(line => line.Step, ToReport).OrderBy(report => report.Step)],
         };

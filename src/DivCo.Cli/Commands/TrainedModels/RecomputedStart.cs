@@ -30,7 +30,10 @@ internal static class RecomputedStart
         }
 
         // A sweep that exists has its own copy, even if the source is gone.
-        if (id is not null && (await connection.ListSweeps()).Any(sweep => sweep.Id == id))
+        if (
+            id is not null
+            && (await connection.ListSweepsAsync(cancellationToken: cancel)).Any(sweep => sweep.Id == id)
+        )
         {
             return null;
         }

@@ -20,7 +20,7 @@ internal sealed class LocalPython : LocalRuntime
 
     public override void PrepareServer(ProcessStartInfo start)
     {
-        start.ArgumentList.Add("--steps-only");
+        start.ArgumentList.Add("--python-only");
         ForkServer.Prepare(CpuInstructions.Wanted)?.Lend(start);
     }
 

@@ -542,7 +542,7 @@ internal sealed class SweepService(
 
     private async Task<Sweep?> Find(string id, bool withTrials, ulong changedAfter = 0) =>
         IsInOtherRun(id)
-            ? await FromFolder.GetSweep(id, withTrials)
+            ? await FromFolder.GetSweepAsync(id, withTrials)
             : await GetCoordinator(id).Get(withTrials, changedAfter);
 
     private async Task<ListedSweep> GetForList(string id)

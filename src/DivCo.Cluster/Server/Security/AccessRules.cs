@@ -64,7 +64,10 @@ internal static class AccessRules
             || tokens.Find(authorization[Scheme.Length..].Trim()) is not { } holder
         )
         {
-            return (null, "unknown token; ask an operator for a new one ('divco token')");
+            return (
+                null,
+                $"unknown token; a new one works after {CurrentTokens.Freshness.TotalSeconds} s; otherwise ask an operator for another ('divco token')"
+            );
         }
 
         if (holder.Until <= now)

@@ -126,6 +126,11 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
             );
         }
 
+        if (!test.HasLead)
+        {
+            sentences.Add("The one with the better mean still counts as the best.");
+        }
+
         if (test.HasLead && Confirmation.CountTests(state) is > 1 and var tests)
         {
             sentences.Add($"This sweep has made {tests} such tests, and luck passes each of them up to 1 time in 20.");

@@ -15,9 +15,9 @@ public sealed record Trust
 
     /// <summary>The folder with the bundles that this user has packed or allowed.</summary>
     public static string UserFolder =>
-        Environment.GetEnvironmentVariable("DIVCO_STEPS") is { Length: > 0 } chosen
+        Environment.GetEnvironmentVariable("DIVCO_TRUSTED_CODE") is { Length: > 0 } chosen
             ? Path.GetFullPath(chosen)
-            : Path.Combine(PrivateFolder.UserData, "steps");
+            : Path.Combine(PrivateFolder.UserData, "trusted-code");
 
     public static Trust User { get; } = new();
 

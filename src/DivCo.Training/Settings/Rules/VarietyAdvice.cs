@@ -12,13 +12,16 @@ public static class VarietyAdvice
     /// <summary>Below this gap, the samples equal their targets, so the task has one right answer.</summary>
     private const double ExactFit = 0.02;
 
-    /// <summary>Returns the advice for a sweep's best trial. Null if it varies enough, has no targets, or is still training.</summary>
+    /// <summary>A shorter training only tries out a setup, and says nothing about its loss.</summary>
+    private const int LeastSteps = 500;
+
+    /// <summary>Returns the advice for a sweep's best trial. Null if it varies enough, has no targets, is short, or is still training.</summary>
     public static string? Find(Sweep sweep)
     {
         var best = sweep.Status.Trials.FirstOrDefault(trial => trial.Id == sweep.Status.Best);
         var ratio = best?.Metrics.GetValueOrDefault(MetricNames.SpreadRatio, double.NaN);
         if (
-            best is not { State: State.Succeeded or State.Stopped or State.CutShort }
+            best is not { State: State.Succeeded or State.Stopped or State.CutShort, Step: >= LeastSteps }
             || ratio is not < LeastRatio
             || best.Metrics.GetValueOrDefault(MetricNames.FitGap, 1) < ExactFit
         )

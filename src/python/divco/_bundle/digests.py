@@ -80,7 +80,7 @@ def find_store() -> pathlib.Path:
     """Returns the folder with all that the user trusts: see Trust.cs."""
     data = os.environ.get("XDG_DATA_HOME", "")
     data = data if os.path.isabs(data) else os.path.expanduser("~/.local/share")
-    return pathlib.Path(os.path.abspath(os.environ.get("DIVCO_STEPS") or f"{data}/divco/steps"))
+    return pathlib.Path(os.path.abspath(os.environ.get("DIVCO_TRUSTED_CODE") or f"{data}/divco/trusted-code"))
 
 
 def hash_libraries(names: Iterable[str]) -> dict[str, str]:

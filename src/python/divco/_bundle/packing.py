@@ -347,7 +347,7 @@ class _Store:
         except OSError as error:
             raise StepError(
                 f"can't keep your packed code in {self.folder}: {error}; "
-                "make room there, or set DIVCO_STEPS to another folder"
+                "make room there, or set DIVCO_TRUSTED_CODE to another folder"
             ) from error
 
     def _link(self, key: str, sha256: str) -> str:

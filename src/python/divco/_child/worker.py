@@ -70,6 +70,7 @@ from divco._core.errors import (
 from divco._core.fixed_data import FixedData
 from divco._core.placement import Redirection
 from divco._lightning.step import Length, LightningStep
+from divco._state.found import ROOT
 
 
 @dataclasses.dataclass
@@ -543,7 +544,7 @@ class Worker(messages.Child):
 
 def _list_roots(step: Step, optimizers: Optimizers) -> dict[str, object]:
     """Returns the objects whose generators a training seeds."""
-    return {"step": step.module, "optimizers": [entry.optimizer for entry in optimizers.entries]}
+    return {ROOT: step.module, "optimizers": [entry.optimizer for entry in optimizers.entries]}
 
 
 def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:

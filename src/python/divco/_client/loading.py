@@ -21,7 +21,7 @@ from divco._core.errors import StepError, add_note
 from divco._core.placement import Redirection
 from divco._lightning.step import LightningStep
 from divco._program import Json
-from divco._script.loop import Loop
+from divco._script.loop import Loop, loaded_loops
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT, StoredValues
 
@@ -52,6 +52,8 @@ def load_step(trial: str, loading: Json, device: str | torch.device | None) -> n
     for notice in comparison.explain_carried(trial, outline) + notices:
         warnings.warn(notice, stacklevel=4)
     module = loader.step.module
+    if isinstance(module, Loop):
+        loaded_loops.add(module)
     return module.release(str(device)) if isinstance(module, LightningStep) else module
 
 

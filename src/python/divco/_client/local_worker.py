@@ -24,6 +24,7 @@ from divco._child.training.seeds import Generators, seed_construction, seed_data
 from divco._child.worker import Worker
 from divco._core import messages, placement, switches
 from divco._core.keywords import suggest
+from divco._state.found import ROOT
 
 _ATTRIBUTES = [
     (torch.utils.deterministic, "fill_uninitialized_memory"),
@@ -92,7 +93,7 @@ def manual_seed(
         seed_construction(int(seed))
         return
     device = "cuda" if torch.cuda.is_initialized() else "cpu"
-    roots = None if module is None else {"step": module}
+    roots = None if module is None else {ROOT: module}
     Generators(roots, device).seed_iteration(int(seed), int(at_step), int(shard))
 
 

@@ -74,11 +74,12 @@ def render_table(sweep: Json) -> str:
     """Returns HTML with the state of a sweep, its running trials and its best ones."""
     status = sweep["status"]
     searched = sorted(sweep["spec"]["parameters"])
+    names = [arguments.shorten_path(path, searched) for path in searched]
     columns = [*_choose_parts(sweep), *_choose_losses(sweep)]
     rows = [
         _render_row(
             "th",
-            ["trial", "state", "step", "", *map(_format, [*searched, sweep["spec"]["goal"][0]["name"], *columns]), ""],
+            ["trial", "state", "step", "", *map(_format, [*names, sweep["spec"]["goal"][0]["name"], *columns]), ""],
         )
     ]
     for trial in sorted(status["trials"], key=_order)[:_MOST_ROWS]:
@@ -148,17 +149,19 @@ def read_metrics(message: Json) -> dict[str, float]:
 
 
 def read_parameters(trial: Json) -> Json:
-    """Returns the searched values of a trial. Uploaded files have their names, without their hashes."""
-    return _Parameters({path: _read_parameter(path, value) for path, value in sorted(trial["parameters"].items())})
+    """Returns the searched values of a trial by their usual names. Uploaded files have no hashes."""
+    values = _read_by_path(trial)
+    return {arguments.shorten_path(path, values): value for path, value in values.items()}
 
 
-class _Parameters(dict[str, Any]):
-    """As in `divco.run`, the bare name of an argument means that argument."""
+def read_arguments(trial: Json) -> Json:
+    """Returns the searched arguments of a trial's module, by their names."""
+    values = _read_by_path(trial).items()
+    return {path.removeprefix(arguments.PREFIX): value for path, value in values if path.startswith(arguments.PREFIX)}
 
-    def __missing__(self, name: str) -> Any:
-        if f"{arguments.PREFIX}{name}" not in self:
-            raise KeyError(name)
-        return self[f"{arguments.PREFIX}{name}"]
+
+def _read_by_path(trial: Json) -> Json:
+    return {path: _read_parameter(path, value) for path, value in sorted(trial["parameters"].items())}
 
 
 def _read_parameter(path: str, value: object) -> object:
@@ -169,7 +172,7 @@ def _read_parameter(path: str, value: object) -> object:
 
 def _show_parameters(trial: Json) -> Json:
     """Returns the cells for a trial's parameters. Those of arguments tell 2 from 2.0 and "2", and show None."""
-    cells = read_parameters(trial)
+    cells = _read_by_path(trial)
     for path, value in cells.items():
         is_fraction = isinstance(value, float) and not value.is_integer()
         if path.startswith(arguments.PREFIX) and not is_fraction:

@@ -18,13 +18,13 @@ from divco._client.picture import Picture
 from divco._client.progress import (
     Progress,
     index_means,
+    read_arguments,
     read_index,
     read_metrics,
     read_parameters,
     read_state,
     render_table,
 )
-from divco._core.arguments import PREFIX
 from divco._core.keywords import suggest
 from divco._program import AnyPath, Json, call, execute, to_options, write_notice
 
@@ -142,7 +142,8 @@ class Sweep:
             for trial in trials
         ]
         table = pandas.DataFrame(rows, index=pandas.Index([trial.index for trial in trials], name="trial"))
-        for name in {name for trial in trials for name in trial.parameters if name.startswith(PREFIX)}:
+        arguments = {name for trial in trials for name in trial._arguments}
+        for name in {name for trial in trials for name in trial.parameters} & {*arguments, "seed"}:
             values = [trial.parameters.get(name, math.nan) for trial in trials]
             if len(set(map(type, values))) > 1:  # pandas would turn None into NaN, and 2 into 2.0
                 table[f"params.{name}"] = pandas.Series(values, index=table.index, dtype=object)
@@ -265,6 +266,7 @@ class Trial:
         self.rank: int | None = status.get("rank")
         self.value: float | None = None if status.get("value") is None else float(status["value"])
         self.parameters: dict[str, Any] = read_parameters(status)
+        self._arguments = read_arguments(status)
         self.metrics: dict[str, float] = read_metrics(status)
         self.weights_sha256: str | None = status.get("checkpoint", {}).get("weights_sha256")
 
@@ -405,9 +407,7 @@ class Trial:
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
             self._sweep._call("export", self._address(at_step), *options)
-            arguments = [path for path in self.parameters if path.startswith("arguments.")]
-            searched = {path.removeprefix("arguments."): self.parameters[path] for path in arguments}
-            Export(folder, self.id, trust_code).load(modules, networks, searched)
+            Export(folder, self.id, trust_code).load(modules, networks, self._arguments)
 
     @suggest(step="at_step")
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:

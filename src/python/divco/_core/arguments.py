@@ -4,7 +4,7 @@ import enum
 import json
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from typing import Any
 
 from divco._core.errors import StepError, format_names
@@ -13,6 +13,12 @@ PREFIX = "arguments."
 """The start of an argument's path in a trial."""
 
 _NON_FINITE = {"inf": ".inf", "-inf": "-.inf", "nan": ".nan"}
+
+
+def shorten_path(path: str, searched: Container[str]) -> str:
+    """Returns lr for arguments.lr, unless that could mean a setting of the sweep too: see ArgumentValue.ShortenPath."""
+    name = path.removeprefix(PREFIX)
+    return path if name == "seed" or name in searched else name
 
 
 def to_yaml(value: Any, path: str, errors: list[tuple[str, str]], outer: tuple[int, ...] = ()) -> str:

@@ -5,10 +5,14 @@ import inspect
 import sys
 import traceback
 import types
+import warnings
+import weakref
 from collections.abc import Callable, Sequence
 from typing import Any, NoReturn
 
 from torch import nn
+from torch.optim import Optimizer
+from torch.optim.lr_scheduler import LRScheduler
 from torch.utils.data import DataLoader
 
 from divco import steps
@@ -24,6 +28,14 @@ _STEP_ATTRIBUTES = frozenset(
     | {"per_shard", "replicated", "summed"}
 )
 """divco reads these of any step, so no variable may stand in for them."""
+
+_UNRESTORED = (
+    "load() restores no optimizer and no scheduler. To train on with their state, give divco.run start_from=; "
+    "see docs/continue.md"
+)
+
+loaded_loops: weakref.WeakSet[nn.Module] = weakref.WeakSet()
+"""The results of `Trial.load`."""
 
 
 @suggest(measure="validate", validation="validation_data", val_loader="validation_data", epochs="divco.run(epochs=)")
@@ -81,9 +93,12 @@ class Loop(nn.Module):
         cells = objects.find_cells(self)
         if name in cells:
             try:
-                return cells[name].cell_contents
+                value = cells[name].cell_contents
             except ValueError:
                 raise AttributeError(f"the variable {name} has no value in this process") from None
+            if self in loaded_loops and isinstance(value, (Optimizer, LRScheduler)):
+                warnings.warn(f"{name} is as main has created it: {_UNRESTORED}", stacklevel=2)
+            return value
         try:
             return super().__getattr__(name)
         except AttributeError:
@@ -171,6 +186,6 @@ def _list_loaders(*sources: Any) -> list[object]:
 
 
 def _name_function(function: Callable[..., Any]) -> str:
-    """Returns the name of the iteration, which a single returned loss gets too."""
+    """Returns the name of the iteration."""
     name = getattr(function, "__name__", "")
     return name if name.isidentifier() and name.isascii() else "train_step"

@@ -26,7 +26,7 @@ from divco._state.decoding import Decoder
 from divco._state.encoding import PREFIX, Encoder
 from divco._state.places import PER_SHARD, REPLICATED, Place
 
-ROOT = "step"
+ROOT = "self"
 """The name of the user's module in all paths."""
 
 FOUND = "+found"

@@ -91,6 +91,16 @@ public sealed class GivenImagesTests : IDisposable
     }
 
     [Fact]
+    public void Files_keep_their_paths_below_the_folder_that_they_share()
+    {
+        string[] files = ["all/house/scan.png", "all/house-2/scan.png"];
+        _tree.Add(files[0], [1]).Add(files[1], [1]);
+        var found = InputImages.Find([.. files.Select(_tree.File)], BatchRunner.Inline);
+        Assert.Equal(["house/scan", "house-2/scan"], found.Images.Select(image => image.Name));
+        Assert.Equal("scan", InputImages.Find([_tree.File(files[0])], BatchRunner.Inline).Images[0].Name);
+    }
+
+    [Fact]
     public void Rows_keep_their_names_unless_two_results_would_share_one()
     {
         Assert.Equal(["cat", "a_b.1"], Choose("../../cat.tif", "a\nb.1.wav"));

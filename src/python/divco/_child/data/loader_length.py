@@ -46,9 +46,9 @@ class LengthCalls:
         batches = dealt * accumulation
         if batches <= 1:
             return []
-        sampler = ", or give the DataLoader sampler=DistributedSampler(dataset), as for torchrun"
+        sampler = ". With a DistributedSampler, len(loader) is the number of steps, as under torchrun"
         return [
             f"len(loader) at {place} is {length}, but each step takes {batches} of those batches, so an epoch has "
-            f"{length / batches:g} steps. A schedule with that length wouldn't reach its end, and batch_idx stays "
-            f"below it. Divide it by {batches}{sampler if accumulation == 1 else ''}"
+            f"{length / batches:g} steps. Check that your code allows for that: a schedule for the whole training "
+            f"has math.ceil(epochs * len(loader) / {batches}) steps{sampler if accumulation == 1 else ''}"
         ]

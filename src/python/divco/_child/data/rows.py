@@ -45,6 +45,7 @@ from divco._core.errors import (
     summarize,
 )
 from divco._core.row_names import describe_row, find_batch_names, find_listed_name
+from divco._state.found import ROOT
 from divco.data import Data
 
 _FIXED_ROWS = 8
@@ -221,9 +222,7 @@ class Rows:
         """Keeps the Dataset in its first epoch between two batches if the step holds it, as it is with loaders."""
         if self._visits and self._epochs.followers and not self._is_replay:
             followers = set(map(id, self._epochs.followers))
-            self._visits.returns_to_start = any(
-                id(value) in followers for _, value in object_graph.walk({"step": step})
-            )
+            self._visits.returns_to_start = any(id(value) in followers for _, value in object_graph.walk({ROOT: step}))
 
     def run_apart(self, read: Callable[[Any], Any], request: Hashable) -> Any:
         """Returns `read(request)` from a new process. Without forks, this one calls it."""

@@ -38,6 +38,7 @@ from divco._core import messages, switches, tensors
 from divco._core.batch import FORM, Batch, Form, create_batch, create_number
 from divco._core.errors import ChangedError, CollateError, StepError, format_names, require
 from divco._lightning.step import LightningStep
+from divco._state.found import ROOT
 
 _PROBED_ROWS = 2
 _LONGEST_STRING = 10_000  # RowString.MaxLength
@@ -162,7 +163,7 @@ class Session(messages.SamplingRole):
         """Makes the step that of a new child with the checkpoint, except for the `kept` attributes."""
         step = self._step
         self._pause.rewind(kept)
-        self._generators = Generators({"step": step.module}, self._device.name)
+        self._generators = Generators({ROOT: step.module}, self._device.name)
         self._measurer = Measurer(step, self._device, self._generators, self._call, self._number)
         if self._checkpoint:
             self._checkpoint.load(step)

@@ -182,7 +182,7 @@ class Device:
         if _BUSY in reason:
             return DeviceError(
                 f"{reason}; if the GPU is in exclusive mode, it admits only one process: give each shard of an "
-                "iteration its own GPU, start servers with --steps-only, or run nvidia-smi --compute-mode=DEFAULT"
+                "iteration its own GPU, start servers with --python-only, or run nvidia-smi --compute-mode=DEFAULT"
             )
         if loss:
             return DeviceError(reason)

@@ -32,6 +32,7 @@ from divco._core.errors import (
 from divco._core.placement import Redirection
 from divco._lightning.step import Length, LightningStep, adapt
 from divco._script.calls import read_field
+from divco._state.found import ROOT
 
 
 @dataclasses.dataclass(frozen=True)
@@ -171,7 +172,7 @@ def list_unused_weights(module: nn.Module, data: object) -> list[Tensor]:
 def set_numbers(module: nn.Module, given: Mapping[str, float]) -> dict[str, Any]:
     """Gives each `divco.number` the trial's value. Returns their defaults, by their fields."""
     numbers = dict(steps.created_numbers)
-    for _, value in object_graph.walk({"step": module}):
+    for _, value in object_graph.walk({ROOT: module}):
         if isinstance(value, Tensor) and hasattr(value, "divco_number"):
             name, default = value.divco_number
             numbers[name] = default

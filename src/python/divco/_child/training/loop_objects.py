@@ -13,6 +13,7 @@ from divco._child.training.schedulers import Returned
 from divco._child.training.state import object_graph
 from divco._child.training.step import Step, is_inside
 from divco._core.errors import StepError
+from divco._state.found import ROOT
 
 _T = TypeVar("_T")
 _GROUPS = (list, tuple, ValuesView)
@@ -23,12 +24,12 @@ def find(step: Step, returned: list[Returned]) -> tuple[list[Returned], list[Gra
 
     Raises StepError if one of the step's optimizers has weights that a checkpoint wouldn't hold.
     """
-    reached = list(object_graph.walk({"self": step.module, "returned": [one.optimizer for one in returned]}))
+    reached = list(object_graph.walk({ROOT: step.module, "returned": [one.optimizer for one in returned]}))
     known = set(map(id, step.parameters.values()))
     optimizers = [one.optimizer for one in returned]
     for path, optimizer in _select(reached, Optimizer):
         # A script's variables may belong to another training.
-        if is_inside(path, "self") or not known.isdisjoint(map(id, list_weights(optimizer))):
+        if is_inside(path, ROOT) or not known.isdisjoint(map(id, list_weights(optimizer))):
             optimizers.append(optimizer)
     optimizers = [one for one in optimizers if not is_container(one)]
     optimizers = [one for one in optimizers if "state" in vars(one) or not is_wrapper(one)]

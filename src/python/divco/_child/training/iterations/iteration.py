@@ -92,10 +92,14 @@ class Iteration(Training):
 
     @torch.no_grad()
     def _read_outcome(self, result: Any) -> Outcome:
-        """The terms are only for curves. One with the method's name is the loss, and comes first."""
+        """The terms are only for curves. The loss comes first: a single result, or the term with the method's name."""
         terms = name_terms(self.name, result)
-        means = {name: average(terms[name]) for name in sorted(terms, key=lambda name: name != self.name)}
-        return Outcome({}, means, [], [], means.get(self.name))
+        loss = self.name
+        if terms and not isinstance(result, Mapping):
+            loss = "loss"
+            terms = {loss: result}
+        means = {name: average(terms[name]) for name in sorted(terms, key=lambda name: name != loss)}
+        return Outcome({}, means, [], [], means.get(loss))
 
 
 def _gather(result: Any) -> Any:
