@@ -95,7 +95,9 @@ internal static class SweepOutcome
         var width = rows.Max(row => row.Value.Length);
         var direction = goal.Direction == SweepSpecRules.Maximize ? "higher" : "lower";
         var meaning =
-            goal.Name == MetricNames.RecentLoss ? "mean of the first returned loss over the last 10 % of steps; " : "";
+            goal.Name == MetricNames.RecentLoss
+                ? "the training loss of the last 10 % of steps, or the first of several; "
+                : "";
         var kind = means.Count > 0 ? ", mean over seeds ± standard error" : "";
         return
         [

@@ -61,6 +61,15 @@ public sealed class SeedComparisonTests
         Assert.Equal(hasLead, comparison.Verdict.Contains("beats the baseline", StringComparison.Ordinal));
     }
 
+    [Theory]
+    [InlineData(6, false)]
+    [InlineData(60, true)]
+    public void The_verdict_says_if_the_rival_has_become_the_best(double last, bool isBest)
+    {
+        var verdict = SeedComparison.Create(Confirm([1, 2, 3, last], [4, 5, 7, 8])).Verdict;
+        Assert.Equal(isBest, verdict.Contains("the baseline did better", StringComparison.Ordinal));
+    }
+
     [Fact]
     public void A_collapsed_repeat_counts_as_the_worst_whatever_its_value()
     {

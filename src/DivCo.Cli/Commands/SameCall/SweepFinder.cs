@@ -292,7 +292,7 @@ internal sealed class SweepFinder(
         var moves = chosen
             .Call!.ListChangedInputs(old.Call)
             .Select(input => $"; it takes {input.Value} for the new place of {input.Name}");
-        return $"divco has found no difference, and has compared {chosen.Call.Step?.DescribeData() ?? unsampled}{string.Concat(moves)}";
+        return $"divco has found no change in the code, the settings or the data, and has compared {chosen.Call.Step?.DescribeData() ?? unsampled}{string.Concat(moves)}";
     }
 
     /// <summary>Names the settings because of which the call doesn't find the last sweep with its name.</summary>

@@ -288,6 +288,11 @@ internal static class GenerateCommand
     internal static void ReportLeftOut(List<string> reasons, int usable, Terminal terminal)
     {
         reasons.Take(MaxNamed).ToList().ForEach(reason => terminal.WriteNotice($"left out: {reason}"));
+        if (reasons.Count > MaxNamed)
+        {
+            terminal.WriteNotice($"left out: {reasons.Count - MaxNamed} more");
+        }
+
         if (usable == 0)
         {
             throw new CommandException(ExitCode.Failed, "--input: none of the files is usable");

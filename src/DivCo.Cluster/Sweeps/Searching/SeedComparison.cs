@@ -112,7 +112,8 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
         var winner = SweepPlan.DescribeParameters(SeedGroup.GetSettings(state.Trials[test.Winner]));
         var other = SeedGroup.GetSettings(state.Trials[test.Rival]);
         var isBaseline = Baseline.Matches(other) && !Baseline.Matches(state.Trials[test.Winner].Parameters);
-        var rival = $"{(isBaseline ? "the baseline" : "the runner-up")} ({SweepPlan.DescribeParameters(other)})";
+        var role = isBaseline ? "the baseline" : "the runner-up";
+        var rival = $"{role} ({SweepPlan.DescribeParameters(other)})";
         var outcome = test.HasLead ? "beats" : "isn't clearly better than";
         var chance = FormattableString.Invariant($"p = {test.PValue:0.###}");
         List<string> sentences =
@@ -126,9 +127,9 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
             );
         }
 
-        if (!test.HasLead)
+        if (TrialRanking.FindBest(state)?.Repeats == test.Rival)
         {
-            sentences.Add("The one with the better mean still counts as the best.");
+            sentences.Add($"With these seeds, {role} did better, so it now counts as the best; that lead is untested.");
         }
 
         if (test.HasLead && Confirmation.CountTests(state) is > 1 and var tests)

@@ -54,7 +54,7 @@ public static class KnownMetrics
             LossL1 => "distance between images and their targets",
             LossCycle => "distance between images and their translations there and back",
             LossKl => "divergence of encoded latents from the normal distribution",
-            RecentLoss => "the mean loss of the module's first update or its iteration in the last tenth of the steps",
+            RecentLoss => "the mean training loss in the last tenth of the steps; of several losses, the first one",
             SkippedUpdates => "number of updates that the trial has skipped because of a NaN or an infinity",
             SamplesPerS => "conditions that a trial trains on per second",
             ImageDistance =>
