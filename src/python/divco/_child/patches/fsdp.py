@@ -88,9 +88,24 @@ def _adapt_wrapper(device: str, module: Any) -> Iterator[None]:
 
     with (
         mock.patch.object(module.FullyShardedDataParallel, "__init__", wrap_here),
-        _allowing_cpu() if device == "cpu" else contextlib.nullcontext(),
+        _allowing_cpu() if device == "cpu" else _awaiting_gradients(),
     ):
         yield
+
+
+def _awaiting_gradients() -> contextlib.AbstractContextManager[Any]:
+    """Makes each gather wait for the stream that prepares it, which copies the weights' gradients into the flat one.
+
+    PyTorch only waits if that stream has copied weights. But after `Units.settle`, any pass may copy gradients.
+    """
+    handles = sys.modules["torch.distributed.fsdp._flat_param"].FlatParamHandle
+    prepare = handles.pre_unshard
+
+    def prepare_and_ask_for_wait(handle: Any) -> bool:
+        prepare(handle)
+        return True
+
+    return mock.patch.object(handles, "pre_unshard", prepare_and_ask_for_wait)
 
 
 @contextlib.contextmanager
