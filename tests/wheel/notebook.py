@@ -23,7 +23,7 @@ assert torch.equal(G.embed.weight, Generator().embed.weight)
 assert not torch.equal(trained.G.embed.weight, G.embed.weight) and discs.std() > 0.1
 
 # Only a built-in task needs libtorch.
-divco.run("shapes", name="built-in", steps=2, model=dict(width=2))
+divco.run("shapes", task="class_conditional", name="built-in", steps=2, model=dict(width=2))
 """
 
 assert os.geteuid() != 0
