@@ -4,7 +4,7 @@ There are two ways to train: DivCo's built-in GANs, or your own PyTorch module. 
 
     import divco
 
-    sweep = divco.run("photos", task="class_conditional")                                  # a built-in GAN
+    sweep = divco.run("photos", task="class_conditional")                                    # a built-in GAN
     sweep = divco.run(module=main, epochs=2)                                                 # your script: see Loop
     sweep = divco.run("photos", module=MyModule)                                             # your module
     sweep = divco.run("photos", module=divco.recipes.Classes(G, D, 10))                      # your networks

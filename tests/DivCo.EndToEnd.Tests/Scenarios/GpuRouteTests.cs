@@ -137,7 +137,7 @@ public sealed class GpuRouteTests : IAsyncDisposable
                 kind: Sweep
                 metadata: {name: own}
                 spec:
-                  goal: loss_g
+                  goal: recent_loss
                   resources: { {{resources}} }
                   trial:
                     module: {{Installation.Repository}}/tests/python/route_steps.py:{{Step}}
