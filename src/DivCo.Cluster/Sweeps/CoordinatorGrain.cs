@@ -19,6 +19,7 @@ namespace DivCo.Cluster.Sweeps;
 internal sealed class CoordinatorGrain(
     IJournal journal,
     ServerOptions options,
+    IHostApplicationLifetime lifetime,
     TimeProvider time,
     ILogger<CoordinatorGrain> log
 ) : Grain, ICoordinatorGrain, ISweepOfLease, IRemindable
@@ -54,7 +55,11 @@ internal sealed class CoordinatorGrain(
     public override async Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
         _count.SetState(null); // if the grain moves to another silo, that silo counts the sweep
-        var isShutdown = reason.ReasonCode == DeactivationReasonCode.ShuttingDown;
+
+        // If several silos stop together, Orleans may give another reason, such as the loss of the silo that had this grain's address.
+        var isShutdown =
+            reason.ReasonCode == DeactivationReasonCode.ShuttingDown
+            || lifetime.ApplicationStopping.IsCancellationRequested;
         if (isShutdown && _record is { IsKnown: true, Unavailable: null } && !State.Phase.HasEnded())
         {
             _files.MarkInterrupted(_reader.GetLastKnown());

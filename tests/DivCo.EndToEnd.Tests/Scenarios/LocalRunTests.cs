@@ -1,3 +1,5 @@
+using DivCo.Protocol;
+
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Tests of <c>divco run</c> when the command ends before its sweep is finished.</summary>
@@ -41,6 +43,11 @@ public sealed class LocalRunTests
         await killed.WaitForLine("/0 checkpoint ", Deadline.Training);
         await killed.Kill();
         await Deadline.Until("the servers to end", () => scenario.Processes.Servers().Count == 0);
+        foreach (var log in Directory.GetFiles(new ResultsLayout(scenario.Results).ServerLogs))
+        {
+            TestContext.Current.TestOutputHelper?.WriteLine($"{log}:\n{File.ReadAllText(log)}"); // only shown after a failure
+        }
+
         foreach (var file in (string[])["sweep.json", "trials.csv"])
         {
             Assert.DoesNotMatch(

@@ -47,7 +47,11 @@ public sealed class SharedFolderTests
         var file = scenario.Write("sweep.yaml", Specs.Tiny(Endless, workers: 1));
         var first = scenario.Divco("run", file, "--id", "a");
         var second = scenario.Divco("run", file, "--id", "b");
-        string[] lines = [await first.WaitForLine("training a on cuda:"), await second.WaitForLine("training b on cuda:")];
+        string[] lines =
+        [
+            await first.WaitForLine("training a on cuda:"),
+            await second.WaitForLine("training b on cuda:"),
+        ];
         Assert.Single(lines, line => line.Contains("cuda:0", StringComparison.Ordinal));
     }
 
