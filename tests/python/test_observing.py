@@ -174,7 +174,7 @@ IN_SCRIPT = {
     "method": ({}, edit(".abs()", ".square()", "train.py"), ["the code of Base.measure"]),
     "global": ({"top": "LATER = 3", "construct": "LATER"}, edit("= 3", "= 4", "train.py"), ["the variable LATER"]),
     "late import": ({"construct": "import utils"}, edit("abs", "square", "utils.py"), ["utils.py"]),
-    "attribute": (INSTANCE, edit("= 3", "= 4", "train.py"), ["the variable self.margin"]),
+    "attribute": (INSTANCE, edit("= 3", "= 4", "train.py"), ["the variable step.margin"]),
     "moved instance": (INSTANCE, Project.move, []),
     "staged data": (ROOT, stage, []),
     "staged Dataset": ({"top": "rows = Rows(200, os.environ['SCRATCH'], {'kinds': set('abcd')})"}, stage, []),

@@ -17,6 +17,7 @@ from divco._child.training.state import object_graph
 from divco._child.training.step import Step
 from divco._core import messages, tensors
 from divco._core.errors import StepError, format_names, summarize
+from divco._state.found import ROOT
 
 REDUCE = "reduce_measures"
 PROBE = "probe"
@@ -75,7 +76,7 @@ class Measurer:
         if self._before is None:
             buffers = [buffer.tensor for buffer in self._step.buffers.values()]
             large = [*self._step.parameters.values(), *(one for one in buffers if one.numel() > _LARGEST_WATCHED)]
-            self._before = object_graph.Snapshot({"step": self._step.module}, large, self._generators.by_path.values())
+            self._before = object_graph.Snapshot({ROOT: self._step.module}, large, self._generators.by_path.values())
         return self._before
 
     def measure(self, copy_arguments: CopyArguments, position: int | str, rows: int) -> messages.Measures:
@@ -106,7 +107,7 @@ class Measurer:
 
     def find_accumulator(self, changes: list[str]) -> str | None:
         """Returns the path of a changed object that collects rows, as those of torchmetrics, torcheval or Ignite do."""
-        for path, value in object_graph.walk({"step": self._step.module} if changes else {}):
+        for path, value in object_graph.walk({ROOT: self._step.module} if changes else {}):
             collects = all(callable(getattr(type(value), method, None)) for method in ("update", "compute"))
             if collects and any(change.startswith(f"{path}.") for change in changes):
                 return path
