@@ -302,11 +302,9 @@ public sealed class BadNightTests(ITestOutputHelper output)
     [InlineData("> >(true) 2>&1")]
     public async Task A_run_ends_well_if_neither_its_output_nor_its_log_can_be_written(string redirection)
     {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess, "a copy of /dev/full needs root");
         await using var scenario = new Scenario();
-        var logs = Directory.CreateDirectory(new ResultsLayout(scenario.Results).ServerLogs);
-        var copy = scenario.Start("cp", "/bin/cp", ["-a", "/dev/full", Path.Combine(logs.FullName, "silo-0.log")]);
-        Assert.Equal(0, await copy.WaitForExit());
+        using var logs = SmallDisk.Mount(new ResultsLayout(scenario.Results).ServerLogs, megabytes: 1);
+        logs.Fill();
         scenario.Write("sweep.yaml", Specs.Tiny(steps: 4, workers: 1));
         Assert.Equal(
             0,
