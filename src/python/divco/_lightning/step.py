@@ -73,6 +73,7 @@ class LightningStep(nn.Module):
         self._length = length
         self._data = data or Data(None)
         self._has_data = False
+        self._reads_stream = False
         self._logger = self.trainer.logger
         self._fixed_data = FixedData()
         self._common_batches: list[int] = []
@@ -211,10 +212,6 @@ class LightningStep(nn.Module):
         return self.validated if self.is_in_trial else None
 
     @property
-    def _reads_stream(self) -> bool:
-        return isinstance(self.trainer.train_dataloader.dataset, IterableDataset)
-
-    @property
     def _validation_loop(self) -> Any:
         return self.trainer.fit_loop.epoch_loop.val_loop
 
@@ -285,6 +282,7 @@ class LightningStep(nn.Module):
         loader = streams.to_loader(trainer._data_connector._prepare_dataloader(given, shuffle=True, mode=stage))
         refusals.check_training_loader(loader, trainer)
         fit_loop._combined_loader = self._lightning.utilities.CombinedLoader(loader, "max_size_cycle")
+        self._reads_stream = isinstance(loader.dataset, IterableDataset)
         if self._reads_stream:
             fit_loop.max_batches = streams.count_batches(loader)
             self._set_max_steps(min(fit_loop.max_batches, (self._length.steps or 0) + 1))
