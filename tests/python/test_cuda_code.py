@@ -85,7 +85,7 @@ if __name__ == "__main__":
     assert best.load(device="cuda:4").alphas.device.index == 4
     assert list_contexts() == {1, 2, 3, 4}, list_contexts()
     assert torch.cuda.initial_seed() == 7 and torch.backends.cudnn.allow_tf32 and torch.ones(1).is_cuda
-    assert best.load().sample({"image": torch.ones(1, 3, 8, 8)})["image"].is_cuda
+    assert best.load().sample(torch.ones(1, 3, 8, 8))["image"].is_cuda
 """
 
 
