@@ -291,7 +291,8 @@ class TestOnServer:
 
         for number, name in enumerate(["cats", "dogs", "owls"] * 4):
             draw(f"here/photos/{name}/{number}.png", 20 * number)
-        call = {"server": server, "module": None, "model": {"width": 2}, "negatives": 2, "steps": 2}
+        built_in = {"module": None, "task": "class_conditional", "model": {"width": 2}, "negatives": 2}
+        call = {"server": server, "steps": 2, **built_in}
         first, _ = run("here/photos", **call)
         weights = first.best.weights_sha256
         shutil.move("here", "there")
