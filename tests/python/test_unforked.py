@@ -264,7 +264,7 @@ class TestTheProgram:
         assert stops == [2]
 
     def test_with_a_loader_it_is_named_while_it_hangs(self):
-        settings = {"step": f"{__file__}:Decoding", "steps": 7, "resources": {"dataloader_workers": 1}}
+        settings = {"module": f"{__file__}:Decoding", "steps": 7, "resources": {"dataloader_workers": 1}}
         script = f"import divco; divco.run(**{settings!r}, devices='cpu:1')"
         with subprocess.Popen([sys.executable, "-c", script], stderr=subprocess.PIPE, text=True) as process:
             warning = next((line for line in process.stderr if "has waited" in line), "")
