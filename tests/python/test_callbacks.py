@@ -155,7 +155,8 @@ class Recorder:
         assert {0, 10, 20} <= {report.step for report in own if report.picture and "error" in report.metrics}
         assert len({report.run_id for report in own}) == 1
         assert own[0].parameters == trial.parameters
-        assert own[0].settings.items() >= {"arguments.lr": trial.parameters["lr"], "batch_size": 4}.items()
+        searched = {f"arguments.{name}": value for name, value in trial.parameters.items()}
+        assert own[0].settings.items() >= (searched | {"batch_size": 4}).items()
 
         history = pathlib.Path("results", trial.id.replace("/", "/trials/"), "metrics.jsonl")
         for line in map(json.loads, history.read_text().splitlines()):
