@@ -172,8 +172,8 @@ def train(gpus, width=WIDTH, steps=2, module=Large, resources=None, **settings):
 
 
 def train_shards(gpus, shards, module=LargeIteration):
-    """Trains an iteration with Adam."""
-    return train(gpus, module=module, batch_size=2 * shards, shards={"data": shards}, optimizer={})
+    """Trains an iteration with Adam. The first steps are audits, whose gradients don't travel during the pass."""
+    return train(gpus, steps=6, module=module, batch_size=2 * shards, shards={"data": shards}, optimizer={})
 
 
 def find_peak(samples):
