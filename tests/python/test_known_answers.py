@@ -119,7 +119,7 @@ class TestTrueDistribution:
         settings = SHORT | {"task": "paired", "evaluation": None}
         model = {"width": 8, "image_size": 32}
         with contextlib.redirect_stderr(io.StringIO()) as warnings:
-            trained = divco.run("pairs", diversity_loss="none", model=model, **settings | {"steps": 200}).best
+            trained = divco.run("pairs", diversity_loss="none", model=model, **settings | {"steps": 500}).best
         ignoring = divco.run("pairs", module=Formula("ignoring"), model={"image_size": 32}, **settings).best
         print("trained", trained.metrics, "ignoring", ignoring.metrics)
         assert ignoring.metrics["realism_gap"] < trained.metrics["realism_gap"]
