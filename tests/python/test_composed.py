@@ -50,7 +50,9 @@ def assert_laws(whole, create, stop):
     checkpoint = measured.save()
     earlier = measured.measure()
     assert measured.train(stop + 1).measure(checkpoint) == earlier, "later steps change a checkpoint's results"
-    assert measured.train(STEPS).hash() == whole.hash(), "measuring or auditing changes the training"
+    measured.train(STEPS)
+    measured.audit()  # as before a checkpoint with metrics; an audit may change which attributes it holds
+    assert measured.hash() == whole.hash(), "measuring or auditing changes the training"
     if whole.warning:
         return
 
