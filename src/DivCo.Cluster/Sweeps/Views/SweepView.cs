@@ -215,6 +215,10 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
 
         yield return MetricNames.WarnOfCopies(trial.Report.Metrics);
         yield return trial.LastMeasured?.BadRows;
+        foreach (var metric in spec.Goal)
+        {
+            yield return MissingGoal.Warn(metric.Name, trial);
+        }
 
         // Commands print a warning whenever it changes, so those with numbers wait for the trial's end.
         foreach (var metric in trial.Phase.HasEnded() ? spec.Goal : [])
