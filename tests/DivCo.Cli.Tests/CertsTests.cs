@@ -79,6 +79,19 @@ public sealed class CertsTests : IDisposable
         Task<Divco> Run(params string[] words) => Divco.RunAsync(["token", .. words, "--file", file]);
     }
 
+    [Theory]
+    [InlineData("team vision max-devices=8")]
+    [InlineData("user ann team=vision")]
+    public async Task A_new_team_is_named_beside_the_known_ones_because_it_may_be_mistyped(string line)
+    {
+        var file = Path.Combine(_folder, "tokens");
+        File.WriteAllLines(file, [line]);
+        var right = await Divco.RunAsync("token", "bob", "--team", "vision", "--file", file);
+        var wrong = await Divco.RunAsync("token", "eve", "--team", "vison", "--file", file);
+        Assert.DoesNotContain("new team", right.Error, StringComparison.Ordinal);
+        Assert.Mentions(wrong.Error, "vison is a new team", "did you mean vision?");
+    }
+
     [Fact]
     public async Task A_token_is_shown_once_and_its_file_holds_the_hash_alone()
     {

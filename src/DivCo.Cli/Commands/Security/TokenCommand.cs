@@ -19,13 +19,14 @@ internal static class TokenCommand
         var name = arguments.GetValue(Arguments.TokenName);
         var file = arguments.GetRequiredValue(Arguments.TokenFile);
         var lines = new TokenLines(File.Exists(file) ? await File.ReadAllLinesAsync(file, cancel) : []);
+        var newTeam = DescribeNewTeam(arguments.GetValue(Arguments.TokenTeam), lines.ListTeams());
 
         // A limit alone creates no token, because its user may have been revoked.
         var hasLimit = ReadChanges(arguments, Arguments.MaxPriority, Arguments.MaxDevices) is not [];
         if (name is null || lines.HasToken(name) || (hasLimit && !DescribesToken(arguments)))
         {
             var limits = name is null ? LimitTeam(arguments, lines) : LimitUser(arguments, lines, name);
-            await SaveAsync(file, lines);
+            await SaveChangesAsync();
             if (name is not null && !lines.HasToken(name))
             {
                 terminal.WriteNotice($"{name} has no token in {file}; to create one, run: divco token {name}");
@@ -49,7 +50,7 @@ internal static class TokenCommand
             lines.SetLimits(TokenFile.User, name, changes);
         }
 
-        await SaveAsync(file, lines);
+        await SaveChangesAsync();
         var word = role.ToString().ToLowerInvariant();
         terminal.WriteNotice(
             $"added {name} as {word} to {file}; this is the only time that the token is shown; to use it: export DIVCO_TOKEN=..."
@@ -65,7 +66,22 @@ internal static class TokenCommand
             },
             token
         );
+
+        async Task SaveChangesAsync()
+        {
+            await SaveAsync(file, lines);
+            if (newTeam is not null)
+            {
+                terminal.WriteNotice(newTeam);
+            }
+        }
     }
+
+    /// <summary>Returns a notice if a team is new beside others. Its name may be mistyped, and then its members would escape their limits.</summary>
+    private static string? DescribeNewTeam(string? team, List<string> known) =>
+        team is null or TokenLines.None || known.Count == 0 || known.Contains(team)
+            ? null
+            : $"{team} is a new team; so far, the file had {CountText.List(known)}{NearestKey.Suggest(team, known)}";
 
     private static string LimitUser(ParseResult arguments, TokenLines lines, string name)
     {

@@ -27,6 +27,20 @@ internal sealed class TokenLines
     public bool HasToken(string user) =>
         _lines.Select(TokenFile.Split).Any(words => words.FirstOrDefault() == user && !TokenFile.HasLimits(words));
 
+    /// <summary>Lists the teams that have limits or members, in alphabetical order.</summary>
+    public List<string> ListTeams()
+    {
+        const string Membership = $"{TokenFile.Team}=";
+        var limits = _lines.Select(TokenFile.Split).Where(TokenFile.HasLimits).ToList();
+        var limited = limits.Where(words => words[0] == TokenFile.Team).Select(words => words[1]);
+        var joined =
+            from words in limits
+            from word in words
+            where word.StartsWith(Membership, StringComparison.Ordinal)
+            select word[Membership.Length..];
+        return [.. limited.Union(joined).Order(StringComparer.Ordinal)];
+    }
+
     public void Add(string line) => _lines.Add(line);
 
     /// <summary>Changes the line of a user or a team, and returns it. A line without limits stays, so that servers lift the earlier ones.</summary>
