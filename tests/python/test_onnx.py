@@ -76,7 +76,7 @@ class TestNetworks:
     def test_sizes_that_a_network_reads_stay_free(self):
         generator = Translator()
         session = self.export(generator, torch.randn(2, 1, 8, 8), torch.randn(2, 3))
-        assert session.get_inputs()[0].shape == ["rows", 1, "height", "width"]
+        assert session.get_inputs()[0].shape == ["batch", 1, "height", "width"]
         self.check(session, generator, image=torch.randn(3, 1, 5, 7), latents=torch.randn(3, 3))
 
     def test_sound_of_any_length_with_two_results(self):

@@ -249,9 +249,9 @@ def _convert_rows(
     has_free_sizes = _takes_larger_inputs(network, examples)
     shapes = _name_size_axes(inputs) if has_free_sizes else [{} for _ in inputs]
     if has_free_rows:
-        shapes = [axes | {0: "rows"} for axes in shapes]
+        shapes = [axes | {0: "batch"} for axes in shapes]
     with warnings.catch_warnings():
-        warnings.filterwarnings("ignore", ".*The axis name")  # inputs share the axis "rows" on purpose
+        warnings.filterwarnings("ignore", ".*The axis name")  # inputs share the axis "batch" on purpose
         program = torch.onnx.export(
             _Call(network, lambda generate, *given: generate(*given)),
             _create_batch(examples, 2 if has_free_rows else 1, _LARGER if has_free_sizes else None),

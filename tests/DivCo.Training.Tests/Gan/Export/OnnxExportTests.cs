@@ -31,7 +31,7 @@ public sealed class OnnxExportTests : IDisposable
 
         def size_for(file, height, width):
             session = onnxruntime.InferenceSession(file)
-            shape = lambda axes: [{"rows": 1, "height": height, "width": width}.get(axis, axis) for axis in axes]
+            shape = lambda axes: [{"batch": 1, "height": height, "width": width}.get(axis, axis) for axis in axes]
             return session.run(None, {each.name: numpy.ones(shape(each.shape), "float32") for each in session.get_inputs()})[0].shape[2:]
         """;
 
