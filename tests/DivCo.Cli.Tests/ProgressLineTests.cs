@@ -104,6 +104,22 @@ public sealed class ProgressLineTests
     }
 
     [Theory]
+    [InlineData("OSError: stale", 1)]
+    [InlineData("KeyError: 3", 3)]
+    public void The_lines_of_a_retry_only_leave_out_a_cause_that_was_shown(string cause, int count)
+    {
+        Take();
+        First.Incidents.Add("a/cpu0: OSError: stale");
+        First.IncidentCount++;
+        First.Waiting = $"retries after 2 s: {cause}";
+        First.HasProblem = true;
+        First.Warning = $"got another try: {cause}";
+        var lines = Take();
+        Assert.Mentions(string.Join('\n', lines), "OSError: stale", "retries after 2 s", "got another try");
+        Assert.Equal(count, lines.Count(line => line.Contains("Error", StringComparison.Ordinal)));
+    }
+
+    [Theory]
     [InlineData(State.Queued)]
     [InlineData(State.Running)]
     public void A_wait_is_explained_when_it_becomes_long_and_a_problem_at_once(State state)

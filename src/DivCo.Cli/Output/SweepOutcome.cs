@@ -15,7 +15,9 @@ internal static class SweepOutcome
     {
         if (!terminal.Json || terminal.MessageFormat == OutputFormat.Json)
         {
-            ListMessages(sweep, commands).ForEach(message => terminal.WriteInfo(message.Text, message.Kind));
+            // A caller that reads JSON reports a failed sweep itself, as Python does with an exception.
+            var hasEnd = !terminal.Json || sweep.Status.State != State.Failed;
+            ListMessages(sweep, commands, hasEnd).ForEach(message => terminal.WriteInfo(message.Text, message.Kind));
         }
 
         if (terminal.Json)
@@ -25,10 +27,10 @@ internal static class SweepOutcome
     }
 
     /// <summary>Returns the paragraphs. A caller that hides the progress still shows the notices, and has seen the trials' problems before.</summary>
-    private static List<Message> ListMessages(Sweep sweep, NextCommands commands)
+    private static List<Message> ListMessages(Sweep sweep, NextCommands commands, bool hasEnd)
     {
         List<Message> messages = [];
-        Add(MessageKind.Progress, ["", DescribeEnd(sweep), .. ListProblems(sweep)]);
+        Add(MessageKind.Progress, hasEnd ? ["", DescribeEnd(sweep), .. ListProblems(sweep)] : []);
         Add(MessageKind.Notice, SweepTables.ListDoubts(sweep));
         Add(MessageKind.Progress, ListBestSettings(sweep));
         Add(MessageKind.Progress, ["", .. ListNextSteps(sweep, commands)]);
@@ -73,16 +75,26 @@ internal static class SweepOutcome
 
     private static IEnumerable<string> ListProblems(Trial trial)
     {
-        // The reason of a failed trial includes the unusual ones.
-        IEnumerable<string> reasons = trial.State == State.Failed ? [$"failed: {trial.Reason}"] : trial.UnusualReasons;
-        return trial.Warning == "" ? reasons : reasons.Append(trial.Warning);
+        if (trial.State != State.Failed)
+        {
+            return trial.UnusualReasons.Append(trial.Warning).Where(problem => problem != "");
+        }
+
+        // The reason of a failed trial includes the unusual ones. It comes last, because it may end with a traceback.
+        string[] problems =
+        [
+            Display.LeaveOutCause(trial.Warning, States.Headline(trial.Reason)),
+            $"failed: {trial.Reason}",
+        ];
+        return problems.Where(problem => problem != "");
     }
 
     /// <summary>Returns a small table with the goal's values. Empty if no trial has one.</summary>
     private static List<string> ListBestSettings(Sweep sweep)
     {
-        var means = sweep.Status.Means.Take(MostSettings).ToList();
-        var best = sweep.Status.Trials.Where(trial => trial.HasRank).OrderBy(SweepTables.SortKey).Take(MostSettings);
+        var means = SelectShown(sweep.Status.Means, mean => mean.IsBaseline);
+        var ranked = sweep.Status.Trials.Where(trial => trial.HasRank).OrderBy(SweepTables.SortKey);
+        var best = SelectShown([.. ranked], IsBaseline);
         List<(string Value, string Settings)> rows =
         [
             .. means.Count > 0 ? means.Select(DescribeMean) : best.Select(trial => DescribeTrial(trial, sweep)),
@@ -107,6 +119,16 @@ internal static class SweepOutcome
         ];
     }
 
+    /// <summary>Returns the best few, and the best baseline at any rank, because the winner has to beat it.</summary>
+    private static List<T> SelectShown<T>(IReadOnlyList<T> ranked, Func<T, bool> isBaseline)
+        where T : class
+    {
+        var baseline = ranked.FirstOrDefault(isBaseline);
+        return [.. ranked.Where((one, index) => index < MostSettings || one == baseline)];
+    }
+
+    private static bool IsBaseline(Trial trial) => Baseline.Matches(new() { Fields = { trial.Parameters } });
+
     private static (string Value, string Settings) DescribeMean(SeedMean mean) =>
         (SeedMeans.Format(mean), Display.FormatParameters(mean.Parameters) + (mean.IsBaseline ? " (baseline)" : ""));
 
@@ -121,7 +143,7 @@ internal static class SweepOutcome
 
         if (sweep.Status.Trials.Count > 1)
         {
-            notes.Insert(0, trial.Id);
+            notes.InsertRange(0, IsBaseline(trial) ? [trial.Id, "baseline"] : [trial.Id]);
         }
 
         var suffix = notes.Count > 0 ? $" ({string.Join(", ", notes)})" : "";

@@ -19,6 +19,7 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
 
     private uint _startEpoch;
     private int _shownStep;
+    private string _shownIncident = "";
     private bool _hasShownParameters;
 
     /// <summary>Returns the lines that are due. Unusual events are warnings, so notebooks show them too.</summary>
@@ -31,7 +32,7 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
         }
 
         List<Message> lines = [];
-        Add(MessageKind.Notice, ListIncidents(trial));
+        Add(MessageKind.Notice, TakeIncidents(trial));
         Add(MessageKind.Notice, TakeWait(trial, explainsQueue));
         Add(MessageKind.Progress, TakeStart(trial));
         Add(MessageKind.Notice, ListWarnings(trial));
@@ -54,12 +55,14 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
     /// <summary>Returns false for a trial that had ended before the command began.</summary>
     private bool IsFollowed(Trial trial) => IsLive(trial) || IsLive(_previous);
 
-    /// <summary>Lists the new incidents. Those from before the command began would look like new ones.</summary>
-    private IEnumerable<string> ListIncidents(Trial trial)
+    /// <summary>Returns the new incidents. Those from before the command began would look like new ones.</summary>
+    private IEnumerable<string> TakeIncidents(Trial trial)
     {
         var known = trial.Runs == _previous.Runs ? _previous.IncidentCount : 0;
         var added = _previous.Id == "" ? 0 : trial.IncidentCount - known;
-        return trial.Incidents.TakeLast(added).Distinct().Select(incident => $"warning: {incident}");
+        var incidents = trial.Incidents.TakeLast(added).Distinct().ToList();
+        _shownIncident = incidents.LastOrDefault(_shownIncident);
+        return incidents.Select(incident => $"warning: {incident}");
     }
 
     /// <summary>Returns the reason for a wait: at once if it's a problem, and otherwise when the wait has become long.</summary>
@@ -88,8 +91,11 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
             { State: State.Running } => $"its workers are still starting; 'divco why {trial.Id}' has the details",
             _ => trial.Reason,
         };
-        return _wait.TryTake(reason) ? TakeState(trial, trial.State, reason) : null;
+        return _wait.TryTake(reason) ? TakeState(trial, trial.State, LeaveOutShownCause(reason)) : null;
     }
+
+    /// <summary>Shortens a text such as "retries after 2 s: OSError" if the line of the last incident has ended with that cause.</summary>
+    private string LeaveOutShownCause(string text) => Display.LeaveOutCause(text, shown: _shownIncident);
 
     /// <summary>Returns the start of a run, or of the first quorum after an incident.</summary>
     private string? TakeStart(Trial trial)
@@ -115,9 +121,8 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
         if (trial.Warning != "" && trial.Warning != _previous.Warning)
         {
             var shown = $"{_previous.Warning}; ";
-            yield return trial.Warning.StartsWith(shown, StringComparison.Ordinal)
-                ? trial.Warning[shown.Length..]
-                : trial.Warning;
+            var isLonger = trial.Warning.StartsWith(shown, StringComparison.Ordinal);
+            yield return LeaveOutShownCause(isLonger ? trial.Warning[shown.Length..] : trial.Warning);
         }
 
         if (trial.DevicesReason != "" && trial.DevicesReason != _previous.DevicesReason)

@@ -133,7 +133,7 @@ internal static class RetryLimit
         last.MemoryAdvice is { } advice
             ? $"ran out of memory on {CountText.Format(last.Workers, "device")} ({last.Cause}); {advice}; "
                 + $"if other programs took the memory, run 'divco resume {lease.TrialId}'"
-            : $"failed {MaxTries} times without progress in between: {last.Cause}";
+            : $"tried {MaxTries} times without progress: {last.Cause}";
 
     /// <summary>
     /// Gives a trial that has run out of memory one more try on twice as many GPUs, because each then holds fewer shards. Null if it can't grow.

@@ -51,6 +51,49 @@ public sealed class SweepOutcomeTests
         Assert.Mentions(Write(), "s/9: is inexact", "s/0", "NaN", "line 7", "s/1: collapsed", "more", "s/4", "s/6");
     }
 
+    [Fact]
+    public void The_best_baseline_is_shown_at_any_rank()
+    {
+        foreach (var (index, trial) in _sweep.Status.Trials.Index())
+        {
+            trial.Parameters["lambda_contra"] = Value.ForNumber(index < 2 ? 0 : 1);
+            var mean = new SeedMean { Parameters = { trial.Parameters }, IsBaseline = index < 2 };
+            _sweep.Status.Means.Insert(0, mean);
+        }
+
+        var withMeans = Write();
+        _sweep.Status.Means.Clear();
+        foreach (var text in new[] { withMeans, Write() })
+        {
+            Assert.Mentions(text, "tau=7", "lambda_contra=0 tau=1", "baseline");
+            Assert.DoesNotContain("tau=0", text, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public void Python_gets_no_traceback_that_its_exception_will_have()
+    {
+        _sweep.Status.Trials[0].State = State.Failed;
+        _sweep.Status.Trials[0].Reason = "NaN\nin line 7";
+        Assert.Contains("line 7", WriteForPython(), StringComparison.Ordinal);
+
+        _sweep.Status.State = State.Failed;
+        Assert.DoesNotContain("line 7", WriteForPython(), StringComparison.Ordinal);
+    }
+
+    private string WriteForPython()
+    {
+        using var messages = new StringWriter();
+        var terminal = new Terminal(TextWriter.Null, messages, live: false)
+        {
+            IsBrief = true,
+            Format = OutputFormat.Json,
+            MessageFormat = OutputFormat.Json,
+        };
+        terminal.WriteSweep(_sweep, new());
+        return $"{messages}";
+    }
+
     private string Write()
     {
         using var output = new StringWriter();
