@@ -83,6 +83,22 @@ class ScaledLinear(nn.Module):
         return F.linear(x, self.weight * self.scale)
 
 
+class MovingLinear(nn.Module):
+    """Like `ScaledLinear`, but its first call leaves None on the weight, which a checkpoint could hold."""
+
+    def __init__(self):
+        super().__init__()
+        self.weight = Codes(torch.ones(WIDTH, WIDTH, dtype=torch.int8), requires_grad=False)
+        self.weight.scale = 0.01
+        self.scale = 1.0
+
+    def forward(self, x):
+        if self.weight.scale is not None:
+            self.scale = self.weight.scale
+            self.weight.scale = None
+        return F.linear(x, self.weight * self.scale)
+
+
 class QuantizedMomentum(torch.optim.Optimizer):
     def __init__(self, weights, lr):
         super().__init__(weights, {"lr": torch.tensor(lr)})

@@ -11,7 +11,7 @@ from assertions import assert_mentions
 from divco._child.training.exchange import gradient_sums
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
-from quantized_steps import Merging, ScaledLinear, WithIteration, WithUpdate
+from quantized_steps import Merging, MovingLinear, ScaledLinear, WithIteration, WithUpdate
 from stand_in import Trial, send
 from test_start_from import start
 from torch.utils.data import default_collate
@@ -94,6 +94,17 @@ class TestQuantized:
         first = Trial(Merging, is_exact=is_exact).train(4, audits=[2, 3] if is_exact else [])
         second = Trial(Merging, is_exact=is_exact).load(4, first.save()).train(5)
         assert checksum(second.worker.step.module) == checksum(run_loop(Merging, 5, 2))
+
+    def test_a_layer_may_set_itself_up_in_a_first_step_that_has_no_audit(self):
+        def create():
+            step = WithUpdate()
+            step.G.base = MovingLinear()
+            return step
+
+        first = Trial(create, shards=2).train(2, audits=[0])
+        second = Trial(create, shards=2).load(2, first.save()).train(3)
+        third = Trial(create, shards=2).load(3, second.save()).train(5, audits=[4])
+        assert checksum(third.worker.step.module) == checksum(run_loop(create, 5, 2))
 
     def test_a_rehearsal_restores_the_attributes_of_a_weight_s_subclass(self):
         def create():

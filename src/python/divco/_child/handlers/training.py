@@ -147,7 +147,7 @@ class Trainer(messages.TrainingRole):
             return {"unreached": [], "losses": [] if shares else None, "data_seconds": seconds, "changed_bytes": 0}
 
         self.training.free_slots(kept=count_slots(nodes))
-        with self._carried.changes.watching_update():
+        with self._carried.changes.watching_real_update(update):
             computed = self.training.compute(step, update, nodes, lambda shard: self.batches.read(batches[str(shard)]))
         self._latest = LatestUpdate(step, update, batches, computed)
         self._device.check()

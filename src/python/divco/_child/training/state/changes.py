@@ -44,6 +44,7 @@ class Changes:
         list_saved: Callable[[], Mapping[str, Tensor]],
     ):
         self.written: set[str] = set()
+        self._examined: set[str] = set()
         self._step = step
         self._seeded = seeded
         self._list_saved = list_saved
@@ -106,6 +107,16 @@ class Changes:
     def watching_update(self) -> contextlib.AbstractContextManager[None]:
         """Adds to `written` what a real update changes, if other code might have done so too."""
         return self._watch.noting(self.written) if self._watch else contextlib.nullcontext()
+
+    def watching_real_update(self, name: str) -> contextlib.AbstractContextManager[None]:
+        """Examines this child's first call of an update, and watches the others.
+
+        Layers set themselves up in their first call, as those of bitsandbytes do. If `written` had only some of those
+        writes, checkpoints would hold the others, and a new child would get half of the setup.
+        """
+        is_first = name not in self._examined
+        self._examined.add(name)
+        return self.examining_update() if is_first else self.watching_update()
 
     @contextlib.contextmanager
     def examining_update(self) -> Iterator[None]:
