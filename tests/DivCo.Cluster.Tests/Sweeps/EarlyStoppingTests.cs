@@ -33,6 +33,25 @@ public sealed class EarlyStoppingTests
         Assert.InRange(state.Trials.Sum(trial => trial.Step), 27 * 20, 27 * (20 * checkpoints) + (12 * 100));
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(4)]
+    [InlineData(8)]
+    public void The_leader_finishes_if_there_are_too_few_trials_for_the_last_rung(int trials)
+    {
+        var spec = Specs.Random(maxTrials: trials, maxConcurrent: 2);
+        spec.EarlyTerminate = new EarlyTerminate
+        {
+            Type = "asha",
+            MinSteps = 20,
+            Eta = 3,
+        };
+        var state = PaperSweep.RunOn(2, spec, Lambda, 1);
+        var finished = Assert.Single(state.Trials, trial => trial.Phase == TrialPhase.Succeeded);
+        Assert.Equal(state.Trials.MinBy(trial => Lambda(trial, 0))!.Index, finished.Index);
+    }
+
     [Fact]
     public void Patience_alone_halts_no_trial_and_one_that_it_has_ended_is_ranked_by_its_value()
     {
