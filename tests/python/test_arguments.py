@@ -157,6 +157,14 @@ def test_arguments_reach_the_workers_and_come_back_in_the_results():
     assert list(again["metrics.loss_seen"]) == list(table["metrics.loss_seen"])
 
 
+@pytest.mark.slow
+def test_another_error_does_not_make_an_argument_look_like_an_unknown_field():
+    pathlib.Path("tiny.py").write_text("def main(lr=0.1): ...")
+    with pytest.raises(divco.InputError) as raised:
+        divco.run(module="tiny.py:main", parameters={"lr": [1, 2]}, steps=9, limits={"max_trials": -1})
+    assert [error.field for error in raised.value.errors] == ["limits.max_trials"]
+
+
 def test_a_searched_argument_keeps_its_prefix_only_if_its_name_could_mean_a_setting():
     paths = ["arguments.lr", "arguments.seed", "arguments.threads", "threads"]
     parameters = read_parameters({"parameters": dict.fromkeys(paths, 1)})

@@ -30,7 +30,7 @@ internal static class CodePacker
         "import sys; sys.path[:] = sys.argv.pop(), *filter(None, sys.path); from divco._bundle import packing; packing.main()";
 
     /// <summary>Returns a copy of the draft that names its steps by their hashes, or that has the errors of the packing.</summary>
-    /// <param name="file">The resolved draft. If it has other errors, nothing is packed.</param>
+    /// <param name="file">The resolved draft. If it has errors, nothing is packed, unless the step could show that one is false.</param>
     /// <remarks>Its arguments count as the user's own, so a file must come from <see cref="SweepTrust.ReadFile"/>.</remarks>
     public static async Task<SweepDraft> PackAsync(
         SweepDraft draft,
@@ -42,7 +42,7 @@ internal static class CodePacker
         // The step may still provide a metric's goal or an argument, and its path may have parts that a server would refuse.
         var hasStep = draft.IsGiven(PythonStepFields.Path);
         var lasting = file.Errors.Where(error => !IsAboutGoal(error.Field) && !UploadFields.Contains(error.Field));
-        if (lasting.Any(error => !hasStep || !BareNames.MayExplain(error)))
+        if (lasting.Any() && !(hasStep && lasting.Any(BareNames.MayExplain)))
         {
             return draft;
         }
