@@ -103,6 +103,16 @@ public sealed class ProgressLineTests
         }
     }
 
+    [Fact]
+    public void A_failure_is_shown_even_if_the_progress_is_hidden()
+    {
+        Take();
+        First.State = State.Failed;
+        First.Reason = "KeyError";
+        var line = Assert.Single(_lines.Take(_sweep));
+        Assert.Equal(new(MessageKind.Notice, "photos/0 failed: KeyError"), line);
+    }
+
     [Theory]
     [InlineData("OSError: stale", 1)]
     [InlineData("KeyError: 3", 3)]

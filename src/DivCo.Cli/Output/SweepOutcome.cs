@@ -26,11 +26,15 @@ internal static class SweepOutcome
         }
     }
 
-    /// <summary>Returns the paragraphs. A caller that hides the progress still shows the notices, and has seen the trials' problems before.</summary>
+    /// <summary>Returns the paragraphs. A caller that hides the progress still shows the notices. It has seen the trials' warnings before, but no traceback.</summary>
     private static List<Message> ListMessages(Sweep sweep, NextCommands commands, bool hasEnd)
     {
         List<Message> messages = [];
-        Add(MessageKind.Progress, hasEnd ? ["", DescribeEnd(sweep), .. ListProblems(sweep)] : []);
+        var hasFailures = sweep.Status.Trials.Any(trial => trial.State == State.Failed);
+        Add(
+            hasFailures ? MessageKind.Notice : MessageKind.Progress,
+            hasEnd ? ["", DescribeEnd(sweep), .. ListProblems(sweep)] : []
+        );
         Add(MessageKind.Notice, SweepTables.ListDoubts(sweep));
         Add(MessageKind.Progress, ListBestSettings(sweep));
         Add(MessageKind.Progress, ["", .. ListNextSteps(sweep, commands)]);
@@ -160,6 +164,11 @@ internal static class SweepOutcome
         }
 
         yield return $"Details:  {commands.Format($"get {sweep.Id}")}";
+        if (sweep.Status.Trials.FirstOrDefault(HasHadFailure) is { } troubled)
+        {
+            yield return $"Errors:   {commands.Format($"logs {troubled.Id}")}";
+        }
+
         if (SeedMeans.CanConfirm(sweep))
         {
             yield return $"Test it:  {commands.Confirm(sweep)}";
@@ -170,6 +179,9 @@ internal static class SweepOutcome
             yield return $"Next:     {commands.Use(sweep)}";
         }
     }
+
+    /// <summary>Returns true if a trial's log may have a traceback that no line has shown. A preemption is an incident too, but leaves no warning.</summary>
+    private static bool HasHadFailure(Trial trial) => trial is { IncidentCount: > 0, Warning: not "" };
 
     /// <summary>Returns false if a picture isn't on this machine, or only has examples of the data, because the module can't sample.</summary>
     private static bool ShowsSamples(string picture)

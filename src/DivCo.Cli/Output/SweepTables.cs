@@ -295,10 +295,22 @@ internal static class SweepTables
     /// <summary>Returns the reasons why the best trial may not be what the user wants.</summary>
     public static List<string> ListDoubts(Sweep sweep) =>
         [
-            .. new[] { sweep.Status.Verdict, ExplainEarlyValue(sweep), VarietyAdvice.Find(sweep) }
+            .. new[]
+            {
+                ExplainNoWinner(sweep),
+                sweep.Status.Verdict,
+                ExplainEarlyValue(sweep),
+                VarietyAdvice.Find(sweep),
+            }
                 .OfType<string>()
                 .Where(doubt => doubt != ""),
         ];
+
+    /// <summary>Returns null unless a sweep has succeeded without any value of its goal.</summary>
+    private static string? ExplainNoWinner(Sweep sweep) =>
+        sweep.Status is { State: State.Succeeded, Best: "" } && !sweep.Status.Trials.Any(trial => trial.HasValue)
+            ? $"No trial has a finite value of {ComparedMetric(sweep)} at its end, so there is no best one."
+            : null;
 
     /// <summary>Returns null unless an unfinished trial has a better value than the best one, but fewer steps.</summary>
     private static string? ExplainEarlyValue(Sweep sweep)

@@ -40,9 +40,9 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
             MessageKind.Progress,
             DescribeSetback(trial),
             TakeProgress(trial, spec),
-            isBrief ? null : DescribeCheckpoint(trial, spec),
-            TakeEnd(trial, spec)
+            isBrief ? null : DescribeCheckpoint(trial, spec)
         );
+        Add(trial.State == State.Failed ? MessageKind.Notice : MessageKind.Progress, TakeEnd(trial, spec));
         _previous = trial;
         return lines;
 

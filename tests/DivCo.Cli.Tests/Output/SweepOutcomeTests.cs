@@ -71,14 +71,24 @@ public sealed class SweepOutcomeTests
     }
 
     [Fact]
-    public void Python_gets_no_traceback_that_its_exception_will_have()
+    public void Python_gets_a_traceback_even_without_progress_unless_its_exception_will_have_it()
     {
         _sweep.Status.Trials[0].State = State.Failed;
         _sweep.Status.Trials[0].Reason = "NaN\nin line 7";
-        Assert.Contains("line 7", WriteForPython(), StringComparison.Ordinal);
+        Assert.Mentions(WriteForPython().Split('\n')[0], "notice", "line 7");
 
         _sweep.Status.State = State.Failed;
         Assert.DoesNotContain("line 7", WriteForPython(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_sweep_whose_validation_kept_failing_says_that_it_has_no_winner_and_where_the_error_is()
+    {
+        Assert.DoesNotContain("logs", Write(), StringComparison.Ordinal);
+        _sweep.Status.Best = "";
+        _sweep.Status.Trials[3].IncidentCount = 3;
+        _sweep.Status.Trials[3].Warning = "goes on without the metrics";
+        Assert.Mentions(Write(), "no best one", "logs s/3 --results there");
     }
 
     private string WriteForPython()

@@ -34,7 +34,7 @@ internal static class MissingGoal
                 .OrderBy(MetricNames.IsLoss)
                 .ThenBy(name => name, StringComparer.Ordinal),
         ];
-        var choice = names.Count == 0 ? "it reports nothing" : $"it reports {CountText.List(names, MostNames)}";
-        return $"can't be ranked by the goal {goal}, because it doesn't report that; {choice}{NearestKey.Suggest(goal, names)}";
+        var choice = names.Count == 0 ? "or any other metric" : $"only {CountText.List(names, MostNames)}";
+        return $"hasn't reported the goal {goal} so far, {choice}{NearestKey.Suggest(goal, names)}";
     }
 }
