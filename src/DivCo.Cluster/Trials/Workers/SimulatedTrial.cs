@@ -41,15 +41,17 @@ internal sealed class SimulatedTrial(
     private int _step;
     private bool _isCheckpoint;
 
+    /// <summary>The checkpoint that this run starts from, if a kill came before its metrics. Null otherwise.</summary>
+    private WrittenCheckpoint? _unmeasured;
+
     public override long Updates => (long)_step * _updatesPerStep;
 
     protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
     {
-        if (source.Checkpoint is { } checkpoint)
-        {
-            _checkpoints.Verify(checkpoint.Name, Ticket.TrialHash);
-        }
-
+        var found = source.Checkpoint is { } checkpoint
+            ? _checkpoints.FindIntact(checkpoint.Name, Ticket.TrialHash)
+            : null;
+        _unmeasured = found is { HasSampleMetrics: false } ? found : null;
         _step = (int)(source.Commit.Updates / _updatesPerStep);
         _isCheckpoint = source.Checkpoint is not null;
         Held = source.Commit with { Sha256 = ComputeSha256() };
@@ -76,6 +78,12 @@ internal sealed class SimulatedTrial(
             );
         }
 
+        if (isFirst && _unmeasured is { } unmeasured)
+        {
+            Measure(unmeasured, reports, abort);
+        }
+
+        _unmeasured = null;
         var (last, earlyEnd) = FindEnd();
         var end = Math.Min(last, Ticket.PauseStep ?? options.StopAfterStep ?? trial.Steps);
         if (isFirst && _step == end && !_isCheckpoint)
@@ -166,8 +174,12 @@ internal sealed class SimulatedTrial(
             TrialFile.Write(Ticket.Trial)
         );
         var written = Output.WriteWithRetry(() => _checkpoints.Write(snapshot, facts), abort);
+        Measure(written, reports, abort);
+    }
 
-        // A sweep only ranks a checkpoint that has been measured.
+    /// <summary>Adds a checkpoint's metrics and reports it. A sweep only ranks a checkpoint that has been measured.</summary>
+    private void Measure(WrittenCheckpoint written, ReportSender reports, CancellationToken abort)
+    {
         var claim = Ticket.GetClaim(options);
         var measured = Output.WriteWithRetry(
             () => CheckpointFolder.AddSampleMetrics(written, written.Metrics, claim: claim),
