@@ -51,7 +51,7 @@ class After:
 
 
 def iteration(method: _Function, /) -> _Function:
-    """Marks a method `(self, batch)` as the body of a training loop. docs/iterations.md is the guide.
+    """Marks a method `(self, batch)` as the body of a training loop. docs/loops.md is the guide.
 
     The method calls `zero_grad()`, `backward()` and `step()` itself. Checkpoints hold the optimizers, schedulers and
     scalers that the module has after its construction. `batch` and the further parameters are those of `update`. The

@@ -52,10 +52,10 @@ def int_log_uniform(min: int, max: int) -> Json:
 
 
 def run(
-    source: AnyPath | Mapping[str, Any] | DataLoader[Any] | Dataset[Any] | Data | None = None,
-    /,
+    module: Callable[..., Module] | Module | str | None = None,
     *,
-    module: Module | Callable[..., Module] | str | None = None,
+    data: AnyPath | DataLoader[Any] | Dataset[Any] | Data | None = None,
+    spec: AnyPath | Mapping[str, Any] | None = None,
     arguments: Any = None,
     trainer: Mapping[str, Any] | None = None,
     metrics: Mapping[str, Module | str] | None = None,
@@ -81,21 +81,19 @@ def run(
     The same call then continues the sweep. After the sweep has finished, it trains anew. See docs/reuse.md.
 
     Args:
-        source: A folder of images, which gets the settings of `divco init`. Without `module`, name its `task`,
+        module: The function `main` of your script, which returns a `divco.Loop`. See docs/loops.md.
+            Or a LightningModule, its class, or a function that returns one. See docs/lightning.md.
+            You may also name it, as in "train.py:main". None trains one of the built-in tasks.
+        data: A folder of images, which gets the settings of `divco init`. Without `module`, name its `task`,
             or its files with patterns in `dataset`.
-            Or a sweep file, or a dictionary with its content.
-            With `module`, also a DataLoader, a Dataset or a `divco.Data`, or nothing if the module has `load_data`.
-        module: The function `main` of your script, which returns a `divco.Loop`. See docs/iterations.md.
-            Or an `nn.Module` with your networks, and with methods that `update` marks. See docs/modules.md.
-            Give an instance, or its class or a function that returns it, or name one of these as "train.py:Model".
-            The workers get an instance with its weights, and construct the others with the trial's seed.
-            For your own generator and discriminator, give one of `divco.recipes`. See docs/networks.md.
-        arguments: For the module's class or function: None, booleans, numbers and strings, also in lists, tuples and
-            dictionaries. Search them in `parameters`, as "NAME" or "NAME.KEY".
+            With `module`, also a DataLoader, a Dataset or a `divco.Data`, unless the loop has its own.
+        spec: A sweep file, or a dictionary with its content.
+        arguments: The keywords of `main`, or of the LightningModule's class: None, booleans, numbers and strings, also
+            in lists, tuples and dictionaries. Search them in `parameters`, as "NAME" or "NAME.KEY".
             If `main` takes one config instead, such as a Namespace, give that. If it parses the command line, give
             `sys.argv[1:]`. `parameters` then names the fields of that config, or the results of argparse.
         trainer: If `module` is a LightningModule, the arguments of its Trainer, such as {"gradient_clip_val": 1.0}.
-            `source` is then a LightningDataModule, or DataLoaders, or nothing. See docs/lightning.md.
+            `data` is then a LightningDataModule, or DataLoaders, or nothing. See docs/lightning.md.
         metrics: Your own metrics by name.
         parameters: The module's arguments to search, such as "lr", and fields of the trial, such as "optimizer.lr".
             Each has a list of values or a range, such as `log_uniform`. To start with a known good value, write
@@ -129,7 +127,7 @@ def run(
     Raises:
         InputError: The settings, the data or the module can't be trained, or a difference needs `resume`.
             This ValueError lists all errors, also in its attribute `errors`.
-        FileNotFoundError: `source` or the program divco doesn't exist.
+        FileNotFoundError: `data`, `spec` or the program divco doesn't exist.
         ConnectionError: The cluster doesn't answer.
         RuntimeError: The sweep has failed, or can't continue.
     """
@@ -137,12 +135,9 @@ def run(
         raise RuntimeError(
             "divco.run was called while divco imported the module's file; put the call below if __name__ == '__main__':"
         )
-    if source is None and module is None:
-        raise TypeError("divco.run needs a source, such as a folder of images, or module= with a method load_data")
+    _check_sources(module, data, spec)
     if trainer is not None and module is None:
         raise TypeError("trainer= only applies to a LightningModule; give one as module=")
-    if isinstance(module, (int, float)):
-        raise TypeError(f"module: expected a torch.nn.Module or its class, found {module!r}")
     if not isinstance(resume, (bool, str, type(None))):
         raise TypeError(f"resume: expected True, False or an id, found {resume!r}; for a checkpoint, use start_from=")
     if server is None and not wait:
@@ -153,8 +148,9 @@ def run(
         raise ValueError("devices= only names devices of this machine; on a cluster, use resources={'workers': N}")
     check_callback(callback)
     results = pathlib.Path(os.path.abspath(os.path.expanduser(results)))
-    has_python_data = not isinstance(source, (str, os.PathLike, Mapping))
-    described = _describe_python_data(module) if has_python_data else source
+    source = data if isinstance(data, (str, os.PathLike)) else spec
+    python_data = None if source is data else data
+    described = _describe_python_data(module) if source is None else source
     if arguments is not None and type(arguments) is not dict:
         module = bind_arguments(module, arguments, parameters or {})
         arguments = None
@@ -164,9 +160,8 @@ def run(
     changes = [*settings.items(), *_drop_none(given).items(), *_describe_goal(goal, directions)]
     changes += [(f"metrics.{key}", pack_metric(key, metric)) for key, metric in (metrics or {}).items()]
     sweep = [_describe_source(described), *to_changes(changes), *to_options(devices=devices, server=server)]
-    data = source if has_python_data else None
     if module is not None:
-        sweep += to_changes([("module", pack_step(module, data, trainer))])
+        sweep += to_changes([("module", pack_step(module, python_data, trainer))])
 
     sweep += to_options(trust_code=trust_code)
     named = resume if isinstance(resume, str) else None
@@ -176,10 +171,37 @@ def run(
         started = follow(
             None, progress, "run", *sweep, *to_options(results=results), switches=switches, callback=callback
         )
-        return Sweep._of_started(results / started, None, devices, progress, data)._keep_callback(callback)
+        return Sweep._of_started(results / started, None, devices, progress, python_data)._keep_callback(callback)
     started = call("submit", *sweep, switches=switches)["id"]
-    submitted = Sweep._of_started(started, server, None, progress, data)._keep_callback(callback)
+    submitted = Sweep._of_started(started, server, None, progress, python_data)._keep_callback(callback)
     return submitted.wait() if wait else submitted
+
+
+def _check_sources(module: object, data: object, spec: object) -> None:
+    """Raises TypeError unless the three arguments of `run` that say what to train fit together."""
+    if module is None and data is None and spec is None:
+        raise TypeError("divco.run needs your function main, a folder of images as data=, or a sweep file as spec=")
+    is_name = isinstance(module, str) and ":" in module
+    if not (module is None or is_name or callable(module)):
+        raise TypeError(
+            f'module: expected your function main, a LightningModule, or a name such as "train.py:main"; '
+            f"found {module!r:.60}. Give images or a DataLoader as data=, and a sweep file as spec="
+        )
+    if data is not None and spec is not None:
+        raise TypeError("data= and spec= exclude each other; name the images in the sweep's field dataset")
+    if isinstance(data, (str, os.PathLike)) and os.path.isfile(os.path.expanduser(data)):
+        raise TypeError(f"data: expected a folder of images, found the file {data}; give a sweep file as spec=")
+    if isinstance(data, Mapping):
+        raise TypeError("data: expected a folder, a DataLoader or a Dataset, found a dictionary; give a sweep as spec=")
+    if not isinstance(spec, (str, os.PathLike, Mapping, type(None))):
+        raise TypeError(f"spec: expected a sweep file or a dictionary with its content, found {spec!r:.60}")
+    if isinstance(spec, (str, os.PathLike)) and os.path.isdir(os.path.expanduser(spec)):
+        raise TypeError(f"spec: expected a sweep file, found the folder {spec}; give a folder of images as data=")
+    if module is None and not isinstance(data, (str, os.PathLike, type(None))):
+        raise TypeError(
+            f"data: the built-in tasks read a folder of images, found {data!r:.60}; "
+            "to train on a DataLoader, also give your function main"
+        )
 
 
 def _read_switches() -> str:

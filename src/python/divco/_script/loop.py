@@ -42,7 +42,7 @@ loaded_loops: weakref.WeakSet[nn.Module] = weakref.WeakSet()
 class Loop(nn.Module):
     """A training loop, made of inner functions of your `main`. Return it there, and give `main` to `divco.run`.
 
-    docs/iterations.md is the guide. Checkpoints hold the variables that the functions use, also through other inner
+    docs/loops.md is the guide. Checkpoints hold the variables that the functions use, also through other inner
     functions, and those that they assign with `nonlocal`. Each is an attribute of the loop, as in `trial.load().ema`.
     If a module has that attribute already, such as `train` or `parameters`, the name ends with an underscore.
 

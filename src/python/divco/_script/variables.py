@@ -28,6 +28,9 @@ _MOST_ITEMS = 10_000
 
 _TABLES = ("_modules", "_parameters")
 
+_OWNER = "self"
+"""The name of the object whose method is one of the loop's functions."""
+
 
 @dataclasses.dataclass
 class Variables:
@@ -57,6 +60,7 @@ def find_variables(functions: Iterable[Callable[..., Any]]) -> Variables:
     inner.update(id(network) for _, network in networks)
     networks += [(name, layer) for name, layer in layers if id(layer) not in inner]
     networks.sort(key=lambda pair: _rank(*pair))
+    networks = _list_children(networks) + networks
 
     held = {id(tensor) for _, network in networks for tensor in (*network.parameters(), *network.buffers())}
     weights = [(name, value) for name, value in reached if _is_weight(value) and id(value) not in held]
@@ -75,7 +79,7 @@ class _Search:
 
     def run(self) -> list[tuple[str, Any]]:
         reached: dict[int, tuple[str, Any]] = {}
-        waiting = collections.deque[tuple[str, Any]](("self", function) for function in self._functions)
+        waiting = collections.deque[tuple[str, Any]]((_OWNER, function) for function in self._functions)
         while waiting:
             name, value = waiting.popleft()
             if type(value) not in objects.ATOMS and id(value) not in reached:
@@ -90,6 +94,8 @@ class _Search:
         if kind is types.FunctionType:
             return [(name, vars(value).get("__wrapped__")), *self._list_used(value)]
         if kind is types.MethodType:
+            if name == _OWNER:
+                self.cells.setdefault(id(value.__self__), (name, types.CellType(value.__self__)))
             return [(name, value.__self__), (name, value.__func__)]
         if kind is functools.partial:
             return [(name, value.func), *_name_arguments(name, value), *value.keywords.items()]
@@ -137,7 +143,13 @@ def _join(name: str, key: object) -> str:
     if key in _TABLES:
         return name
     word = re.sub(r"\W", "_", str(key))
-    return word if name == "self" and word.isidentifier() else f"{name}_{word}"
+    return word if name == _OWNER and word.isidentifier() else f"{name}_{word}"
+
+
+def _list_children(networks: list[tuple[str, nn.Module]]) -> list[tuple[str, nn.Module]]:
+    """Returns the networks inside a module whose method is the loop. They keep their names, like those of any trainer."""
+    children = [pair for name, network in networks if name == _OWNER for pair in network.named_children()]
+    return sorted(children, key=lambda pair: _rank(*pair))
 
 
 def _rank(name: str, network: nn.Module) -> tuple[bool, int, str]:
