@@ -69,8 +69,9 @@ class Shard(stand_in.Trial):
 
     def save_all(self):
         """Returns the checkpoint of all shards in shard 0, and None in the others."""
+        proof = self.prove() if self.is_exact else None
         send(self.compare().worker.state.gather_shards)
-        return self.save() if self.shard == 0 else None
+        return stand_in.Checkpoint(self.read_state(), proof) if self.shard == 0 else None
 
 
 def run_shards(shards, work):

@@ -84,6 +84,14 @@ def imitate_bundle(create: Create) -> Any:
     )
 
 
+class Checkpoint(list[dict[str, Tensor]]):
+    """The tensors of a checkpoint's two files. `Trial.load` checks its proof, which is that of shard 0."""
+
+    def __init__(self, files: list[dict[str, Tensor]], proof: messages.StateProof | None):
+        super().__init__(files)
+        self.proof = proof
+
+
 class Child:
     """A worker that has opened and configured a step."""
 
@@ -132,6 +140,7 @@ class Child:
         networks = [network for update in self.opened["updates"] for network in update["networks"]]
         self.settings = {name: plain_loop.DEFAULTS | self.read_defaults(f"optimizers.{name}") for name in networks}
         optimizers = {name: describe_optimizer(own) for name, own in self.settings.items()}
+        self.steps_per_epoch = None if rows["has_sampler"] else rows["count"] // (ROWS * shards * accumulation)
         with create_files(3) as (sums, batches, changes):
             os.ftruncate(sums, 4 * length * shards.bit_length())
             self.sum = torch.frombuffer(mmap.mmap(sums, 0), dtype=torch.float32, count=length)
@@ -143,7 +152,7 @@ class Child:
                 slot_length=length,
                 loss_weights=self.read_defaults("loss_weights"),
                 optimizers=optimizers,
-                steps_per_epoch=None if rows["has_sampler"] else rows["count"] // (ROWS * shards * accumulation),
+                steps_per_epoch=self.steps_per_epoch,
             )
 
         # A real child's files end with its process.
@@ -172,7 +181,7 @@ class Trial:
     def __init__(
         self,
         create: Create | Bundle,
-        shards: int = 2,
+        shards: int = 1,
         workers: int = 1,
         precision: messages.Precision = "float32",
         is_exact: bool = True,
@@ -184,6 +193,7 @@ class Trial:
         epochs: int | None = None,
     ):
         self.shards = shards
+        self.is_exact = is_exact
         self.accumulation = accumulation
         self.step = 0
         self.warning: str | None = None
@@ -219,8 +229,9 @@ class Trial:
     def create_worker(self) -> Worker:
         return Worker()
 
-    def train(self, until: int, audits: Collection[int] = ()) -> "Trial":
-        """Trains up to a step. Audits the state before each step in `audits`."""
+    def train(self, until: int, audits: Collection[int] | None = None) -> "Trial":
+        """Trains up to a step. Audits the state before each step in `audits`, or by default when a real trial does."""
+        audits = self.list_audits(until) if audits is None else audits
         while self.step < until:
             due = self.list_due()
             may_train = (self.shards == 1 or self.worker.collectives.link is not None) and due == self.list_started()
@@ -231,6 +242,13 @@ class Trial:
                     self.run(update, self.list_decays() if update is due[-1] else None)
             self.step += 1
         return self
+
+    def list_audits(self, until: int) -> set[int]:
+        """Returns the steps before which PythonStepSchedule.IsAudited audits."""
+        if not self.is_exact:
+            return set()
+        epoch = self.children[0].steps_per_epoch
+        return {0, *(2**power for power in range(until.bit_length())), *([epoch - 1, epoch] if epoch else [])}
 
     def prove(self) -> messages.StateProof:
         """Returns the last worker's proof."""
@@ -255,7 +273,7 @@ class Trial:
     def measure(self, checkpoint: list[dict[str, Tensor]] | None = None) -> dict[str, str | float]:
         """Returns the first row's metrics and the checksums of its samples, for a checkpoint or the present state."""
         worker = self.children[-1].worker
-        stored, rest = checkpoint or self.save()
+        stored, rest = checkpoint or self.read_state()
         batch: messages.SampledRows = {"indexes": [0], "is_held_out": False, "later": [], "parts": []}
         with create_files(3) as (weights, optimizer, results):
             entries = messages.StateEntries(weights=write_file(weights, stored), optimizer=write_file(optimizer, rest))
@@ -269,8 +287,13 @@ class Trial:
         self.warning = carried["warning"] if carried else None
         return {**tensors.checksum_each(samples), **metrics}
 
-    def save(self) -> list[dict[str, Tensor]]:
-        """Returns the tensors of a checkpoint's two files."""
+    def save(self) -> Checkpoint:
+        """Returns a checkpoint with its proof. Like one of the recovery clock, it has no audit."""
+        proof = self.prove() if self.is_exact else None
+        return Checkpoint(self.read_state(), proof)
+
+    def read_state(self) -> list[dict[str, Tensor]]:
+        """Returns the tensors of a checkpoint's two files, without running the user's code."""
         state = self.children[-1].worker.state
         listed = send(state.list_state)
         entries = messages.StateEntries(weights=place(listed["weights"]), optimizer=place(listed["optimizer"]))
@@ -302,12 +325,15 @@ class Trial:
                     child.worker.state.load, weights_file=weights, optimizer_file=optimizer, entries=entries, starts={}
                 )
         self.step = step
+        if isinstance(checkpoint, Checkpoint) and checkpoint.proof:
+            found = self.prove()
+            assert self.shard > 0 or found == checkpoint.proof, f"the proof of step {step} fails"
         return self
 
     def hash(self) -> str:
         """Returns a checksum of both files of a checkpoint."""
         return tensors.combine(
-            f"{name} {tensors.checksum(file[name])}" for file in self.save() for name in sorted(file)
+            f"{name} {tensors.checksum(file[name])}" for file in self.read_state() for name in sorted(file)
         )
 
     def run(self, update: messages.UpdateDefinition, decays: dict[str, float] | None) -> None:

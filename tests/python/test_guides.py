@@ -193,7 +193,7 @@ class TestFirstHour(Guide):
         self.assert_written("results/*/trials/0/samples/*.png")
 
     def test_iteration(self):
-        self.follow("docs/iterations.md", until="Epochs, validation and samples")
+        self.follow("docs/loops.md", until="Epochs, validation and samples")
 
     def test_validation(self):
         self.follow("docs/validation.md", until="Pictures of samples")

@@ -312,7 +312,35 @@ class TestVariables:
 
         trainer = Trainer()
         trainer.G = nn.Linear(1, 1)
-        assert divco.Loop(trainer.fit).G is trainer.G
+        loop = divco.Loop(trainer.fit)
+        assert loop.G is trainer.G
+        assert loop.self is trainer
+
+    @pytest.mark.parametrize("base", [object, nn.Module])
+    def test_a_method_trains_and_continues_with_the_attributes_of_its_object(self, base):
+        class Trainer(base):
+            def __init__(self):
+                super().__init__()
+                self.G = nn.Linear(4, 4)
+                self.scale = nn.Parameter(torch.ones(()))
+                self.optimizer = torch.optim.Adam([*self.G.parameters(), self.scale])
+                self.count = 0
+
+            def fit(self, batch):
+                self.count += 1
+                self.optimizer.zero_grad()
+                (self.G(batch[0]) * self.scale - self.count).square().mean().backward()
+                self.optimizer.step()
+
+        def main():
+            return divco.Loop(Trainer().fit, POINTS)
+
+        whole = Trial(main)
+        checkpoint = whole.train(3).save()
+        assert "G.weight" in checkpoint[0]
+        continued = Trial(main).load(3, checkpoint).train(STEPS)
+        assert continued.hash() == whole.train(STEPS).hash()
+        assert continued.worker.step.module.self.count == STEPS
 
     def test_a_default_brings_its_network(self):
         head = nn.Linear(1, 1)
