@@ -117,7 +117,7 @@ class FoundState:
         if not issubclass(type(home.owner), nn.Module) or home.is_in("_parameters") or home.is_in("_buffers"):
             return attribute.path is not None
         is_pytorchs = split.find_own_class(type(home.owner)).__module__.startswith("torch.") or home.key == "training"
-        return attribute.path is not None and not is_pytorchs
+        return attribute.path is not None and (not is_pytorchs or type(home.place.read()) in (int, float))
 
     def _locate(self, name: str, is_buffer: bool = False) -> Home | None:
         scopes = self._changes.variables if name.startswith(VARIABLE) else {ROOT: self._step.module}

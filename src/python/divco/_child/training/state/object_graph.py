@@ -157,6 +157,7 @@ def _list_function_parts(path: str, function: types.FunctionType) -> list[tuple[
         (function.__module__ or name, function.__globals__),
         (name, vars(function)),
         (f"{name}.defaults", function.__defaults__),
+        (f"{name}.keywords", function.__kwdefaults__),
     ]
 
 
@@ -205,6 +206,7 @@ def is_own_file(file: object) -> bool:
 
 def _is_own_class(kind: type) -> bool:
     files = [part.__code__.co_filename for part in vars(kind).values() if type(part) is types.FunctionType]
+    files.append(getattr(sys.modules.get(kind.__module__), "__file__", ""))
     return kind.__module__ == "__main__" or any(map(is_own_file, files))
 
 
@@ -300,7 +302,8 @@ class Snapshot:
                 # The dictionary with an object's attributes has that object's path.
                 is_container = copy is _DictionaryCopy and path not in paths and "__builtins__" not in dict.keys(value)
                 self._copies.append(_OrderedCopy(path, value) if is_container else copy(path, value))
-            paths.add(path)
+            if type(value) is not types.CellType:  # its content has the same path
+                paths.add(path)
 
         room = _MOST_COPIED_BYTES
         needed = set(map(id, list_needed())) if sum(array.nbytes for _, array in arrays) > room else set()
