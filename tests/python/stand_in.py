@@ -270,11 +270,13 @@ class Trial:
         updates = [self.plan(update, self.step) for update in self.list_started()]
         return send(method, updates=updates, decays=self.list_decays(), batch=self.find_batch(self.shard))
 
-    def measure(self, checkpoint: list[dict[str, Tensor]] | None = None) -> dict[str, str | float]:
+    def measure(
+        self, checkpoint: list[dict[str, Tensor]] | None = None, is_held_out: bool = False
+    ) -> dict[str, str | float]:
         """Returns the first row's metrics and the checksums of its samples, for a checkpoint or the present state."""
         worker = self.children[-1].worker
         stored, rest = checkpoint or self.read_state()
-        batch: messages.SampledRows = {"indexes": [0], "is_held_out": False, "later": [], "parts": []}
+        batch: messages.SampledRows = {"indexes": [0], "is_held_out": is_held_out, "later": [], "parts": []}
         with create_files(3) as (weights, optimizer, results):
             entries = messages.StateEntries(weights=write_file(weights, stored), optimizer=write_file(optimizer, rest))
             begin_sampling(worker, weights, optimizer, entries, lost=self.lost)

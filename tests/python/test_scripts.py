@@ -14,6 +14,7 @@ import types
 import divco
 import forked_shards
 import numpy
+import plain_loop
 import pytest
 import torch
 from assertions import assert_equal, assert_mentions
@@ -236,6 +237,87 @@ class TestState:
             Trial(main, shards=1).train(1).measure()
 
 
+class Progress:
+    """Has no method, whose file would show that the class is the user's."""
+
+    steps = 0
+
+
+def create_weighted_loop(weigh):
+    """Returns a loop whose loss has the factor `weigh(x, step)`."""
+    model = nn.Linear(4, 4)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+    def train_step(batch, step):
+        x, y = batch
+        loss = weigh(x, step) * (model(x) - y).square().mean()
+        optimizer.zero_grad()
+        loss.backward()
+        optimizer.step()
+        return loss
+
+    return divco.Loop(train_step, POINTS)
+
+
+def assert_like_plain_loop(trial, main, has_warning=False):
+    found = trial.worker.step.module.model.state_dict()
+    assert_equal(found, plain_loop.train(main, trial.step).model.state_dict())
+    assert (trial.warning is not None) == has_warning
+
+
+class TestStateThatIsEasyToMiss:
+    def test_audits_do_not_count_in_a_class_without_methods(self):
+        def main():
+            Progress.steps = 0
+
+            def weigh(x, step):
+                Progress.steps += 1
+                return 3 if Progress.steps > 10 else 1
+
+            return create_weighted_loop(weigh)
+
+        assert_like_plain_loop(Trial(main).train(12), main)
+
+    def test_audits_do_not_count_in_the_default_of_a_keyword(self):
+        def main():
+            def weigh(x, step, *, seen=[]):  # noqa: B006
+                seen.append(step)
+                return 3 if len(seen) > 10 else 1
+
+            return create_weighted_loop(weigh)
+
+        assert_like_plain_loop(Trial(main).train(12), main, has_warning=True)  # no checkpoint holds a default
+
+    def test_a_dictionary_may_be_a_queue(self):
+        def main():
+            bank = {}
+
+            def weigh(x, step):
+                bank[step] = x.abs().mean()
+                if len(bank) > 3:
+                    del bank[next(iter(bank))]
+                return sum(bank.values())
+
+            return create_weighted_loop(weigh)
+
+        assert_like_plain_loop(Trial(main).train(12), main)
+
+    def test_a_checkpoint_without_an_audit_holds_a_new_rate_of_dropout(self):
+        def main():
+            noise = nn.Dropout(0.5)
+
+            def weigh(x, step):
+                weight = noise(x).abs().mean()
+                if step == 9:
+                    noise.p = 0.1
+                return weight
+
+            return create_weighted_loop(weigh)
+
+        checkpoint = Trial(main).train(11).save()
+        assert_like_plain_loop(Trial(main).load(11, checkpoint).train(13), main)
+
+
 def create_loop(loader, then=lambda: None):
     model = nn.Linear(4, 4)
     optimizer = torch.optim.SGD(model.parameters(), 0.1)
@@ -250,6 +332,17 @@ def create_loop(loader, then=lambda: None):
 
 
 class TestLoaders:
+    def test_validation_gets_the_examples_of_validation_data(self):
+        def main():
+            def validate(batch):
+                return {"first": batch[0][0, 1]}
+
+            return divco.Loop(create_loop(POINTS).train_step, POINTS, validate=validate, validation_data=HELD_OUT)
+
+        trial = Trial(main)
+        assert trial.worker.dataset.rows.held_out_count == len(HELD_OUT)
+        assert trial.measure(is_held_out=True)["first"] == HELD_OUT[0][0][1].item()
+
     @pytest.mark.parametrize(("shards", "is_distributed"), [(1, False), (2, False), (2, True)])
     def test_a_length_that_is_not_the_steps_of_an_epoch_gets_a_warning(self, shards, is_distributed):
         def main():
@@ -345,6 +438,10 @@ class TestVariables:
     def test_a_default_brings_its_network(self):
         head = nn.Linear(1, 1)
         assert divco.Loop(lambda batch, scale=1, network=head: None).network is head
+
+    def test_the_default_of_a_keyword_brings_its_network(self):
+        head = nn.Linear(1, 1)
+        assert divco.Loop(lambda batch, *, network=head: None).network is head
 
     def test_eval_does_not_call_the_method_that_has_created_the_loop(self):
         class Merging(nn.Module):
@@ -442,7 +539,7 @@ class TestArguments:
     )
     def test_main_must_take_them(self, main, arguments):
         with pytest.raises(TypeError, match="arguments"):
-            divco.run(module=main, arguments=arguments)
+            divco.run(main, arguments=arguments)
 
 
 def main(args):
@@ -461,7 +558,7 @@ def test_a_killed_sweep_over_a_namespace_equals_ddp_and_all_its_results_take_pai
     settings = {"epochs": 2, "shards": {"data": 2}, "seed": 0, "checkpoint": {"every": 2}, "devices": "cpu:1"}
     pathlib.Path("kill").touch()
     arguments = argparse.Namespace(lr=1.0, n=1)
-    sweep = divco.run(module=main, arguments=arguments, goal={"error": "minimize"}, **search, **settings)
+    sweep = divco.run(main, arguments=arguments, goal={"error": "minimize"}, **search, **settings)
     assert not os.path.exists("kill")
 
     trial = sweep[0]
