@@ -1,4 +1,4 @@
-"""A step with two updates that fails at one place, as often as its arguments say."""
+"""A loop with two optimizers that fails at one place, as often as its arguments say."""
 
 import itertools
 import os
@@ -9,12 +9,13 @@ import threading
 import divco
 import torch
 from torch import nn
+from trainers import Trainer
 
 BAD_ROW = 29
 
 
 def misbehave(fault, here, step=0):
-    """Fails as a string such as "after raise 2 5 6" says: in `after`, with an exception, twice in steps 5 and 6."""
+    """Fails as a string such as "after raise 2 5 6" says: after the optimizers, with an exception, twice in steps 5 and 6."""
     place, kind, times, *steps = fault.split()
     if place != here or str(int(step)) not in steps:
         return
@@ -45,47 +46,54 @@ class Points(torch.utils.data.Dataset):
         return {"x": torch.randn(4) + index / 32}
 
 
-class Flaky(nn.Module):
-    goal = {"error": "minimize"}
-
+class Flaky(Trainer):
     def __init__(self, fault="nowhere raise 0"):
         super().__init__()
         self.D = nn.Linear(4, 4)
         self.G = nn.Sequential(nn.BatchNorm1d(4), nn.Linear(4, 4))
+        self.optimizer_d = torch.optim.Adam(self.D.parameters())
+        self.optimizer_g = torch.optim.Adam(self.G.parameters())
         self.fault = fault
 
     def load_data(self):
         return divco.Data(Points(self.fault), validation=[{"x": torch.ones(4)}] * 2)
 
-    @divco.update("D")
-    def d(self, batch):
-        if batch["step"] == 3:
+    def train_step(self, batch, step):
+        if step == 3:
             pathlib.Path(f"{self.fault} is due").touch()
+        losses = {"d": self.train_d(batch["x"], step), "g": self.train_g(batch["x"], step)}
+        self.G[1].weight.data.mul_(0.99)
+        misbehave(self.fault, "after", step)
+        return losses
 
-        # As in SAM, the weight moves and returns, and its version shows neither.
+    def train_d(self, x, step):
+        """As in SAM, the weight moves and returns, and its version shows neither."""
+        self.zero_grad()
         before = self.D.weight.data.clone()
         self.D.weight.data.add_(0.05)
-        loss = self.D(self.G(batch["x"])).square().mean()
-        misbehave(self.fault, "d", batch["step"])
+        loss = self.D(self.G(x)).square().mean()
+        misbehave(self.fault, "d", step)
         loss.backward()
         self.D.weight.data.copy_(before)
+        self.optimizer_d.step()
         return loss
 
-    @divco.update("G")
-    def g(self, batch):
-        loss = (self.D(self.G(batch["x"])) - batch["x"]).square()
-        misbehave(self.fault, "g", batch["step"])
+    def train_g(self, x, step):
+        self.zero_grad()
+        loss = (self.D(self.G(x)) - x).square().mean()
+        misbehave(self.fault, "g", step)
+        loss.backward()
+        self.optimizer_g.step()
         return loss
-
-    @divco.after("g")
-    def shrink(self, step):
-        self.G[1].weight.mul_(0.99)
-        misbehave(self.fault, "after", step)
 
     def sample(self, batch):
         misbehave(self.fault, "sample", batch["step"])
         return {"x": self.G(batch["x"])}
 
-    def measure(self, batch, sample):
-        misbehave(self.fault, "measure", batch["step"])
+    def validate(self, batch, sample):
+        misbehave(self.fault, "validate", batch["step"])
         return {"error": (sample["x"] - batch["x"]).square()}
+
+
+def main(fault="nowhere raise 0"):
+    return Flaky.main(fault=fault)

@@ -1,4 +1,4 @@
-"""Iterations as people write them, for test_iterations.py and test_laws.py."""
+"""Loop bodies as people write them."""
 
 import copy
 import os
@@ -12,6 +12,7 @@ from promised_steps import is_first
 from torch import nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler, swa_utils
+from trainers import Trainer
 
 ROWS = 48
 
@@ -20,8 +21,7 @@ def create_network():
     return nn.Sequential(nn.Linear(4, 8), nn.Tanh(), nn.Dropout(0.2), nn.Linear(8, 4))
 
 
-class Data(nn.Module):
-    goal = {"error": "minimize"}
+class Data(Trainer):
     bad_row = None
 
     def load_data(self):
@@ -34,7 +34,7 @@ class Data(nn.Module):
     def sample(self, batch):
         return {"y": self.G(batch["x"])}
 
-    def measure(self, batch, sample):
+    def validate(self, batch, sample):
         return {"error": F.mse_loss(sample["y"], batch["y"])}
 
 
@@ -56,8 +56,7 @@ class Plain(Data):
         loss.backward()
         return loss
 
-    @divco.iteration
-    def run(self, batch):
+    def train_step(self, batch):
         self.optimizer.zero_grad()
         loss = self.backward(batch)
         self.optimizer.step()
@@ -71,7 +70,7 @@ class Accumulating(Plain):
         self.scheduler = lr_scheduler.SequentialLR(optimizer, parts, [1])
         return optimizer
 
-    def run(self, batch):
+    def train_step(self, batch):
         logs = {"mse": self.backward(batch).item()}
         if batch["step"] % 2 == 1:
             logs["norm"] = nn.utils.clip_grad_norm_(self.G.parameters(), 0.1)
@@ -82,7 +81,7 @@ class Accumulating(Plain):
 
 
 class NeverCleared(Plain):
-    def run(self, batch):
+    def train_step(self, batch):
         self.backward(batch)
         self.optimizer.step()
 
@@ -94,7 +93,7 @@ class Scaled(Plain):
         self.scaler = torch.amp.GradScaler("cpu", init_scale=2.0**19, growth_interval=2)
         return torch.optim.Adam(self.G.parameters(), lr, fused=self.fused)
 
-    def run(self, batch):
+    def train_step(self, batch):
         self.optimizer.zero_grad()
         with torch.autocast("cpu", torch.float16):
             loss = F.mse_loss(self.G(batch["x"]), batch["y"])
@@ -113,13 +112,13 @@ class Switching(Plain):
         first = nn.Linear(4, 8).requires_grad_(False)
         return nn.Sequential(first, nn.BatchNorm1d(8), nn.Dropout(0.5).eval(), nn.Linear(8, 4))
 
-    def run(self, batch):
+    def train_step(self, batch):
         if batch["step"] == 1:
             self.G[0].requires_grad_(True)
             self.G[1].eval()
             self.G[2].train()
             self.G[3].requires_grad_(False)
-        return super().run(batch)
+        return super().train_step(batch)
 
 
 class Averaged(Plain):
@@ -129,9 +128,9 @@ class Averaged(Plain):
         self.register_buffer("last", torch.zeros(()))
         self.register_buffer("before_last", torch.zeros(()))
 
-    def run(self, batch):
+    def train_step(self, batch):
         self.before_last = self.last
-        self.last = super().run(batch).detach()
+        self.last = super().train_step(batch).detach()
         self.average.update_parameters(self.G)
 
     def sample(self, batch):
@@ -142,7 +141,7 @@ class WithClosure(Plain):
     def create_optimizer(self, lr):
         return torch.optim.LBFGS(self.G.parameters(), lr, max_iter=3, history_size=2)
 
-    def run(self, batch):
+    def train_step(self, batch):
         def closure():
             self.optimizer.zero_grad()
             return self.backward(batch)
@@ -155,7 +154,7 @@ class Sparse(Plain):
         self.table = nn.Embedding(3, 4, sparse=True)
         return torch.optim.SparseAdam(self.table.parameters(), lr)
 
-    def run(self, batch):
+    def train_step(self, batch):
         F.mse_loss(self.table(torch.randint(3, [4])), batch["y"]).backward()
         if batch["step"] % 3 == 2:
             self.optimizer.step()
@@ -166,7 +165,7 @@ class ByHand(Plain):
     def create_optimizer(self, lr):
         self.generator = torch.Generator()
 
-    def run(self, batch):
+    def train_step(self, batch):
         self.backward(batch)
         for weight in self.G.parameters():
             weight.data = weight.data - weight.grad * torch.rand((), generator=self.generator)
@@ -174,12 +173,12 @@ class ByHand(Plain):
 
 
 class WithInnerLoop(Plain):
-    def run(self, batch):
+    def train_step(self, batch):
         x = batch["x"].clone().requires_grad_()
         inner = torch.optim.Adam([x], 0.1, maximize=True)
         self.backward(batch | {"x": x})
         inner.step()
-        return super().run(batch | {"x": x.detach()})
+        return super().train_step(batch | {"x": x.detach()})
 
 
 class Wrapper(torch.optim.Optimizer):
@@ -198,12 +197,12 @@ class Wrapped(Plain):
     def create_optimizer(self, lr):
         return Wrapper(self.G.parameters(), lr)
 
-    def run(self, batch):
+    def train_step(self, batch):
         self.optimizer.param_groups[0]["lr"] *= 0.9
-        return super().run(batch)
+        return super().train_step(batch)
 
 
-class Trainer:
+class GanModel:
     """A GAN with a pool and an average, whose discriminator steps twice."""
 
     def __init__(self, lr):
@@ -236,17 +235,14 @@ class Trainer:
 class WithTrainer(Data):
     """The files kill and raise each make it fail once, after the optimizers of an unaudited step."""
 
-    per_shard = ("model.pool",)
-
     def __init__(self, lr=0.05):
         super().__init__()
-        self.model = Trainer(lr)
+        self.model = GanModel(lr)
         self.G = self.model.netG
         self.D = self.model.critics[0]
         self.average = self.model.average
 
-    @divco.iteration
-    def run(self, batch):
+    def train_step(self, batch):
         self.model.optimize_parameters(batch["x"], batch["y"])
         if batch["step"] == 6 and is_first("kill"):
             os.kill(os.getpid(), signal.SIGKILL)
@@ -267,4 +263,4 @@ class Normalized(Plain):
 
 
 def create_with_bad_row(kind):
-    return globals()[kind](bad_row=9)
+    return globals()[kind].main(bad_row=9)

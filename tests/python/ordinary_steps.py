@@ -1,23 +1,19 @@
-"""Ordinary PyTorch code in tiny steps. Each must train as in a plain loop, and raise no alarm.
-
-Those with a `line` carry state in an update. With several shards, they get a warning with that line.
-"""
+"""Ordinary PyTorch code in tiny loops. Each must train as its own plain `for` does, and raise no alarm."""
 
 import copy
 import functools
 import math
 import random
 
-import divco
 import numpy as np
 import torch
 from torch import distributions, nn
 from torch.nn import functional as F
 from torch.nn.utils import parametrizations, parametrize, prune
 from torch.utils.checkpoint import checkpoint
+from trainers import Trainer
 
 CASES = []
-BF16_CASES = []
 
 rng = np.random.default_rng()
 
@@ -27,22 +23,24 @@ class Rows(torch.utils.data.Dataset):
         return 24
 
     def __getitem__(self, row):
-        x = torch.sin(torch.arange(1.0, 9.0) * (row + 1)) + 0.1 * torch.randn(8)
+        x = torch.sin(torch.arange(1.0, 9.0) * (row + 1))
         return {"x": x, "y": x[:4].sin() + x[4:].square() / 4, "label": row % 4}
 
 
-class Base(nn.Module):
-    """A small regression. Cases override `setup` and `loss`."""
-
-    optimizers = {"G": {"lr": 3e-3}}
+class Base(Trainer):
+    """A small regression. Cases override `setup`, `create_optimizer`, `loss` and `follow`."""
 
     def __init__(self):
         super().__init__()
         self.G = nn.Sequential(nn.Linear(8, 16), nn.Tanh(), nn.Linear(16, 4))
         self.setup()
+        self.optimizer = self.create_optimizer()
 
     def setup(self):
         pass
+
+    def create_optimizer(self):
+        return torch.optim.Adam(self.G.parameters(), 3e-3)
 
     def load_data(self):
         return Rows()
@@ -50,23 +48,40 @@ class Base(nn.Module):
     def loss(self, x, y, batch):
         return (self.G(x) - y).square().mean()
 
-    @divco.update("G")
-    def g(self, batch):
-        return self.loss(batch["x"], batch["y"], batch)
+    def follow(self, step):
+        """Runs after the optimizer's step, without gradients."""
+
+    def train_step(self, batch):
+        loss = self.loss(batch["x"], batch["y"], batch)
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        with torch.no_grad():
+            self.follow(batch["step"])
+        return loss
 
 
-def add(name, term=None, setup=Base.setup, follow=None, cases=CASES):
-    """`term` gets the step, the result of its network and the batch. Its mean is added to the regression's."""
+class InBfloat16:
+    """Computes the loss of a `Base` in autocast."""
+
+    def train_step(self, batch):
+        with torch.autocast("cpu", torch.bfloat16):
+            loss = self.loss(batch["x"], batch["y"], batch)
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        return loss
+
+
+def add(name, term=None, setup=Base.setup, follow=Base.follow, bases=(Base,)):
+    """`term` gets the trainer, the result of its network and the batch. Its mean is added to the regression's."""
 
     def loss(self, x, y, batch):
         out = self.G(x)
         error = (out.float() - y).square().mean()
         return error + 0.1 * term(self, out, batch).float().mean() if term else error
 
-    members = {"loss": loss, "setup": setup}
-    if follow:
-        members["follow"] = divco.after("g")(follow)
-    cases.append(type(name, (Base,), members))
+    CASES.append(type(name, bases, {"loss": loss, "setup": setup, "follow": follow}))
 
 
 def with_teacher(step):
@@ -169,7 +184,7 @@ class TwoBackwards(Base):
     def loss(self, x, y, batch):
         out = self.G(x)
         (out - y).square().mean().backward(retain_graph=True)
-        out.abs().mean().mul(0.1).backward()
+        return out.abs().mean().mul(0.1)
 
 
 class WriteToBatch(Base):
@@ -315,7 +330,7 @@ for name, draw in {
 class Written(nn.Module):
     def __init__(self):
         super().__init__()
-        self.qkv = nn.Linear(16, 48, bias=False)  # softmax cancels the keys' bias, so Adam would follow noise
+        self.qkv = nn.Linear(16, 48, bias=False)
 
     def forward(self, x):
         q, k, v = (one.view(len(x), -1, 2, 8).transpose(1, 2) for one in self.qkv(x).split(16, 2))
@@ -356,10 +371,7 @@ def mask_with_lowest(step, out, batch):
     return scores.masked_fill(torch.eye(len(out), dtype=torch.bool), torch.finfo(scores.dtype).min).softmax(1) @ out
 
 
-class ManyTypes(Base):
-    line = 'per_shard = ("hidden",)'
-    optimizers = {}
-
+class ManyTypes(InBfloat16, Base):
     def setup(self):
         self.G.extend([nn.BatchNorm1d(4), nn.Linear(4, 4), nn.Linear(4, 4)]).bfloat16()
         self.G[5].weight = self.G[4].weight
@@ -370,19 +382,16 @@ class ManyTypes(Base):
         self.register_buffer("count", torch.tensor(0))
         self.register_buffer("hidden", torch.zeros(()), persistent=False)
 
-    def create_optimizers(self):
-        return torch.optim.Adam(self.G.parameters(), 0.01)  # divco's own is fused, and rounds bf16 differently
-
     def loss(self, x, y, batch):
         self.flag.fill_(True)
         self.count += 1
         self.hidden += 1
-        return (self.frozen(self.G(x)) * self.wide * (self.prime % 7) - y).square()
+        return (self.frozen(self.G(x)) * self.wide * (self.prime % 7) - y).square().mean()
 
 
-add("Rotary", rotate, cases=BF16_CASES)
-add("NearestCode", find_nearest_code, buffer(torch.arange(2048.0).cos().view(512, 4)), cases=BF16_CASES)
-add("LowestOfType", mask_with_lowest, cases=BF16_CASES)
+add("Rotary", rotate, bases=(InBfloat16, Base))
+add("NearestCode", find_nearest_code, buffer(torch.arange(2048.0).cos().view(512, 4)), bases=(InBfloat16, Base))
+add("LowestOfType", mask_with_lowest, bases=(InBfloat16, Base))
 
 
 # Branches on values, masks, modes and global generators
@@ -454,20 +463,27 @@ class GlobalGenerator(Base):
 
 
 class LateStart(Base):
+    """A second network trains in every other step, from step 3 on."""
+
     def setup(self):
         self.D = nn.Linear(4, 1)
+        self.optimizer_d = torch.optim.Adam(self.D.parameters())
 
-    @divco.update("D", start=3, every=2, max_grad_norm=0.01)
-    def d(self, batch):
-        return F.softplus(self.D(batch["y"]))
+    def train_step(self, batch):
+        losses = {"g": super().train_step(batch)}
+        if batch["step"] >= 3 and batch["step"] % 2 == 1:
+            losses["d"] = F.softplus(self.D(batch["y"])).mean()
+            losses["d"].backward()
+            nn.utils.clip_grad_norm_(self.D.parameters(), 0.01)
+            self.optimizer_d.step()
+            self.optimizer_d.zero_grad()
+        return losses
 
 
 # State in Python that can't change the weights
 
 
 class Logs(Base):
-    line = 'per_shard = ("calls", "history")'
-
     def setup(self):
         self.history = []
         self.calls = 0
@@ -497,10 +513,10 @@ class PureCaches(Base):
 
 
 class SomeShards(Base):
-    """In many updates, a weight has no gradient on some or all shards."""
+    """In many steps, a weight has no gradient on some or all shards."""
 
     def loss(self, x, y, batch):
-        return self.G[0](x).square() if random.random() < 0.7 else super().loss(x, y, batch)
+        return self.G[0](x).square().mean() if random.random() < 0.7 else super().loss(x, y, batch)
 
 
 class SetOrder(Base):
@@ -516,5 +532,4 @@ class ManyThreads(Base):
         return super().loss(x, y, batch) * x.repeat(1, 9999).cos().mean()
 
 
-BF16_CASES.append(ManyTypes)
-CASES += [case for case in Base.__subclasses__() if case not in CASES + BF16_CASES]
+CASES += [case for case in Base.__subclasses__() if case not in CASES]

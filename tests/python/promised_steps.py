@@ -1,4 +1,4 @@
-"""The step of test_promise.py. Files in the working folder make it fail, and change what it computes."""
+"""The loop of test_promise.py. Files in the working folder make it fail, and change what it computes."""
 
 import ctypes
 import os
@@ -8,6 +8,7 @@ import threading
 import divco
 import torch
 from torch import nn
+from trainers import Trainer
 
 
 def is_first(name):
@@ -32,35 +33,31 @@ def pad(rows):
     return {"wave": waves[..., None], "names": [row["name"] for row in rows]}
 
 
-class Fit(nn.Module):
-    """Has its own optimizer and scheduler, rows of different lengths with weights, and a frozen network."""
+class Fit(Trainer):
+    """Has a scheduler, rows of different lengths with weights, and a frozen network."""
 
-    def __init__(self, width=4, rate=0.01, counts=False):
+    def __init__(self, width=4, rate=0.01):
         super().__init__()
         self.G = nn.Sequential(nn.Linear(1, width), nn.Tanh(), nn.Dropout(0.1), nn.Linear(width, 1))
         self.features = nn.Linear(1, 64).requires_grad_(False)
-        self.rate = rate
-        self.counts = counts
-        self.calls = 0
+        self.optimizer = torch.optim.RMSprop(self.G.parameters(), rate, momentum=0.5)
+        self.scheduler = torch.optim.lr_scheduler.MultiStepLR(self.optimizer, [2, 7], 0.5)
 
     def load_data(self):
         weighted = torch.utils.data.WeightedRandomSampler([row > 0 for row in range(12)], 12)
         return divco.Data(Waves(), collate_fn=pad, batch_sampler=torch.utils.data.BatchSampler(weighted, 2, True))
 
-    def create_optimizers(self):
-        optimizer = torch.optim.RMSprop(self.G.parameters(), self.rate, momentum=0.5)
-        return optimizer, torch.optim.lr_scheduler.MultiStepLR(optimizer, [2, 7], 0.5)
-
-    @divco.update("G")
-    def g(self, batch):
+    def train_step(self, batch, step):
         assert "wave 0" not in batch["names"], "its weight is 0"
-        if batch["step"] == 5:
+        if step == 5:
             self.misbehave()
-        self.calls += self.counts
-        if self.counts and batch["step"] > 2:
-            self.G[0].bias.data.add_(batch["wave"].mean())  # so that the workers' states differ
-        scale = 2 if batch["step"] > 0 and os.path.exists("new-library") else 1  # the check only sees step 0
-        return {"Error/L2": scale * (1 + self.calls) * self.features(self.G(batch["wave"]) - batch["wave"]).square()}
+        scale = 2 if step > 0 and os.path.exists("new-library") else 1  # the check only sees step 0
+        loss = scale * self.features(self.G(batch["wave"]) - batch["wave"]).square().mean()
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        self.scheduler.step()
+        return {"Error/L2": loss}
 
     def misbehave(self):
         print("variables:", *sorted(name for name in os.environ if name.endswith(("TOKEN", "RANK"))))
