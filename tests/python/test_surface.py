@@ -62,8 +62,8 @@ class TestSurface:
         assert [name for name in modules if f"from divco import {name} as {name}" not in source] == []
 
     def test_a_public_module_loads_on_its_first_use(self):
-        code = "import divco; print(divco.recipes.Classes.__name__, hasattr(divco, 'recipe'))"
-        assert subprocess.check_output([sys.executable, "-c", code], text=True).split() == ["Classes", "False"]
+        code = "import divco; print(divco.losses.Contrastive.__name__, hasattr(divco, 'loss'))"
+        assert subprocess.check_output([sys.executable, "-c", code], text=True).split() == ["Contrastive", "False"]
 
     def test_a_missing_library_is_named_and_does_not_break_the_help(self, monkeypatch):
         monkeypatch.delitem(vars(divco), "onnx", raising=False)

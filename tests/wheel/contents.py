@@ -17,7 +17,7 @@ print(
 assert size < PYPI_LIMIT
 assert {
     "divco/py.typed",
-    "divco/recipes/cycle.py",
+    "divco/_script/loop.py",
     "divco/program/libcoreclr.so",
     "divco/program/resnet18.weights",
     "divco/program/THIRD-PARTY-NOTICES.txt",

@@ -7,7 +7,6 @@ There are two ways to train: DivCo's built-in GANs, or your own PyTorch module. 
     sweep = divco.run("photos", task="class_conditional")                                    # a built-in GAN
     sweep = divco.run(module=main, epochs=2)                                                 # your script: see Loop
     sweep = divco.run("photos", module=MyModule)                                             # your module
-    sweep = divco.run("photos", module=divco.recipes.Classes(G, D, 10))                      # your networks
     trained = sweep.best.load()
 
 The command `divco` starts through this package, so it imports PyTorch, NumPy and pandas only when a function needs
@@ -53,7 +52,7 @@ __all__ = [
     "update",
 ]
 
-_SUBMODULES = {"data", "features", "losses", "metrics", "models", "onnx", "recipes", "steps"}
+_SUBMODULES = {"data", "features", "losses", "metrics", "onnx", "steps"}
 _IMPORTED_LATER = {
     "Loop": "._script.loop",
     "after": ".steps",
@@ -71,9 +70,7 @@ if typing.TYPE_CHECKING:
     from divco import features as features
     from divco import losses as losses
     from divco import metrics as metrics
-    from divco import models as models
     from divco import onnx as onnx
-    from divco import recipes as recipes
     from divco import steps as steps
     from divco._client.local_worker import load_data, manual_seed
     from divco._client.weights import load_export

@@ -1,80 +1,56 @@
-"""Losses for your own steps, in plain PyTorch. docs/recipes.md describes them."""
+"""Two losses that make a conditional generator use its latents, in plain PyTorch."""
 
-from __future__ import annotations
-
-import copy
 import math
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, cast
+from collections.abc import Callable
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from divco._core.frozen import Frozen
-from divco._core.resnet import ResNet18
-from divco.steps import number
-
-__all__ = ["Adversarial", "Contrastive", "FeatureMatching", "Perceptual", "mode_seeking", "squared_gradient"]
+__all__ = ["Contrastive", "mode_seeking"]
 
 
 class Contrastive(nn.Module):
     """DivCo's contrastive loss with its latent augmentation (Liu et al., CVPR 2021, section 3.2).
 
-    Close latents should give similar images of a condition, and distant latents different ones. In a module:
+    Close latents should give similar images of a condition, and distant latents different ones.
 
-        self.contrastive = Contrastive()                                                    # in __init__
-        contra = self.contrastive(lambda z, y: self.D.features(self.G(z, y), y), z, y)      # in the generator's update
-        return {"adv": ..., "contra": contra}
+        contrastive = Contrastive(tau=0.1)
+        ...
+        contra = contrastive(lambda z, y: D.features(G(z, y), y), z, y)
+        loss_g = adversarial + lambda_contra * contra
 
-    If you leave out `tau`, `radius` or `every`, a recipe uses the value that is tuned for its task. In any other
-    module, they are 1, 0.001 and 1.
+    Only the generator should learn from it. examples/python/divco_pairs.py is a complete script.
 
     Args:
-        tau: The temperature, unless the trial sets `tau`.
-        radius: The most that an element of a positive differs from its query's, unless the trial sets `radius`.
+        tau: The temperature.
+        radius: The most that an element of a positive differs from its query's, and the least for a negative.
         negatives: The number of negatives for each query.
-        every: Only one in this many examples is a query, but at least one of each shard. The paper has 1.
+        every: Only one in this many examples is a query, starting with the first. The paper has 1.
         normalize: True to scale features to length 1.
 
     Raises:
-        ValueError: A number is out of range.
+        ValueError: A number isn't above 0.
     """
 
     def __init__(
-        self,
-        tau: float | None = None,
-        radius: float | None = None,
-        negatives: int = 10,
-        every: int | None = None,
-        normalize: bool = True,
+        self, tau: float = 1.0, radius: float = 0.001, negatives: int = 10, every: int = 1, normalize: bool = True
     ) -> None:
         super().__init__()
         numbers = {"tau": tau, "radius": radius, "negatives": negatives, "every": every}
-        self._given = {name: value for name, value in numbers.items() if value is not None}
-        if wrong := [f"{name}={value}" for name, value in self._given.items() if not value > 0]:
+        if wrong := [f"{name}={value}" for name, value in numbers.items() if not value > 0]:
             raise ValueError(f"Contrastive: expected numbers above 0, found {', '.join(wrong)}")
+        self.tau = tau
+        self.radius = radius
         self.negatives = negatives
+        self.every = every
         self.normalize = normalize
-        self._apply_defaults({})
-
-    def with_defaults(self, defaults: Mapping[str, float]) -> Contrastive:
-        """Returns a copy with these values for `tau`, `radius` and `every`, unless the constructor got others."""
-        other = copy.copy(self)
-        other._apply_defaults(defaults)
-        return other
-
-    def _apply_defaults(self, defaults: Mapping[str, float]) -> None:
-        values: dict[str, Any] = {"tau": 1.0, "radius": 0.001, "every": 1, **defaults, **self._given}
-        self.tau = number("tau", values["tau"])
-        self.radius = number("radius", values["radius"])
-        self.every: int = values["every"]
 
     def forward(self, features_of: Callable[..., Tensor], latents: Tensor, *conditions: Tensor) -> Tensor:
-        """Returns the loss of each query, [queries]. It's ln(negatives + 1) if the images ignore their latents.
+        """Returns the mean loss of the queries. It's ln(negatives + 1) if the images ignore their latents.
 
         `latents` [N, ...] are standard normal, and each condition is [N, ...].
-        `features_of(latents, *conditions)` generates images, and returns a row of features for each, in any shape.
+        `features_of(latents, *conditions)` generates images, and returns the features of each, in any shape.
         It's called once, with negatives + 2 examples for each query. Turn off dropout and other noise there, which
         would make a positive differ from its query as much as the negatives do.
         """
@@ -88,13 +64,14 @@ class Contrastive(nn.Module):
         return torch.cat([queries, positives, _draw_normal_outside(centres - self.radius, centres + self.radius)])
 
     def compare(self, features: Tensor) -> Tensor:
-        """Returns the loss of each query, [N], for features in the order of `augment` (equation 3)."""
-        vectors = features.flatten(1).to(self.tau.dtype)
+        """Returns the mean loss of the queries, for features in the order of `augment` (equation 3)."""
+        # Half precision can't tell the cosines apart, which are all close to 1.
+        vectors = features.flatten(1).to(torch.promote_types(features.dtype, torch.float32))
         if self.normalize:
             vectors = F.normalize(vectors)
         blocks = vectors.unflatten(0, (self.negatives + 2, -1))
         logits = (blocks[:1] * blocks[1:]).sum(2) / self.tau
-        return logits.logsumexp(0) - logits[0]
+        return (logits.logsumexp(0) - logits[0]).mean()
 
 
 def _draw_normal_outside(low: Tensor, high: Tensor) -> Tensor:
@@ -117,89 +94,3 @@ def mode_seeking(images: Tensor, other_images: Tensor, latents: Tensor, other_la
     """
     ratio = F.l1_loss(images, other_images) / F.l1_loss(latents, other_latents)
     return 1 / (ratio + 1e-5)
-
-
-class Adversarial:
-    """The adversarial losses of one form. Each method returns a loss for each logit.
-
-    `form` is "bce" (non-saturating; Goodfellow et al., 2014), "hinge" (Lim and Ye, 2017) or "lsgan" (Mao et al., 2017).
-    Raises ValueError for any other.
-    """
-
-    def __init__(self, form: str) -> None:
-        if form not in ("bce", "hinge", "lsgan"):
-            raise ValueError(f"adversarial: expected bce, hinge or lsgan, found {form!r}")
-        self.form = form
-
-    def real(self, logits: Tensor) -> Tensor:
-        """Returns the discriminator's loss on real images."""
-        if self.form == "lsgan":
-            return (logits - 1).square()
-        return F.relu(1 - logits) if self.form == "hinge" else F.softplus(-logits)
-
-    def fake(self, logits: Tensor) -> Tensor:
-        """Returns the discriminator's loss on generated images."""
-        return logits.square() if self.form == "lsgan" else self.real(-logits)
-
-    def generator(self, logits: Tensor) -> Tensor:
-        """Returns the generator's loss."""
-        return -logits if self.form == "hinge" else self.real(logits)
-
-
-def squared_gradient(outputs: Tensor, inputs: Tensor) -> Tensor:
-    """Returns the squared length of the gradient of the outputs' sum for each example of the inputs, [N].
-
-    The inputs must require gradients. For logits of real images, this is R1 (Mescheder et al., ICML 2018).
-    """
-    (gradient,) = torch.autograd.grad(outputs.sum(), inputs, create_graph=True)
-    return gradient.square().flatten(1).sum(1)
-
-
-def _distance(first: Tensor, second: Tensor) -> Tensor:
-    return (first - second).abs().flatten(1).mean(1)
-
-
-def _list_hidden_layers(scales: Sequence[Sequence[Tensor]]) -> list[Tensor]:
-    return [layer for scale in scales for layer in scale[:-1]]
-
-
-class FeatureMatching(nn.Module):
-    """The L1 distances between the discriminator's features of generated and of real images, added up (Wang et al.,
-    CVPR 2018).
-
-    `features` picks them from the discriminator's result.
-    The default is for a list of scales, each a list of layers that ends with the logits.
-    """
-
-    def __init__(self, features: Callable[[Any], Sequence[Tensor]] = _list_hidden_layers) -> None:
-        super().__init__()
-        self.features = features
-
-    def forward(self, generated_outputs: Any, real_outputs: Any) -> Tensor:
-        """Returns the loss of each example, [N], for two results of the discriminator."""
-        return cast(Tensor, sum(map(_distance, self.features(generated_outputs), self.features(real_outputs))))
-
-
-class Perceptual(Frozen):
-    """The L1 distances between another network's features of generated and of real images, added up (Johnson et al.,
-    ECCV 2016).
-
-    `network` takes images in [-1, 1], and returns a list of feature maps. Its weights get no gradients, and it
-    always runs as after `eval()`.
-    `weights` has a factor for each map.
-    Without arguments, it uses three stages of the ResNet18 that comes with divco, for grey or colour images.
-    To use their maps for something else, call the attribute `network`. They have 64, 128 and 256 channels.
-    """
-
-    network: nn.Module
-
-    def __init__(self, network: nn.Module | None = None, weights: Sequence[float] | None = None) -> None:
-        super().__init__(network=ResNet18() if network is None else network)
-        self.requires_grad_(False)
-        self.weights = weights
-
-    def forward(self, generated: Tensor, real: Tensor) -> Tensor:
-        """Returns the loss of each example, [N], for images [N, C, H, W]."""
-        distances = list(map(_distance, self.network(generated), self.network(real)))
-        weights = self.weights or [1] * len(distances)
-        return cast(Tensor, sum(weight * distance for weight, distance in zip(weights, distances, strict=True)))

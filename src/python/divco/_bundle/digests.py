@@ -91,9 +91,7 @@ def hash_libraries(names: Iterable[str]) -> dict[str, str]:
 def _hash_library(name: str) -> str:
     """The version isn't enough, because `pip install .` keeps it."""
     if name == "divco":
-        package = pathlib.Path(__file__).parents[1]
-        patterns = ["losses.py", "models.py", "_core/frozen.py", "recipes/*.py"]
-        return hash_value([_hash_file(file) for pattern in patterns for file in sorted(package.glob(pattern))])
+        return hash_value([_hash_file(pathlib.Path(__file__).parents[1] / "losses.py")])
 
     parts = []
     with contextlib.suppress(importlib.metadata.PackageNotFoundError):  # like PIL, it may have another name there
