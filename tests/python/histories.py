@@ -1,0 +1,138 @@
+"""Trains a program of programs.py through stops, kills and validations, and compares it with plain PyTorch."""
+
+import functools
+import pathlib
+import tempfile
+from typing import NamedTuple
+
+import forked_shards
+import plain_loop
+import programs
+import stand_in
+import torch
+from divco._core import tensors
+from programs import EPOCH_STEPS, EPOCHS, STEPS
+
+AUDITS = {0, 1, 2, 4, 8, EPOCH_STEPS - 1, EPOCH_STEPS}
+"""Those of PythonStepSchedule.IsAudited."""
+
+
+class Event(NamedTuple):
+    """A checkpoint, and what follows it.
+
+    Attributes:
+        kind: After "validate", the same processes train on. After "stop" and "kill", new ones do. The checkpoint of
+            a kill is one of the recovery clock, so it has no audit.
+    """
+
+    step: int
+    kind: str
+
+
+class Stage(NamedTuple):
+    """The result of one process. Only that of the last stage has weights, and only the others have a checkpoint."""
+
+    warning: str | None
+    checkpoint: stand_in.Checkpoint | None = None
+    weights: dict[str, str] | None = None
+
+
+class Failure(NamedTuple):
+    """The reason why a program doesn't pass. Shrinking keeps the kind."""
+
+    kind: str
+    details: str = ""
+
+
+def draw(random):
+    """Returns one event or two, in their order. `random` is a random.Random."""
+    steps = random.sample(range(1, STEPS - 1), random.choice([1, 1, 2]))
+    return [Event(step, random.choice(["stop", "kill", "validate"])) for step in sorted(steps)]
+
+
+def find_failure(program, history):
+    """Returns None if each shard ends with the weights and buffers of the plain script, and without a warning."""
+    with tempfile.TemporaryDirectory() as folder:
+        file = pathlib.Path(folder, "program.py")
+        file.write_text(program.write())
+        try:
+            expected = _train_reference(file, program.shards)
+        except AssertionError as error:
+            return Failure("the reference fails", str(error))
+        try:
+            found, warnings = _train(file, program.shards, history, AUDITS)
+        except AssertionError as error:
+            return Failure("divco refuses it" if "StepError" in str(error) else "the trial fails", str(error))
+
+    if warnings:
+        return Failure("divco warns", "\n".join(warnings))
+    return None if found == expected else Failure("the weights differ silently")
+
+
+def shrink(program, history, failure):
+    """Returns a program that fails in the same way, but not without any of its choices, and its failure."""
+    for simpler in program.list_simpler():
+        found = find_failure(simpler, history)
+        if found and found.kind == failure.kind:
+            return shrink(simpler, history, found)
+    return program, failure
+
+
+def _train_reference(file, shards):
+    """Returns the weights of each rank. Gloo adds three numbers in another order, so those come from a calm trial."""
+
+    def train(rank):
+        main = functools.partial(programs.import_main(file), has_ddp=shards > 1)
+        return _hash_weights(plain_loop.train(main, STEPS, shards, rank))
+
+    if shards == 1:
+        return forked_shards.run_shards(1, lambda _: train(0))
+    if shards == 2:
+        return forked_shards.run_with_gloo(2, lambda: train(torch.distributed.get_rank()))
+    weights, _ = _train(file, shards, history=[], audits=())
+    return weights
+
+
+def _train(file, shards, history, audits):
+    """Returns the weights of each shard, and all warnings."""
+    start = 0
+    checkpoint = None
+    warnings = set()
+    for end in [event.step for event in history if event.kind != "validate"] + [STEPS]:
+        events = [event for event in history if start < event.step <= end]
+        work = functools.partial(_train_stage, file, start, checkpoint, events, audits)
+        stages = forked_shards.run_shards(shards, work)
+        warnings.update(stage.warning for stage in stages if stage.warning)
+        start = end
+        checkpoint = stages[0].checkpoint
+    return [stage.weights for stage in stages], sorted(warnings)
+
+
+def _train_stage(file, start, checkpoint, events, audits, seat):
+    """Runs in a new process for each shard."""
+    main = programs.import_main(file)
+    if seat.shards == 1:
+        trial = stand_in.Trial(main, epochs=EPOCHS)
+        save = trial.save
+    else:
+        trial = forked_shards.Shard(seat, main, epochs=EPOCHS)
+        save = trial.save_all
+    if checkpoint:
+        trial.load(start, checkpoint)
+
+    for event in events:
+        trial.train(event.step, audits)
+        if event.kind != "kill":
+            trial.audit()
+        checkpoint = save()
+        if event.kind != "validate":
+            return Stage(trial.warning, checkpoint)
+        if seat.shard == 0:
+            trial.measure(checkpoint)
+
+    trial.train(STEPS, audits)
+    return Stage(trial.warning, weights=_hash_weights(trial.worker.step.module))
+
+
+def _hash_weights(loop):
+    return tensors.checksum_each(loop.model.state_dict())

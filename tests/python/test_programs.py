@@ -1,0 +1,56 @@
+"""Random scripts end with the weights of plain PyTorch, or of DDP, whatever interrupts their trials.
+
+The quick tests have a fixed sample. DIVCO_TEST_PROGRAMS sets the number of programs, with those of the long tests.
+"""
+
+import importlib
+import os
+import random
+
+import histories
+import programs
+import pytest
+from histories import Event
+from programs import Program, Variable
+
+QUICK_PROGRAMS = 20
+PROGRAMS = int(os.environ.get("DIVCO_TEST_PROGRAMS", "170"))
+
+pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
+
+
+@pytest.fixture(autouse=True)
+def fast_forks(monkeypatch):
+    """Otherwise, each fork would import what an optimizer needs, and search all libraries for their generators."""
+    importlib.import_module("torch._dynamo")
+    monkeypatch.setattr("divco._child.training.seeds._search_modules", list)
+
+
+def mark(seed):
+    return pytest.param(seed, marks=[] if seed < QUICK_PROGRAMS else [pytest.mark.long])
+
+
+@pytest.mark.parametrize("seed", [mark(seed) for seed in range(PROGRAMS)])
+def test_a_random_program_equals_its_plain_script(seed, request):
+    choices = random.Random(seed)
+    program = programs.draw(choices)
+    history = histories.draw(choices)
+    failure = histories.find_failure(program, history)
+    if failure:
+        program, failure = histories.shrink(program, history, failure)
+        lines = [
+            f"{failure.kind}: histories.find_failure({program}, {history})",
+            f"To repeat it: DIVCO_TEST_PROGRAMS={seed + 1} pytest -m '' '{request.node.nodeid}'",
+            failure.details,
+            program.write(),
+        ]
+        pytest.fail("\n\n".join(lines), pytrace=False)
+
+
+def test_lost_state_is_noticed_and_shrunk(monkeypatch):
+    monkeypatch.setattr("divco._child.training.state.found_state.install", lambda *_: None)
+    rarely_read = Variable("variable", "int", reads="rarely")
+    program = Program(layer="dropout", variables=(rarely_read,))
+    history = [Event(2, "kill")]
+    failure = histories.find_failure(program, history)
+    assert histories.shrink(program, history, failure)[0] == Program(variables=(rarely_read,))
