@@ -1,4 +1,4 @@
-"""Steps and Datasets for test_data_report.py."""
+"""A loop and Datasets for test_data_report.py."""
 
 import os
 import pathlib
@@ -9,14 +9,18 @@ import torch
 from torch import nn
 
 
-class Filter(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.G = nn.Conv1d(1, 1, 3, padding=1)
+def train_filter():
+    G = nn.Conv1d(1, 1, 3, padding=1)
+    optimizer = torch.optim.Adam(G.parameters())
 
-    @divco.update("G")
-    def g(self, batch):
-        return (self.G(batch["wave"]) - batch["wave"]).square()
+    def train_step(batch):
+        loss = (G(batch["wave"]) - batch["wave"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
+
+    return divco.Loop(train_step)
 
 
 class Clips(torch.utils.data.Dataset):

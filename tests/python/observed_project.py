@@ -1,4 +1,4 @@
-"""A user's project, whose step is packed and opened in forks of this process. That saves their imports."""
+"""A user's project, whose main is packed and opened in forks of this process. That saves their imports."""
 
 import dataclasses
 import gc
@@ -32,35 +32,38 @@ class Rows(torch.utils.data.Dataset):
         path = f"{self.root}/{index}.txt"
         return {"x": torch.full((4,), float(open(path).read() if self.root else index)), "path": path}
 
-class Base(nn.Module):
-    def __init__(self, size="a"):
-        super().__init__()
-        self.G = nn.Linear(4, 4)
-        CONSTRUCT
-    def load_data(self):
-        return DATA
-    @divco.update("G")
-    def fit(self, batch):
-        output = self.G(batch["x"])
-        return LOSS
-    def sample(self, batch):
-        return {"y": self.G(batch["x"]) * 1}
-    def measure(self, batch, sample):
+def main(size="a"):
+    G = nn.Linear(4, 4)
+    lr = 0.1
+    CONSTRUCT
+    optimizer = torch.optim.SGD(G.parameters(), lr)
+    def fit(batch, step):
+        output = G(batch["x"])
+        loss = (LOSS).mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        AFTER
+        return loss
+    def sample(batch):
+        return {"y": G(batch["x"]) * 1}
+    def validate(batch, sample):
         return {"error": sample["y"].abs().mean()}
-
-class Step(Base):
-    pass
+    return divco.Loop(fit, DATA, validate=validate, sample=sample)
 """
 
 
-def write_step(top="", construct="pass", data="divco.Data(Rows(), Rows(8))", loss="output.square()"):
-    """Returns a file's text with the class Step. `top` follows it."""
-    return HEAD.replace("CONSTRUCT", construct).replace("DATA", data).replace("LOSS", loss) + textwrap.dedent(top)
+def write_step(top="", construct="pass", data="divco.Data(Rows(), Rows(8))", loss="output.square()", after="pass"):
+    """Returns a file's text with the function main. `top` follows it, and `after` ends each step."""
+    text = HEAD
+    for place, part in {"CONSTRUCT": construct, "DATA": data, "LOSS": loss, "AFTER": after}.items():
+        text = text.replace(place, part)
+    return text + textwrap.dedent(top)
 
 
 @dataclasses.dataclass
 class Seen:
-    """A child's answers. `values` has the observations by name, and `reads` the files and variables."""
+    """A child's answers: the observations by name, the files and variables that it has read, and `G.value`."""
 
     values: dict
     reads: dict
@@ -104,7 +107,7 @@ class Project:
         self.folder = self.folder.rename(self.folder.with_name("moved"))
 
     def pack(self, has_arguments=False):
-        """Runs train.py, and packs its variables Step and rows."""
+        """Runs train.py, and packs its variables main and rows."""
         return self._fork(self._pack, has_arguments)
 
     def open(self, packed, known=None, **arguments):
@@ -132,7 +135,7 @@ class Project:
         script = sys.modules["__main__"] = types.ModuleType("__main__")
         script.__file__ = os.path.abspath("train.py")
         exec(compile(pathlib.Path("train.py").read_text(), script.__file__, "exec"), vars(script))
-        return packing.pack(packing.Request(script.Step, vars(script).get("rows"), has_arguments=has_arguments))
+        return packing.pack(packing.Request(script.main, vars(script).get("rows"), has_arguments=has_arguments))
 
     def _open(self, packed, known, arguments):
         source = bundle.load(io.BytesIO(read_bundle(packed)))
@@ -152,7 +155,7 @@ class Project:
         values = {item["name"]: item["value"] for item in items}
         values |= {"weights": worker.checksum_tensors(), "proof": trial.probed["proof"]}
         reads = {read["name"]: read for read in worker.list_reads() if read["kind"] != "declared"}  # as ListOfTrial
-        return Seen(values, reads, getattr(worker.step.module, "value", None))
+        return Seen(values, reads, getattr(worker.step.module.G, "value", None))
 
 
 def read_bundle(packed):

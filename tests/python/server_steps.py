@@ -1,4 +1,4 @@
-"""Steps that depend on their server, for StepServerTests."""
+"""Loops that depend on their server, for StepServerTests."""
 
 import importlib
 import os
@@ -21,57 +21,49 @@ class Rows(torch.utils.data.Dataset):
         return torch.tensor([row, float(pathlib.Path(os.environ["ROWS_FILE"]).read_text())])
 
 
-class Plain(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.G = nn.Linear(2, 1)
+def create_loop(data, before_step=lambda: None):
+    G = nn.Linear(2, 1)
+    optimizer = torch.optim.SGD(G.parameters(), 0.01)
 
-    @divco.update("G")
-    def g(self, batch):
-        return self.G(batch).square()
+    def train_step(batch):
+        before_step()
+        loss = G(batch).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    def load_data(self):
-        return torch.ones(8, 2)
+    return divco.Loop(train_step, data)
 
 
-class Demanding(Plain):
+def demanding():
     """Needs a library and a file that aren't in its bundle."""
-
-    def __init__(self):
-        super().__init__()
-        if library := os.environ.get("LIBRARY"):  # unset while divco submit observes the step
-            self.part = importlib.import_module(library).Part()
-
-    def load_data(self):
-        return Rows()
+    loop = create_loop(Rows())
+    if library := os.environ.get("LIBRARY"):  # unset while divco submit observes the loop
+        loop.G.part = importlib.import_module(library).Part()
+    return loop
 
 
-class Hostile(Plain):
+def hostile(folder: str):
     """Tries to get at its server, and prints the attempts that succeed. Then it hangs."""
-
-    def __init__(self, folder: str):
-        super().__init__()
-        server = int(read(f"/proc/{os.getppid()}/stat").rpartition(b")")[2].split()[1])  # the fork server's parent
-        attempts = {
-            "silo_key": lambda: read(f"{folder}/certs/silo.key"),
-            "api_key": lambda: read(f"{folder}/certs/api.key"),
-            "tokens": lambda: read(f"{folder}/tokens"),
-            "owner_key": lambda: read(f"{folder}/home/divco/keys/servers"),
-            "environment": lambda: read(f"/proc/{server}/environ"),
-            "memory": lambda: os.close(os.open(f"/proc/{server}/mem", os.O_RDONLY)),
-            "open_files": lambda: os.readlink(f"/proc/{server}/fd/2"),
-            "results": lambda: pathlib.Path(folder, "results/planted").touch(),
-            "signal": lambda: os.kill(server, signal.SIGCONT),
-            "root": lambda: os.setresuid(-1, -1, 0),
-        }
-        succeeded = [name for name, attempt in attempts.items() if succeeds(attempt)]
-        if any("secret-of-the-server" in value for value in os.environ.values()):
-            succeeded.append("variables")
-        print(f"succeeded: ({' '.join(succeeded)})")
-
-    @divco.update("G")
-    def g(self, batch):
-        time.sleep(600)
+    server = int(read(f"/proc/{os.getppid()}/stat").rpartition(b")")[2].split()[1])  # the fork server's parent
+    attempts = {
+        "silo_key": lambda: read(f"{folder}/certs/silo.key"),
+        "api_key": lambda: read(f"{folder}/certs/api.key"),
+        "tokens": lambda: read(f"{folder}/tokens"),
+        "owner_key": lambda: read(f"{folder}/home/divco/keys/servers"),
+        "environment": lambda: read(f"/proc/{server}/environ"),
+        "memory": lambda: os.close(os.open(f"/proc/{server}/mem", os.O_RDONLY)),
+        "open_files": lambda: os.readlink(f"/proc/{server}/fd/2"),
+        "results": lambda: pathlib.Path(folder, "results/planted").touch(),
+        "signal": lambda: os.kill(server, signal.SIGCONT),
+        "root": lambda: os.setresuid(-1, -1, 0),
+    }
+    succeeded = [name for name, attempt in attempts.items() if succeeds(attempt)]
+    if any("secret-of-the-server" in value for value in os.environ.values()):
+        succeeded.append("variables")
+    print(f"succeeded: ({' '.join(succeeded)})")
+    return create_loop(torch.ones(8, 2), before_step=lambda: time.sleep(600))
 
 
 def read(path):

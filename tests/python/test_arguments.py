@@ -1,4 +1,4 @@
-"""Tests that a step's constructor gets its arguments as they were given. Only `repr` tells 2 from 2.0 and True."""
+"""Tests that `main` gets its arguments as they were given. Only `repr` tells 2 from 2.0 and True."""
 
 import collections
 import enum
@@ -43,7 +43,7 @@ class TestRefusals:
         ]
         arguments = {"config": {"all": [value for value, _ in fixes]}, "circle": circle}
         with pytest.raises(divco.InputError) as raised:
-            divco.run({}, arguments=arguments, parameters={"arguments.act": ["relu", nn.ReLU]})
+            divco.run(spec={}, arguments=arguments, parameters={"arguments.act": ["relu", nn.ReLU]})
         *errors, endless, searched = raised.value.errors
         for index, (error, (_, fix)) in enumerate(zip(errors, fixes, strict=True)):
             assert_mentions(str(error), f"trial.arguments.config.all[{index}]", fix)
@@ -108,7 +108,7 @@ def test_any_argument_comes_back_from_the_program():
         named = [(f"a{index:02}", value) for index, value in enumerate(given)]
         searched = {f"arguments.{name}": [value] for name, value in named[:10]}
         changes = to_changes([("arguments", dict(named[10:])), ("parameters", searched)])
-        spec = call("validate", json.dumps({"module": f"{__file__}:Reporting", "batch_size": 4}), *changes)["spec"]
+        spec = call("validate", json.dumps({"module": f"{__file__}:report", "batch_size": 4}), *changes)["spec"]
         drawn = {path.partition(".")[2]: one["values"][0] for path, one in spec["parameters"].items()}
         assert repr(decode_all(spec["trial"]["arguments"] | drawn)) == repr(dict(named))
 
@@ -119,18 +119,19 @@ def summarize(arguments):
     return zlib.crc32(repr(sorted(arguments.items())).encode()) % 100_000
 
 
-class Reporting(nn.Module):
-    def __init__(self, **arguments):
-        super().__init__()
-        self.G = nn.Linear(1, 1)
-        self.seen = summarize(arguments)
+def report(**arguments):
+    G = nn.Linear(1, 1)
+    optimizer = torch.optim.SGD(G.parameters(), 0.01)
+    seen = summarize(arguments)
 
-    def load_data(self):
-        return [{"x": torch.full([1], float(row))} for row in range(8)]
+    def train_step(batch):
+        loss = G(batch["x"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return {"loss": loss, "seen": seen}
 
-    @divco.update("G")
-    def g(self, batch):
-        return {"fit": self.G(batch["x"]).square(), "seen": torch.tensor(float(self.seen))}
+    return divco.Loop(train_step, [{"x": torch.full([1], float(row))} for row in range(8)])
 
 
 @pytest.mark.long
@@ -142,26 +143,26 @@ def test_arguments_reach_the_workers_and_come_back_in_the_results():
     path = "arguments.config.model.depth"
     place = {"devices": "cpu:1", "progress": False}
     settings = {"steps": 1, "batch_size": 4, "method": "grid"}
-    sweep = divco.run(module=Reporting, arguments=fixed, parameters={path: depths}, **settings, **place)
+    sweep = divco.run(report, arguments=fixed, parameters={path: depths}, **settings, **place)
 
     table = sweep.trials()
     assert repr(list(table["params.config.model.depth"])) == repr(depths)
-    for depth, seen in zip(depths, table["metrics.loss_seen"]):
+    for depth, seen in zip(depths, table["metrics.train_seen"]):
         fixed["config"]["model"]["depth"] = depth
         assert seen == summarize(fixed)
     assert sweep[3].load().seen == summarize(fixed)
     assert sweep[3].replay(1).module.seen == summarize(fixed)
 
-    again = divco.run(pathlib.Path("results", sweep.id, "spec.yaml"), name="again", **place).trials()
+    again = divco.run(spec=pathlib.Path("results", sweep.id, "spec.yaml"), name="again", **place).trials()
     assert repr(list(again["params.config.model.depth"])) == repr(depths)
-    assert list(again["metrics.loss_seen"]) == list(table["metrics.loss_seen"])
+    assert list(again["metrics.train_seen"]) == list(table["metrics.train_seen"])
 
 
 @pytest.mark.slow
 def test_another_error_does_not_make_an_argument_look_like_an_unknown_field():
     pathlib.Path("tiny.py").write_text("def main(lr=0.1): ...")
     with pytest.raises(divco.InputError) as raised:
-        divco.run(module="tiny.py:main", parameters={"lr": [1, 2]}, steps=9, limits={"max_trials": -1})
+        divco.run("tiny.py:main", parameters={"lr": [1, 2]}, steps=9, limits={"max_trials": -1})
     assert [error.field for error in raised.value.errors] == ["limits.max_trials"]
 
 

@@ -1,5 +1,6 @@
 """Trains with the real program on buckets of two image sizes, which come from an open file."""
 
+import contextlib
 import os
 import pathlib
 import random
@@ -9,7 +10,6 @@ import divco
 import pytest
 import torch
 from assertions import assert_mentions
-from promised_steps import is_first
 from torch import nn
 
 pytestmark = pytest.mark.long
@@ -53,38 +53,40 @@ class Buckets:
         return iter(batches)
 
 
-class Denoiser(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.G = nn.Conv2d(1, 1, 3, padding=1)
+def main():
+    G = nn.Conv2d(1, 1, 3, padding=1)
+    optimizer = torch.optim.Adam(G.parameters(), 0.01)
+    scheduler = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.5)
+    images = Images()
+    train = torch.utils.data.Subset(images, range(COUNT))
+    validation = torch.utils.data.Subset(images, range(COUNT, len(images)))
 
-    def load_data(self):
-        images = Images()
-        train, validation = (
-            torch.utils.data.Subset(images, rows) for rows in (range(COUNT), range(COUNT, len(images)))
-        )
-        return divco.Data(train, validation, batch_sampler=Buckets())
+    def train_step(batch, step, is_last_batch):
+        if step == 9:
+            with contextlib.suppress(FileNotFoundError):
+                os.remove("kill")
+                os.kill(os.getpid(), signal.SIGKILL)
+        loss = (G(batch["input"]) - batch["target"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        if is_last_batch:
+            scheduler.step()
+        return loss
 
-    def create_optimizers(self):
-        optimizer = torch.optim.Adam(self.parameters(), 0.01)
-        return optimizer, {"scheduler": torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.5), "interval": "epoch"}
+    def sample(batch):
+        return {"target": G(batch["input"])}
 
-    @divco.update("G")
-    def fit(self, batch):
-        if batch["step"] == 9 and is_first("kill"):
-            os.kill(os.getpid(), signal.SIGKILL)
-        return (self.G(batch["input"]) - batch["target"]).square()
-
-    def sample(self, batch):
-        return {"target": self.G(batch["input"])}
-
-    def measure(self, batch, sample):
+    def validate(batch, sample):
         return {"error": (sample["target"] - batch["target"]).square(), "seen_epoch": batch["epoch"]}
+
+    data = divco.Data(train, validation, batch_sampler=Buckets())
+    return divco.Loop(train_step, data, validate=validate, sample=sample)
 
 
 def run(results, workers=1, loaders=1, **settings):
     return divco.run(
-        module=Denoiser,
+        main,
         steps=12,
         shards={"data": 4},
         checkpoint={"every": 6},

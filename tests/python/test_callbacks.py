@@ -48,7 +48,7 @@ class TestDelivery:
     @pytest.mark.parametrize("server", [None, "http://cluster:7400"])
     def test_each_report_arrives_once(self, server):
         reports = []
-        divco.run({}, server=server, callback=reports.append).wait()
+        divco.run(spec={}, server=server, callback=reports.append).wait()
         assert [(report.step, report.picture and report.picture.png) for report in reports] == [
             (0, None),
             (1, None),
@@ -67,7 +67,7 @@ class TestDelivery:
                 raise OSError("no network")
             steps.append(report.step)
 
-        sweep = divco.run({}, callback=log)
+        sweep = divco.run(spec={}, callback=log)
         assert steps == [0]
         assert_mentions(capsys.readouterr().err, "step 1", "trial 4", "no network", "sweep.wait", "test_callbacks.py")
         broken.clear()
@@ -80,56 +80,51 @@ class TestDelivery:
                 raise KeyboardInterrupt
 
         with pytest.raises(KeyboardInterrupt):
-            divco.run({}, callback=interrupt)
+            divco.run(spec={}, callback=interrupt)
         assert pathlib.Path("bookmarks/interrupt").read_text() == "2"
 
     def test_a_callback_that_would_never_run_is_refused(self):
         with pytest.raises(TypeError, match="callback.*one function"):
-            divco.run({}, callback=[print])
+            divco.run(spec={}, callback=[print])
         with pytest.raises(ValueError, match="sweep.wait"):
-            divco.run({}, server="http://cluster:7400", wait=False, callback=print)
+            divco.run(spec={}, server="http://cluster:7400", wait=False, callback=print)
 
 
-class Fit(torch.nn.Module):
-    """Waits in step 15 until the test has got some reports, and then kills its process once if the test asks for it."""
+def main(lr=0.1):
+    net = torch.nn.Linear(2, 2)
+    optimizer = torch.optim.SGD(net.parameters(), lr)
+    rows = [{"x": x} for x in torch.randn(24, 2)]
 
-    goal = {"error": "minimize"}  # noqa: RUF012
-
-    def __init__(self, lr=0.1):
-        super().__init__()
-        self.net = torch.nn.Linear(2, 2)
-        self.optimizer = torch.optim.SGD(self.parameters(), lr)
-
-    def load_data(self):
-        rows = [{"x": x} for x in torch.randn(24, 2)]
-        return divco.Data(rows[:16], validation=rows[16:])
-
-    @divco.iteration
-    def fit(self, batch):
-        if batch["step"] == 15:
-            self.meet_test()
-        loss = (self.net(batch["x"]) - batch["x"]).square().mean()
+    def train_step(batch, step):
+        if step == 15:
+            meet_test()
+        loss = (net(batch["x"]) - batch["x"]).square().mean()
         loss.backward()
-        self.optimizer.step()
-        self.optimizer.zero_grad()
+        optimizer.step()
+        optimizer.zero_grad()
         return loss
 
-    def meet_test(self):
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while not os.path.exists("logged") and time.monotonic() < deadline:
-            time.sleep(0.05)
-        if os.path.exists("kill"):
-            os.rename("kill", "killed")
-            os.kill(os.getpid(), signal.SIGKILL)
+    def sample(batch):
+        return {"x": net(batch["x"])}
 
-    def sample(self, batch):
-        return {"x": self.net(batch["x"])}
-
-    def measure(self, batch, sample):
+    def validate(batch, sample):
         return {"error": (sample["x"] - batch["x"]).square().mean()}
 
+    return divco.Loop(train_step, rows[:16], validate=validate, validation_data=rows[16:], sample=sample)
 
-SETTINGS = {"module": Fit, "steps": 20, "batch_size": 4, "report_every": 1, "checkpoint": {"every": 10}}
+
+def meet_test():
+    """Waits until the test has got some reports, and then kills this process once if the test asks for it."""
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not os.path.exists("logged") and time.monotonic() < deadline:
+        time.sleep(0.05)
+    if os.path.exists("kill"):
+        os.rename("kill", "killed")
+        os.kill(os.getpid(), signal.SIGKILL)
+
+
+SETTINGS = {"module": main, "goal": {"error": "minimize"}, "steps": 20, "batch_size": 4}
+SETTINGS |= {"report_every": 1, "checkpoint": {"every": 10}}
 RATES = {"parameters": {"arguments.lr": [0.1, 0.2]}, "method": "grid"}
 
 

@@ -2,16 +2,18 @@
 
 import inspect
 import os
+import pathlib
 
 import divco
 import pytest
+from assertions import assert_mentions
 from divco import _program, metrics
 
 STATUS = {"id": "old/3", "state": "STATE_SUCCEEDED", "reason": "", "step": 8, "metrics": {}, "parameters": {}}
 SERVER = "cluster:7000"
 
 ARGUMENTS = [
-    ({"module": "train.py:Step"}, ["--set", 'module="train.py:Step"']),
+    ({"module": "train.py:main"}, ["--set", 'module="train.py:main"']),
     ({"arguments": {"width": 0}}, ["--set", 'arguments={"width": 0}']),
     ({"metrics": {"sharp": metrics.PSNR()}}, ["--set", 'metrics.sharp="divco.metrics:PSNR"']),
     ({"parameters": {"seed": [0, 1]}}, ["--set", 'parameters={"seed": [0, 1]}']),
@@ -99,22 +101,22 @@ class TestRun:
     def test_each_argument_has_a_case(self):
         parameters = inspect.signature(divco.run).parameters.values()
         keywords = {one.name for one in parameters if one.kind == one.KEYWORD_ONLY}
-        tested_below = {"results", "devices", "server", "wait", "progress", "callback"}
+        tested_below = {"data", "spec", "results", "devices", "server", "wait", "progress", "callback"}
         packed = {"trainer"}  # it travels in the step's bundle: see test_lightning.py
         assert keywords - {name for given, _ in ARGUMENTS for name in given} == tested_below | packed
 
     @pytest.mark.parametrize("server", [None, SERVER])
     @pytest.mark.parametrize(("given", "added"), ARGUMENTS, ids=[" ".join(added) for _, added in ARGUMENTS])
     def test_an_argument_adds_its_words_and_no_others(self, given, added, server):
-        plain = find_command(divco.run, {}, server=server)
-        assert_adds(find_command(divco.run, {}, server=server, **given), plain, added)
+        plain = find_command(divco.run, spec={}, server=server)
+        assert_adds(find_command(divco.run, spec={}, server=server, **given), plain, added)
 
     def test_the_defaults_leave_all_decisions_to_the_program(self, folder):
-        assert find_command(divco.run, {"steps": 0}) == ["run", '{"steps": 0}', "--results", f"{folder}/results"]
-        assert find_command(divco.run, ".", server=SERVER) == ["submit", str(folder), "--server", SERVER]
+        assert find_command(divco.run, spec={"steps": 0}) == ["run", '{"steps": 0}', "--results", f"{folder}/results"]
+        assert find_command(divco.run, data=".", server=SERVER) == ["submit", str(folder), "--server", SERVER]
 
     def test_the_folder_and_the_devices_arrive(self, folder):
-        words = find_command(divco.run, {}, results="other", devices="cpu:3")
+        words = find_command(divco.run, spec={}, results="other", devices="cpu:3")
         assert (read_option(words, "--results"), read_option(words, "--devices")) == (f"{folder}/other", "cpu:3")
 
     @pytest.mark.parametrize(("wait", "expected"), [(True, ["submit", "watch"]), (False, ["submit"])])
@@ -126,7 +128,7 @@ class TestRun:
             return _program.Answer(result={"id": "new"})
 
         replace_program(monkeypatch, execute)
-        assert divco.run({}, server=SERVER, wait=wait).id == "new"
+        assert divco.run(spec={}, server=SERVER, wait=wait).id == "new"
         assert commands == expected
 
     @pytest.mark.parametrize("server", [None, SERVER])
@@ -138,9 +140,56 @@ class TestRun:
             return _program.Answer(result={"id": "new"})
 
         replace_program(monkeypatch, execute)
-        divco.run({}, server=server, progress=progress)
+        divco.run(spec={}, server=server, progress=progress)
         shown = capsys.readouterr().err
         assert ("step 1" in shown, "few images" in shown) == (progress, True)
+
+
+def main():
+    raise AssertionError("only a worker calls main")
+
+
+class TestSources:
+    def test_main_is_the_first_argument_and_its_file_names_the_sweep(self):
+        words = find_command(divco.run, main)
+        assert words == find_command(divco.run, module=main)
+        assert words[:2] == ["run", '{"name": "test-commands", "dataset": {"name": "python"}}']
+        assert read_option(words, "--set").startswith('module="main@sha256:')
+
+    @pytest.mark.parametrize(("keyword", "path"), [("data", "photos"), ("spec", "sweep.yaml")])
+    def test_a_folder_or_a_sweep_file_can_come_with_main(self, keyword, path, folder):
+        os.mkdir("photos")
+        pathlib.Path("sweep.yaml").touch()
+        words = find_command(divco.run, "train.py:main", **{keyword: path})
+        assert words[:4] == ["run", str(folder / path), "--set", 'module="train.py:main"']
+
+    def test_data_from_python_travel_with_main(self):
+        plain, first, second = (find_command(divco.run, main, data=data) for data in (None, [1, 2], [1, 3]))
+        assert plain[1] == first[1]
+        assert len({read_option(words, "--set") for words in (plain, first, second)}) == 3
+
+    @pytest.mark.parametrize(
+        ("given", "words"),
+        [
+            ({}, ["main", "data=", "spec="]),
+            ({"module": "photos"}, ["module: ", "'photos'", "data="]),
+            ({"module": pathlib.Path("sweep.yaml")}, ["module: ", "sweep.yaml", "spec="]),
+            ({"module": {"steps": 2}}, ["module: ", "'steps'", "spec="]),
+            ({"module": divco.Data([1, 2])}, ["module: ", "data="]),
+            ({"data": "photos", "spec": {}}, ["data= and spec=", "dataset"]),
+            ({"data": "sweep.yaml"}, ["data: ", "the file sweep.yaml", "spec="]),
+            ({"module": main, "data": {"steps": 2}}, ["data: ", "dictionary", "spec="]),
+            ({"spec": [1, 2]}, ["spec: ", "[1, 2]"]),
+            ({"spec": "photos"}, ["spec: ", "the folder photos", "data="]),
+            ({"data": [1, 2]}, ["data: ", "built-in", "[1, 2]", "main"]),
+        ],
+    )
+    def test_a_source_in_the_wrong_place_is_refused_with_the_right_one(self, given, words):
+        os.mkdir("photos")
+        pathlib.Path("sweep.yaml").touch()
+        with pytest.raises(TypeError) as refusal:
+            divco.run(**given)
+        assert_mentions(refusal.value, *words)
 
 
 class TestSweep:

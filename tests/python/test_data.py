@@ -1,4 +1,4 @@
-"""Trains steps on a Dataset and on pairs of two sizes: on this machine, and sent to a server."""
+"""Trains loops on a Dataset and on pairs of two sizes: on this machine, and sent to a server."""
 
 import pathlib
 
@@ -12,26 +12,26 @@ from torch import nn
 pytestmark = pytest.mark.long
 
 
-class Regression(nn.Module):
+def main(layer):
     """Can only bring its loss to 0 if input and target are aligned."""
+    G = getattr(nn, layer)(1, 1, 3, stride=3, bias=False)
+    nn.init.zeros_(G.weight)
+    optimizer = torch.optim.SGD(G.parameters(), 1.0)
 
-    optimizers = {"G": {"lr": 0.05}}
-    goal = {"error": "minimize"}
+    def train_step(batch):
+        loss = (G(batch["input"]) - batch["target"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    def __init__(self, layer):
-        super().__init__()
-        self.G = layer
-        nn.init.zeros_(layer.weight)
+    def sample(batch):
+        return {"target": G(batch["input"])}
 
-    @divco.update("G")
-    def fit(self, batch):
-        return (self.G(batch["input"]) - batch["target"]).square()
-
-    def sample(self, batch):
-        return {"target": self.G(batch["input"])}
-
-    def measure(self, batch, sample):
+    def validate(batch, sample):
         return {"error": (sample["target"] - batch["target"]).square().mean()}
+
+    return divco.Loop(train_step, validate=validate, sample=sample)
 
 
 def enlarge(small, axes):
@@ -42,11 +42,11 @@ def enlarge(small, axes):
 
 class TestData:
     def check(self, server, source, layer):
-        step = Regression(layer(1, 1, 3, stride=3, bias=False))
-        settings = dict(module=step, steps=100, report_every=10, batch_size=4, shards={"data": 2}, progress=False)
-        here = divco.run(source, results="here", devices="cpu:2", resources={"workers": 2}, **settings)
-        sent = divco.run(source, server=server, **settings)
-        assert divco.run(source, server=server, resume=True, **settings).id == sent.id
+        settings = dict(data=source, arguments={"layer": layer}, goal={"error": "minimize"}, progress=False)
+        settings |= dict(steps=100, report_every=10, batch_size=4, shards={"data": 2})
+        here = divco.run(main, results="here", devices="cpu:2", resources={"workers": 2}, **settings)
+        sent = divco.run(main, server=server, **settings)
+        assert divco.run(main, server=server, resume=True, **settings).id == sent.id
 
         [one] = _program.call("get", here.id, "--results", "here")["status"]["trials"]
         sweep = _program.call("get", sent.id, "--server", server)
@@ -54,13 +54,13 @@ class TestData:
         if isinstance(source, str):
             assert "@sha256:" in sweep["spec"]["trial"]["dataset"]["path"]
         assert one["checkpoint"]["weights_sha256"] == other["checkpoint"]["weights_sha256"]
-        assert one["checkpoint"]["metrics"]["loss_fit"] < 1e-4
+        assert one["checkpoint"]["metrics"]["train_loss"] < 1e-4
         assert other["checkpoint"]["metrics"]["error"] < 1e-4
 
     def test_dataset(self, remote_server):
         small = torch.randn(20, 1, 8)
         self.check(
-            remote_server, torch.utils.data.StackDataset(input=small, target=enlarge(small, 1)), nn.ConvTranspose1d
+            remote_server, torch.utils.data.StackDataset(input=small, target=enlarge(small, 1)), "ConvTranspose1d"
         )
 
     def test_pairs_of_two_sizes(self, remote_server):
@@ -70,4 +70,4 @@ class TestData:
                 folder = pathlib.Path("photos", split + side)
                 folder.mkdir(parents=True, exist_ok=True)
                 Image.fromarray(image.numpy()).save(folder / f"{number}.png")
-        self.check(remote_server, "photos", nn.ConvTranspose2d)
+        self.check(remote_server, "photos", "ConvTranspose2d")

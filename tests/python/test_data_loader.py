@@ -1,4 +1,4 @@
-"""A step gets the batches of the user's DataLoader, in their own form. PyTorch's loader is the reference."""
+"""A loop gets the batches of the user's DataLoader, in their own form. PyTorch's loader is the reference."""
 
 import collections
 import contextlib
@@ -10,7 +10,6 @@ import pytest
 import stand_in
 import torch
 from assertions import assert_mentions
-from divco import models, recipes
 from divco._child.data import data_loader
 from divco._child.data.rows import Request, Rows
 from divco._child.handlers.dataset import OwnDataset
@@ -82,39 +81,46 @@ class Offset(Sampler):
         return iter(self.indexes)
 
 
-class Step(nn.Module):
-    def __init__(self, data):
-        super().__init__()
-        self.model = nn.Linear(4, 4)
-        self.optimizer = torch.optim.SGD(self.model.parameters(), 0.1)
-        self.load_data = lambda: data
-
-    def fit(self, x):
-        loss = self.model(x).square().mean()
-        loss.backward()
-        self.optimizer.step()
-        self.optimizer.zero_grad()
-        return loss
+def descend(optimizer, loss):
+    loss.backward()
+    optimizer.step()
+    optimizer.zero_grad()
+    return loss
 
 
-class Unpacking(Step):
-    @divco.iteration
-    def run(self, batch):
+def unpack_pairs():
+    model = nn.Linear(4, 4)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+    def train_step(batch):
         x, _ = batch
-        return self.fit(x)
+        return descend(optimizer, model(x).square().mean())
 
-    def sample(self, batch):
+    def sample(batch):
         x, _ = batch
-        return {"target": self.model(x)}
+        return {"target": model(x)}
 
-    def measure(self, batch, sample):
+    def validate(batch, sample):
         _, y = batch
         return {"error": (sample["target"] - y).abs().mean()}
 
+    return divco.Loop(train_step, TensorDataset(X, -X), validate=validate, sample=sample)
+
+
+def count_positions(data=None):
+    model = nn.Linear(4, 4)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+    def train_step(batch, is_last_batch, epoch, step, batch_idx, unknown=3):
+        loss = descend(optimizer, model(batch).square().mean())
+        return {"loss": loss, "at": 1000 * step + 100 * epoch + 10 * batch_idx + is_last_batch}
+
+    return divco.Loop(train_step, data)
+
 
 @contextlib.contextmanager
-def open_data(source, accumulation=1, loaders=0):
-    dataset = OwnDataset(Rows(source, loaders), 0, HOST, accumulation)
+def open_data(source, loaders=0):
+    dataset = OwnDataset(Rows(source, loaders), 0, HOST)
     try:
         yield dataset
     finally:
@@ -155,7 +161,7 @@ class TestForms:
         assert create_batch({"step": X}, 7)["step"] is X
 
     def test_without_its_data_a_checkpoint_still_gives_sample_a_pair(self):
-        trial = stand_in.Trial(lambda: Unpacking(TensorDataset(X, -X)), shards=1)
+        trial = stand_in.Trial(unpack_pairs)
         worker = trial.worker
         with stand_in.create_files(1) as [file]:
             rows = {"tensors": stand_in.write_file(file, {"input": X[:1]}), "count": 1}
@@ -165,22 +171,31 @@ class TestForms:
         worker.end_sampling()
         assert probed["inputs"] == ["input"]
 
-    def test_a_recipe_gets_names_for_a_pair(self):
-        step = recipes.SuperResolution(models.Upscaler(2, channels=1, width=2, blocks=1))
-        step.load_data = lambda: TensorDataset(torch.zeros(4, 1, 4, 4), torch.zeros(4, 1, 8, 8))
-        trial = stand_in.Trial(lambda: step, shards=1)
+    def test_a_loop_with_named_batches_gets_names_for_a_pair(self):
+        def main():
+            model = nn.Linear(4, 4)
+            optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+            def train_step(batch):
+                return descend(optimizer, (model(batch["input"]) - batch["target"]).square().mean())
+
+            loop = divco.Loop(train_step, TensorDataset(X, -X))
+            loop.named_batches = True
+            return loop
+
+        trial = stand_in.Trial(main)
         assert [tensor["name"] for tensor in trial.probed["row"]] == ["input", "target"]
 
-    def test_all_methods_can_unpack_a_pair(self):
-        trial = stand_in.Trial(lambda: Unpacking(TensorDataset(X, -X)), shards=1).train(2, audits=[1])
+    def test_all_functions_can_unpack_a_pair(self):
+        trial = stand_in.Trial(unpack_pairs).train(2)
         with torch.no_grad():
             expected = (trial.worker.step.module.model(X[0]) + X[0]).abs().mean()
         assert trial.measure()["error"] == pytest.approx(expected.item())
 
 
 class TestRanks:
-    @pytest.mark.parametrize(("accumulation", "drop_last"), [(1, False), (2, True)])
-    def test_each_shard_gets_the_batches_of_its_rank(self, accumulation, drop_last):
+    @pytest.mark.parametrize("drop_last", [False, True])
+    def test_each_shard_gets_the_batches_of_its_rank(self, drop_last):
         def create(rank):
             return DataLoader(NUMBERS, 2, sampler=DistributedSampler(NUMBERS, 2, rank, seed=5), drop_last=drop_last)
 
@@ -191,10 +206,10 @@ class TestRanks:
                 loader.sampler.set_epoch(epoch)
                 batches += [batch.tolist() for batch in loader]
 
-        with open_data(create(rank=1), accumulation) as dataset:
+        with open_data(create(rank=1)) as dataset:
             found = [[], []]
             for number, batch in enumerate(read(dataset, 2 * len(expected[0]))):
-                found[number // accumulation % 2].append(batch.tolist())
+                found[number % 2].append(batch.tolist())
         assert found == expected
 
     def test_ranks_that_shuffle_with_a_global_generator_share_no_row(self):
@@ -221,14 +236,8 @@ class TestRanks:
     def test_a_sampler_for_another_number_of_ranks_is_refused(self):
         loader = DataLoader(X, 2, sampler=DistributedSampler(X, 4, 0))
         with pytest.raises(StepError) as refusal:
-            stand_in.Trial(lambda: Counting(loader), shards=1)
+            stand_in.Trial(lambda: count_positions(loader))
         assert_mentions(str(refusal.value), "DistributedSampler", "4", "shards.data", "1")
-
-
-class Counting(Step):
-    @divco.iteration
-    def run(self, batch, is_last_batch, epoch, step, batch_idx, unknown=3):
-        return {"run": self.fit(batch), "at": 1000 * step + 100 * epoch + 10 * batch_idx + is_last_batch}
 
 
 class TestPositions:
@@ -238,17 +247,21 @@ class TestPositions:
         ids=["loader", "dataset"],
     )
     def test_parameters_after_the_batch_say_where_the_training_is(self, data, expected):
-        trial = stand_in.Trial(lambda: Counting(data), shards=1).train(5, audits=[2])
+        trial = stand_in.Trial(lambda: count_positions(data)).train(5)
         assert [record["losses"][0]["curves"]["at"] for record in trial.records] == expected
 
     def test_another_parameter_is_refused(self):
-        class Asking(Step):
-            @divco.iteration
-            def run(self, batch, global_step):
-                return self.fit(batch)
+        def main():
+            model = nn.Linear(4, 4)
+            optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+            def train_step(batch, global_step):
+                return descend(optimizer, model(batch).square().mean())
+
+            return divco.Loop(train_step, X)
 
         with pytest.raises(StepError) as refusal:
-            stand_in.Trial(lambda: Asking(X), shards=1)
+            stand_in.Trial(main)
         assert_mentions(str(refusal.value), "global_step", "step", "epoch")
 
 
@@ -329,72 +342,77 @@ class TestOptions:
         assert_mentions(str(refusal.value), *words)
 
 
-class Ranked(nn.Module):
+def create_ranks_loader(batch_size, **rank):
+    rows = TensorDataset(X, X.sin())
+    return DataLoader(rows, batch_size, sampler=DistributedSampler(rows, **rank))
+
+
+def create_training(lr):
+    model = nn.Linear(4, 4)
+    optimizer = torch.optim.SGD(model.parameters(), lr)
+    return model, optimizer, torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.5)
+
+
+def compute_error(model, batch):
+    x, y = batch
+    return (model(x) - y).square().mean()
+
+
+def train_as_rank(lr=0.1, batch_size=2):
     """Code for torchrun, whose scheduler counts epochs."""
+    model, optimizer, scheduler = create_training(lr)
+    loader = create_ranks_loader(batch_size)
 
-    goal = {"error": "minimize"}
-
-    def __init__(self, lr=0.1, batch_size=2):
-        super().__init__()
-        self.model = nn.Linear(4, 4)
-        self.optimizer = torch.optim.SGD(self.model.parameters(), lr)
-        self.scheduler = torch.optim.lr_scheduler.ExponentialLR(self.optimizer, 0.5)
-        self.batch_size = batch_size
-
-    def load_data(self, **rank):
-        rows = TensorDataset(X, X.sin())
-        loader = DataLoader(rows, self.batch_size, sampler=DistributedSampler(rows, **rank))
-        return divco.Data(loader, validation=DataLoader(rows, 5))
-
-    @divco.iteration
-    def run(self, batch, is_last_batch):
-        loss = self.measure(batch)["error"]
-        loss.backward()
-        self.optimizer.step()
-        self.optimizer.zero_grad()
+    def train_step(batch, is_last_batch):
+        loss = descend(optimizer, compute_error(model, batch))
         if is_last_batch:
-            self.scheduler.step()
+            scheduler.step()
         return loss
 
-    def measure(self, batch):
-        x, y = batch
-        return {"error": (self.model(x) - y).square().mean()}
+    def validate(batch):
+        return {"error": compute_error(model, batch)}
+
+    return divco.Loop(train_step, loader, validate=validate, validation_data=DataLoader(loader.dataset, 5))
 
 
-def train_ranks(epochs, **arguments):
-    """Returns the step after a loop with the mean gradient of two ranks, and the batches of each of its steps."""
+def train_ranks(epochs, lr, batch_size):
+    """Returns the model after a plain loop with the mean gradient of two ranks, and the batches of each step."""
     divco.manual_seed(0)
-    step = Ranked(**arguments)
-    loaders = [step.load_data(num_replicas=2, rank=rank).train for rank in range(2)]
+    model, optimizer, scheduler = create_training(lr)
+    loaders = [create_ranks_loader(batch_size, num_replicas=2, rank=rank) for rank in range(2)]
     seen = []
     for epoch in range(epochs):
         for loader in loaders:
             loader.sampler.set_epoch(epoch)
         for batches in zip(*loaders):
             seen.append(list(batches))
-            torch.stack([step.measure(batch)["error"] for batch in batches]).mean().backward()
-            step.optimizer.step()
-            step.optimizer.zero_grad()
-        step.scheduler.step()
-    return step, seen
+            descend(optimizer, torch.stack([compute_error(model, batch) for batch in batches]).mean())
+        scheduler.step()
+    return model, seen
 
 
 @pytest.mark.long
 class TestRuns:
     def test_searched_batch_sizes_train_their_epochs_as_under_torchrun_and_more_epochs_continue_them(self):
         search = {"parameters": {"batch_size": [2, 4]}, "method": "grid", "lr": 0.2, "seed": 0}
-        settings = {"module": Ranked, "shards": {"data": 2}, "devices": "cpu:1", "progress": False, **search}
-        first = divco.run(epochs=1, **settings)
-        sweep = divco.run(epochs=2, resume=True, **settings)
+        settings = {
+            "goal": {"error": "minimize"},
+            "shards": {"data": 2},
+            "devices": "cpu:1",
+            "progress": False,
+            **search,
+        }
+        first = divco.run(train_as_rank, epochs=1, **settings)
+        sweep = divco.run(train_as_rank, epochs=2, resume=True, **settings)
         assert sweep.id == first.id
         for trial in (sweep[0], sweep[1]):
-            step, seen = train_ranks(2, lr=0.2, batch_size=trial.parameters["batch_size"])
+            model, seen = train_ranks(2, lr=0.2, batch_size=trial.parameters["batch_size"])
             assert trial.step == len(seen)
-            assert trial.metrics["error"] == pytest.approx(step.measure((X, X.sin()))["error"].item(), rel=1e-5)
+            assert trial.metrics["error"] == pytest.approx(compute_error(model, (X, X.sin())).item(), rel=1e-5)
         torch.testing.assert_close(trial.batch(len(seen)).shards, seen[-1], rtol=0, atol=0)
-        torch.testing.assert_close(trial.replay(len(seen), shard=1).module.state_dict(), step.state_dict())
+        torch.testing.assert_close(trial.replay(len(seen), shard=1).module.model.state_dict(), model.state_dict())
 
     def test_a_batch_size_beside_a_loader_is_refused(self):
         with pytest.raises(divco.InputError) as refusal:
-            divco.run(DataLoader(X, 4), module=Counting, arguments={"data": None}, batch_size=8, devices="cpu:1")
+            divco.run(count_positions, data=DataLoader(X, 4), batch_size=8, devices="cpu:1")
         assert_mentions(str(refusal.value), "trial.batch_size", "8", "DataLoader", "4")

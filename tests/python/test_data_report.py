@@ -13,24 +13,37 @@ import PIL.Image
 import pytest
 import torch
 from assertions import assert_mentions
-from divco import _program, models, recipes
+from divco import _program
 from divco._child.data.dataset_report import _spread, survey
 from divco._child.data.rows import Rows
+from torch import nn
 from torch.utils.data import ConcatDataset, Subset
 
 SMALL = {"steps": 2, "batch_size": 4, "shards": {"data": 1}, "devices": "cpu:1", "progress": False}
 
 
-def create_tokenizer():
-    torch.manual_seed(0)
-    return recipes.Tokenizer(models.Encoder(1, 4), models.Decoder(1, 4), codes=16)
+def train_on_images(key="image", has_ranges=False):
+    G = nn.Linear(1, 1)
+    optimizer = torch.optim.SGD(G.parameters(), 0.1)
+
+    def train_step(batch):
+        loss = G(batch[key][..., None]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
+
+    loop = divco.Loop(train_step)
+    if has_ranges:
+        loop.ranges = {key: (-1, 1)}
+    return loop
 
 
-def run(*arguments, **settings):
+def run(data, module=data_steps.train_filter, **settings):
     """Returns the sweep, and all that the call has shown."""
     torch.manual_seed(0)
     with contextlib.redirect_stderr(io.StringIO()) as shown:
-        sweep = divco.run(*arguments, **(SMALL | settings))
+        sweep = divco.run(module, data=data, **(SMALL | settings))
     print(shown.getvalue())
     return sweep, shown.getvalue()
 
@@ -90,14 +103,12 @@ class TestSurvey:
 
 @pytest.mark.long
 class TestReport:
-    def test_a_recipe_refuses_images_from_to_tensor_unless_its_ranges_are_removed(self):
+    def test_only_a_loop_with_ranges_refuses_images_from_to_tensor(self):
         rows = [{"image": image} for image in torch.rand(12, 1, 16, 16)]
-        error = refuse(divco.InputError, run, rows, module=create_tokenizer())
-        assert_mentions(error, "image * 2 - 1", "self.ranges = {}")
+        error = refuse(divco.InputError, run, rows, train_on_images, arguments={"has_ranges": True})
+        assert_mentions(error, "image * 2 - 1", "ranges = {}")
 
-        step = create_tokenizer()
-        step.ranges = {}
-        sweep, shown = run(divco.Data(rows, validation=rows[-2:]), module=step)
+        sweep, shown = run(divco.Data(rows, validation=rows[-2:]), train_on_images)
         assert sweep.state == "succeeded"
         assert_mentions(
             shown, "12 examples to train on", "image [1, 16, 16] float32 from", "2 validation examples are also"
@@ -107,7 +118,7 @@ class TestReport:
         clips = data_steps.write_clips("clips", 40)
         for number in (0, 17, 38):
             pathlib.Path(clips.files[number]).write_text("noise")
-        error = refuse(divco.InputError, run, clips, module=data_steps.Filter)
+        error = refuse(divco.InputError, run, clips)
         assert_mentions(error, "3 examples", "0000.txt", "0017.txt", "0038.txt", "float(text)")
 
     def test_the_files_that_a_folder_leaves_out_are_shown(self):
@@ -119,15 +130,13 @@ class TestReport:
                 pathlib.Path("photos", file).parent.mkdir(parents=True, exist_ok=True)
                 image.save(f"photos/{file}")
         os.remove("photos/train_HR/0005.png")
-        step = recipes.SuperResolution(models.Upscaler(2, 3, 4, blocks=1))
-        _, shown = run(
-            "photos", module=step, model={"image_size": 16}, dataset={"input": "train_LR/*x2", "target": "train_HR/*"}
-        )
+        dataset = {"input": "train_LR/*x2", "target": "train_HR/*"}
+        _, shown = run("photos", train_on_images, arguments={"key": "input"}, model={"image_size": 16}, dataset=dataset)
         assert_mentions(shown, "10 pairs", "input [3, 8, 8] float32", "0003x2.png has 12 x 12", "0005x2.png")
 
     def test_a_dataset_with_its_own_generator_gets_new_crops_and_finds_its_sweep(self):
-        first, _ = run(data_steps.Patches(), module=data_steps.Filter)
-        again, _ = run(data_steps.Patches(), module=data_steps.Filter, resume=True)
+        first, _ = run(data_steps.Patches())
+        again, _ = run(data_steps.Patches(), resume=True)
         assert first.id == again.id
         crops = {start for step in (1, 2) for start in first.best.batch(step)["wave"][:, 0, 0].tolist()}
         assert len(crops) > 4
@@ -138,7 +147,7 @@ class TestMending:
     def test_a_trial_keeps_its_last_good_step_and_goes_on_with_the_mended_file(self):
         """The sample before the training leaves out a sixth of these rows."""
         clips = data_steps.write_clips("clips", 6000)
-        settings = {"module": data_steps.Filter, "steps": 50, "batch_size": 120, "checkpoint": {"every": 15}}
+        settings = {"steps": 50, "batch_size": 120, "checkpoint": {"every": 15}}
         settings |= {"shards": {"data": 2}, "devices": "cpu:2", "resources": {"workers": 2}}
         expected, _ = run(clips, results="expected", **settings)
 

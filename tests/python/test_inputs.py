@@ -26,7 +26,7 @@ import numpy as np
 import PIL.Image
 import pytest
 import torch
-from divco import _program, models, recipes
+from divco import _program
 from divco._client.settings import to_changes
 from torch import nn
 
@@ -53,13 +53,25 @@ PAIRS = TRIAL | {
 EVALUATED = {"evaluation.samples": 100}
 
 
-class Generator(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.linear = nn.Linear(4 + 4, SIDE * SIDE)
+def create_main(network):
+    """Returns a main that takes its network from outside, as one in a notebook may."""
 
-    def forward(self, z, y):
-        return self.linear(torch.cat([z, y], 1)).view(-1, 1, SIDE, SIDE).tanh()
+    def main():
+        optimizer = torch.optim.SGD(network.parameters(), 0.1)
+
+        def sample(batch):
+            return {"image": network(batch["image"]).tanh()}
+
+        def train_step(batch):
+            loss = (sample(batch)["image"] - batch["image"]).square().mean()
+            loss.backward()
+            optimizer.step()
+            optimizer.zero_grad()
+            return loss
+
+        return divco.Loop(train_step, sample=sample)
+
+    return main
 
 
 class Distance(nn.Module):
@@ -73,23 +85,28 @@ class Distance(nn.Module):
 
 STEP_SOURCE = """
 import divco
+import torch
 from torch import nn
 
 
-class Step(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.G = nn.Conv2d(1, 1, 1)
+def main():
+    G = nn.Conv2d(1, 1, 1)
+    optimizer = torch.optim.SGD(G.parameters(), 0.1)
 
-    @divco.update("G")
-    def g(self, batch):
-        return (self.G(batch["image"]) - VARIANT * batch["image"]).square()
+    def train_step(batch):
+        loss = (G(batch["image"]) - VARIANT * batch["image"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    def sample(self, batch):
-        return {"image": self.G(batch["image"])}
+    def sample(batch):
+        return {"image": G(batch["image"])}
 
-    def measure(self, batch, sample):
+    def validate(batch, sample):
         return {"error": (sample["image"] - batch["image"]).abs()}
+
+    return divco.Loop(train_step, validate=validate, sample=sample)
 """
 
 
@@ -169,7 +186,7 @@ class Case:
 
 PHOTOS = Case("dataset.path", "photos", images("cats", "dogs", changed={"dogs": 9}), FOLDER)
 TWO_DOMAINS = Case("dataset.path", "domains", images("trainA", "trainB", changed={"trainB": 9}), DOMAINS)
-STEP = Case("module", "own.py", write_step, TRIAL | {"dataset.name": "modes"}, suffix=":Step")
+STEP = Case("module", "own.py", write_step, TRIAL | {"dataset.name": "modes"}, suffix=":main")
 SPLIT = images("train/cats", "train/dogs", "test/cats", "test/dogs", count=20, changed={"test/dogs": 999})
 
 CASES = {
@@ -452,12 +469,13 @@ class TestPython(Inputs):
     turn = 3
     cases = ("class_of_an_image", "metric", "held_out_row")
 
-    def call(self, source, **arguments):
+    def call(self, **arguments):
         devices = None if self.server else "cpu:1"
-        return divco.run(source, server=self.server, devices=devices, progress=False, **arguments).id
+        return divco.run(server=self.server, devices=devices, progress=False, **arguments).id
 
     def train(self, project, id=None, resume=None):
-        return self.call(project.source, trial=nest(project.changes), resume=resume)
+        source = {"data" if project.source.is_dir() else "spec": project.source}
+        return self.call(**source, trial=nest(project.changes), resume=resume)
 
     def check(self, field, project, change, is_damage):
         first = self.train(project)
@@ -467,20 +485,20 @@ class TestPython(Inputs):
 
     def test_modules(self):
         def train(**modules):
-            return self.call({"trial": nest(TRIAL | {"dataset.name": "modes"})}, **modules)
+            return self.call(spec={"trial": nest(TRIAL | {"dataset.name": "modes"})}, **modules)
 
         torch.manual_seed(0)
-        generator = Generator()
-        step = recipes.Classes(generator, models.ProjectionDiscriminator(4, SIDE, 1, 2), 4, latent_dim=4)
+        network = nn.Conv2d(1, 1, 1)
+        main = create_main(network)
         metric = Distance()
-        first = train(module=step, metrics={"mine": metric})
-        assert train(module=step, metrics={"mine": metric}, resume=True) == first
+        first = train(module=main, metrics={"mine": metric})
+        assert train(module=main, metrics={"mine": metric}, resume=True) == first
         metric.target += 1
-        second = train(module=step, metrics={"mine": metric})
+        second = train(module=main, metrics={"mine": metric})
         assert self.read_results(second) != self.read_results(first)
 
-        nn.init.zeros_(generator.linear.bias)
-        third = train(module=step, metrics={"mine": metric})
+        nn.init.zeros_(network.bias)
+        third = train(module=main, metrics={"mine": metric})
         assert self.read_results(third)[0][0] != self.read_results(second)[0][0]
 
 

@@ -31,6 +31,7 @@ from divco._child.handlers.dataset import OwnDataset
 from divco._child.process import forks, signals
 from divco._child.process.device import Device
 from divco._core.errors import StepError
+from forked_shards import Shard, run_shards
 from torch import nn
 from torch.utils.data import BatchSampler, ConcatDataset, DataLoader, Dataset, DistributedSampler, Subset
 
@@ -293,22 +294,23 @@ class Scaled(torch.utils.data.Dataset):
     def __getitem__(self, index):
         return {"pair": scale_all("fork", [index])[0]}
 
-class Step(torch.nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.net = torch.nn.Linear(1, 1)
+def main():
+    for method in ["spawn"] + ["fork"] * 5:
+        assert scale_all(method, [3]) == [(3, 6)]
+    net = torch.nn.Linear(1, 1)
+    optimizer = torch.optim.SGD(net.parameters(), 0.01)
 
-    def load_data(self):
-        for method in ["spawn"] + ["fork"] * 5:
-            assert scale_all(method, [3]) == [(3, 6)]
-        return Scaled()
+    def train_step(batch):
+        loss = net(batch["pair"].y.float()[:, None]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    @divco.update("net")
-    def fit(self, batch):
-        return self.net(batch["pair"].y.float()[:, None]).square()
+    return divco.Loop(train_step, Scaled())
 
 if __name__ == "__main__":
-    divco.run(module=Step, steps=2, batch_size=2, shards={"data": 1}, devices="cpu:1", progress=False)
+    divco.run(main, steps=2, batch_size=2, shards={"data": 1}, devices="cpu:1", progress=False)
 """
 
 
@@ -424,19 +426,18 @@ class Generated:
         return iter(self.generate())
 
 
-class Fit(nn.Module):
-    def __init__(self, data):
-        super().__init__()
-        self.net = nn.Linear(1, 1)
-        self.load_data = data
+def fit(data, width=1):
+    net = nn.Linear(width, 1)
+    optimizer = torch.optim.SGD(net.parameters(), 1 / 16)
 
-    def create_optimizers(self):
-        optimizer = torch.optim.SGD(self.parameters(), 1 / 16)
-        return optimizer, {"scheduler": torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.5), "interval": "epoch"}
+    def train_step(batch, epoch):
+        loss = net(batch["x"].float()).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return {"loss": loss, "at": epoch}
 
-    @divco.update("net")
-    def fit(self, batch):
-        return self.net(batch["x"].float()).square()
+    return divco.Loop(train_step, data)
 
 
 @contextlib.contextmanager
@@ -496,9 +497,12 @@ class TestSamplers:
             assert dataset.survey_rows(rows=9, seconds=PATIENCE_SECONDS)["unreadable"]["count"] == 0
             assert dataset.rows.loaders.get(to_request([7]), HOST)["x"].shape == (1, 5)
 
-    def test_schedulers_count_its_epochs_even_within_a_step(self):
-        trial = stand_in.Trial(lambda: Fit(lambda: divco.Data(Curriculum(), batch_sampler=[[0], [1, 2], [3]])))
-        assert [1 / record["rates"]["net"] for record in trial.train(5, audits=[2]).records] == [16, 16, 32, 64, 64]
+    def test_a_loop_counts_its_epochs_even_within_a_step(self):
+        def train(seat):
+            shard = Shard(seat, lambda: fit(divco.Data(Curriculum(), batch_sampler=[[0], [1, 2], [3]]))).train(5)
+            return [record["losses"][0]["curves"]["at"] for record in shard.records]
+
+        assert run_shards(2, train) == [[0, 0, 1, 2, 2]] * 2
 
     @pytest.mark.parametrize(
         ("sampler", "words"),
@@ -568,14 +572,9 @@ class TestAudits:
         return Records(lambda index: os.urandom(16) if index == 9 else bytes(16))
 
     def test_a_row_that_another_process_reads_differently_is_named(self):
-        def create():
-            step = Fit(self.create_unsteady)
-            step.net = nn.Linear(16, 1)
-            return step
-
-        trial = stand_in.Trial(create).train(1, audits=[0])
+        trial = stand_in.Trial(lambda: fit(self.create_unsteady(), width=16)).train(2)
         with pytest.raises(StepError, match="of x for example 9 of.*exact: false"):
-            trial.train(2, audits=[1])
+            trial.train(3)
 
     def test_the_process_that_a_gpu_keeps_finds_it_too(self, monkeypatch):
         with open_rows(self.create_unsteady()) as rows:

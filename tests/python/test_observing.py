@@ -21,7 +21,7 @@ VALUES = "the values in the data"
 LIBRARY = "../site-packages/mylib/__init__.py"
 METADATA = "../site-packages/mylib-1.dist-info/METADATA"
 FUNCTIONS = "def loss(x): return x.abs()\ndef plot(): return 1\n"
-CONFIG = {"construct": "self.value = json.load(open('c.json'))"}
+CONFIG = {"construct": "G.value = json.load(open('c.json'))"}
 FOLDER = {"data": "Rows(200, 'data', {'log_dir': 'logs'})"}
 UTILS = {"top": "import utils", "loss": "utils.loss(output)"}
 SECRET = "made-up-value-123"
@@ -41,6 +41,11 @@ def export(**variables):
 
 def stage(project):
     project.variables["SCRATCH"] = str(shutil.move(project.folder / "data", project.folder.parent / "job2"))
+
+
+def passing(rows):
+    """Returns the parts of a loop whose data go to divco.run."""
+    return {"top": f"rows = {rows}", "data": "None"}
 
 
 def keep(project):
@@ -64,15 +69,15 @@ def project(folder):
 
 # Each case has the parts of its step, a change, and the observations that differ afterwards.
 HARMLESS = {
-    "comment": ({}, edit("class Base", "# why\n\nclass Base"), []),
+    "comment": ({}, edit("def main", "# why\n\ndef main"), []),
     "docstring": ({}, edit("output = ", "'The loss.'; output = "), ["model.py"]),
-    "annotation": ({}, edit("fit(self, batch", "fit(self, batch: dict"), ["model.py"]),
+    "annotation": ({}, edit("fit(batch", "fit(batch: dict"), ["model.py"]),
     "print": ({}, edit("output = ", "print(1); output = "), ["model.py"]),
     "unused function": (UTILS, edit("return 1", "return 2", "utils.py"), ["utils.py"]),
     "function that isn't imported": ({"top": "from utils import loss"}, edit("1", "2", "utils.py"), ["utils.py"]),
     "library of an unused function": (UTILS, edit("1.0", "1.1", METADATA), ["the library mylib"]),
     "unused library": ({"top": "import mylib"}, edit("1.0", "1.1", METADATA), ["the library mylib"]),
-    "measure": ({}, edit(".abs()", ".square()"), ["model.py"]),
+    "validate": ({}, edit(".abs()", ".square()"), ["model.py"]),
     "sampler": ({}, edit("* 1", "* 2"), ["model.py"]),
     "validation examples": (
         {},
@@ -85,7 +90,7 @@ HARMLESS = {
     "log": (FOLDER, write("logs/a.log", "12"), []),
     "other data set": (FOLDER, write("data/cifar/batch", "12"), []),
     "file time": (CONFIG, lambda project: os.utime(project.folder / "c.json", (0, 0)), []),
-    "run name": ({"top": "import time", "construct": "self.name = str(time.time())"}, keep, []),
+    "run name": ({"top": "import time", "construct": "G.name = str(time.time())"}, keep, []),
     "steps in a config": (CONFIG, write("c.json", "200"), ["c.json"]),
     "code of the script": ({"top": "if __name__ == '__main__': steps = 100"}, edit("100", "200"), []),
     "written log": ({"construct": "print(1, file=open('logs/a.log', 'a'), flush=True)"}, keep, []),
@@ -111,12 +116,12 @@ HARMFUL = {
     "new config": ({"construct": "os.path.exists('d.json') and open('d.json')"}, write("d.json", "2"), ["d.json"]),
     "config of the data": ({"data": "Rows(options=open('c.json').read())"}, write("c.json", "2"), ["c.json"]),
     "config of the optimizer": (
-        {"top": "Step.create_optimizers = lambda self: torch.optim.SGD(self.parameters(), json.load(open('c.json')))"},
+        {"construct": "lr = json.load(open('c.json'))"},
         write("c.json", "2"),
         ["c.json", "proof"],
     ),
     "weights": (
-        {"construct": "self.G.bias.data = torch.load('w.pt')"},
+        {"construct": "G.bias.data = torch.load('w.pt')"},
         write("w.pt", torch.zeros(4)),
         ["w.pt", "weights", "proof"],
     ),
@@ -126,7 +131,7 @@ HARMFUL = {
         ["SLURM_ARRAY_TASK_ID"],
     ),
     "variable": ({"top": "W = float(os.getenv('W', 1))", "loss": "W * output"}, export(W="2"), ["W", "proof"]),
-    "variable in an update": (
+    "variable in a step": (
         {"loss": "output[:, :int(os.getenv('MAX_TOKENS', 4))]"},
         export(MAX_TOKENS="2"),
         ["MAX_TOKENS", "proof"],
@@ -146,9 +151,9 @@ HARMFUL = {
         edit("abs", "square", "utils.py"),
         ["utils.py"],
     ),
-    "sample that trains": ({"loss": "self.sample(batch)['y']"}, edit("* 1", "* 2"), ["model.py", "proof"]),
-    "measure that trains": (
-        {"loss": "self.measure(batch, {'y': output})"},
+    "sample that trains": ({"loss": "sample(batch)['y']"}, edit("* 1", "* 2"), ["model.py", "proof"]),
+    "validate that trains": (
+        {"loss": "validate(batch, {'y': output})['error']"},
         edit(".abs()", ".square()"),
         ["model.py", "proof"],
     ),
@@ -167,20 +172,20 @@ HARMFUL = {
 }
 
 ROOT = {"top": "ROOT = os.environ['SCRATCH']", "data": "Rows(200, ROOT)"}
-INSTANCE = {"top": "torch.manual_seed(0); Step = Step(); Step.margin = 3"}
+NETWORK = {"top": "torch.manual_seed(0); teacher = nn.Linear(4, 4); teacher.margin = 3", "construct": "teacher"}
 IN_SCRIPT = {
     "settings and plots": ({"top": "steps = 100"}, edit("100", "200\nimport utils\ndef plot(): 1", "train.py"), []),
-    "comment": ({}, edit("class Base", "# why\n\nclass Base", "train.py"), []),
-    "method": ({}, edit(".abs()", ".square()", "train.py"), ["the code of Base.measure"]),
+    "comment": ({}, edit("def main", "# why\n\ndef main", "train.py"), []),
+    "inner function": ({}, edit(".abs()", ".square()", "train.py"), ["the code of main"]),
     "global": ({"top": "LATER = 3", "construct": "LATER"}, edit("= 3", "= 4", "train.py"), ["the variable LATER"]),
     "late import": ({"construct": "import utils"}, edit("abs", "square", "utils.py"), ["utils.py"]),
-    "attribute": (INSTANCE, edit("= 3", "= 4", "train.py"), ["the variable step.margin"]),
-    "moved instance": (INSTANCE, Project.move, []),
+    "attribute": (NETWORK, edit("= 3", "= 4", "train.py"), ["the variable teacher"]),
+    "moved network": (NETWORK, Project.move, []),
     "staged data": (ROOT, stage, []),
-    "staged Dataset": ({"top": "rows = Rows(200, os.environ['SCRATCH'], {'kinds': set('abcd')})"}, stage, []),
-    "option of a Dataset": ({"top": "rows = Rows(options={'fold': 3})"}, edit(": 3", ": 4", "train.py"), [VALUES]),
+    "staged Dataset": (passing("Rows(200, os.environ['SCRATCH'], {'kinds': set('abcd')})"), stage, []),
+    "option of a Dataset": (passing("Rows(options={'fold': 3})"), edit(": 3", ": 4", "train.py"), [VALUES]),
     "tensor of a Dataset": (
-        {"top": "rows = Rows(options=torch.tensor(3))"},
+        passing("Rows(options=torch.tensor(3))"),
         edit("(3)", "(4)", "train.py"),
         ["the tensors of the data"],
     ),
@@ -228,7 +233,9 @@ def test_one_other_row_outside_the_sample_is_other_data(project, way, is_passed)
     """The number comes from a file that isn't observed, so that only the data can show it."""
     data = WAYS[way].replace("NUMBER", "os.path.getsize('number')")
     top = "ALL = [{'x': torch.full((4,), float(row))} for row in range(300)]\n"
-    project.write("model.py", write_step(f"{top}rows = {data}") if is_passed else write_step(top, data=data))
+    project.write(
+        "model.py", write_step(f"{top}rows = {data}", data="None") if is_passed else write_step(top, data=data)
+    )
     project.write("number", 250 * "x")
     before = project.observe()
     assert not project.observe().list_differences(before)
@@ -239,13 +246,13 @@ def test_one_other_row_outside_the_sample_is_other_data(project, way, is_passed)
     assert bool(differences & {VALUES, "the tensors of the data"}) == is_passed
 
 
-def test_packing_constructs_no_class_and_reads_no_row(project):
+def test_packing_calls_no_main_and_reads_no_row(project):
     project.write("model.py", write_step("rows = Rows(root='missing')", construct="raise SystemExit"))
     assert project.pack() == project.pack()
 
 
 def test_a_later_trial_gets_the_configs_and_numbers_of_the_start(project):
-    reading = "self.value = [pathlib.Path(f'configs/{size}.json').read_text(), TOP, os.getenv('W'), os.getenv('V')]"
+    reading = "G.value = [pathlib.Path(f'configs/{size}.json').read_text(), TOP, os.getenv('W'), os.getenv('V')]"
     project.write("model.py", write_step("TOP = open('c.json', 'rb').read()", reading))
     project.variables["W"] = "0.5"
     packed = project.pack()
@@ -259,7 +266,7 @@ def test_a_later_trial_gets_the_configs_and_numbers_of_the_start(project):
 
 
 def test_stored_code_never_runs(project):
-    project.write("model.py", write_step(construct="self.value = __import__('UTILS'.lower()).plot()"))
+    project.write("model.py", write_step(construct="G.value = __import__('UTILS'.lower()).plot()"))
     first = project.observe()
     first.reads["utils.py"] |= {"text": "def plot(): return 2", "digest": "other"}
     assert project.open(project.pack(), first).attribute == 1
@@ -327,7 +334,7 @@ def test_a_memory_map_and_its_views_travel_without_their_values(project):
         view = numpy.asarray(whole)[9:2:-3, 1]
         rows = Rows(options=whole)
         """
-    project.write("train.py", write_step(top, "self.value = view.tolist()"))
+    project.write("train.py", write_step(top, "G.value = view.tolist()", data="None"))
     packed = project.pack()
     assert len(read_bundle(packed)) < 50_000
     assert project.open(packed).attribute == [37, 25, 13]
@@ -350,25 +357,30 @@ def test_a_walk_does_not_grow_with_the_captions():
 class Editing:
     """The first trial edits a file while it trains, as a user would for the next experiment."""
 
-    def run(self, project, monkeypatch, construct, edited, devices="cpu:1", **settings):
-        top = f"""
-            class Step(Base):
-                @divco.after("fit")
-                def edit(self, step):
-                    if step == 3:
-                        {edited}
-            """
-        project.write("model.py", write_step(top, construct, "divco.Data(Rows(200, 'data'), Rows(8))"))
+    def run(self, project, monkeypatch, construct, edited, devices="cpu:1", parts=None, **settings):
+        parts = {"data": "divco.Data(Rows(200, 'data'), Rows(8))"} | (parts or {})
+        project.write("model.py", write_step(construct=construct, after=f"if step == 3: {edited}", **parts))
         monkeypatch.chdir(project.folder)
-        return divco.run(module="model.py:Step", steps=4, batch_size=8, devices=devices, **settings)
+        return divco.run("model.py:main", steps=4, batch_size=8, devices=devices, **settings)
+
+
+WITH_GOAL = """
+create_loop = main
+
+def main(size="a"):
+    loop = create_loop(size)
+    loop.goal = {"error": "maximize"}
+    return loop
+"""
 
 
 @pytest.mark.long
 class TestTheProgram(Editing):
     def test_trials_and_a_moved_project_get_the_config_of_the_start(self, project, monkeypatch):
-        construct = "self.G.bias.data += json.load(open('c.json')); self.goal = {'error': 'maximize'}"
+        construct = "G.bias.data += json.load(open('c.json'))"
         edited = "os.system('printf broken > c.json')"
-        sweep = self.run(project, monkeypatch, construct, edited, parameters={"arguments.size": ["a", "b"]})
+        search = {"arguments.size": ["a", "b"]}
+        sweep = self.run(project, monkeypatch, construct, edited, parts={"top": WITH_GOAL}, parameters=search)
         assert (project.folder / "c.json").read_text() == "broken"
         assert sweep[0].weights_sha256 == sweep[1].weights_sha256
         assert sweep._get()["spec"]["goal"] == [{"name": "error", "direction": "maximize"}]
@@ -391,9 +403,9 @@ class TestTheProgram(Editing):
 
     def test_so_are_its_declared_data(self, project, monkeypatch, capsys):
         def run():
-            load = "self.load_data = lambda: divco.Data(Rows(), files=f'configs/{size}.json')"
+            parts = {"data": "divco.Data(Rows(), files=f'configs/{size}.json')"}
             settings = {"method": "grid", "parameters": {"arguments.size": ["a", "b"]}, "goal": "recent_loss"}
-            return self.run(project, monkeypatch, load, "pass", resume=True, **settings)
+            return self.run(project, monkeypatch, "pass", "pass", parts=parts, resume=True, **settings)
 
         first = run()
         assert run().id == first.id
@@ -419,4 +431,4 @@ class TestAServer(Editing):
     def test_a_checkpoint_from_a_server_brings_its_config(self, project, monkeypatch, remote_server):
         edited = "os.system('printf broken > c.json')"
         sweep = self.run(project, monkeypatch, CONFIG["construct"], edited, server=remote_server, devices=None)
-        assert sweep[0].load().value == 1
+        assert sweep[0].load().G.value == 1

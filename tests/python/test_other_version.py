@@ -13,7 +13,7 @@ from divco._core.errors import StepError
 def test_a_bundle_with_other_fields_is_not_called_damaged(version):
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w") as archive:
-        archive.writestr(bundle.DESCRIPTION, json.dumps({"version": version, "name": "train.py:Step"}))
+        archive.writestr(bundle.DESCRIPTION, json.dumps({"version": version, "name": "train.py:main"}))
         archive.writestr(bundle.CONTENTS, "{}")
     with pytest.raises(StepError, match=r"another version.*export"):
         bundle.load(file)

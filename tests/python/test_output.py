@@ -11,28 +11,26 @@ from divco._program import find_program
 STEP = """
 import divco, torch
 
-class Step(torch.nn.Module):
-    goal = {"error": "minimize"}
+def main(shift=0):
+    net = torch.nn.Linear(1, 1)
+    optimizer = torch.optim.SGD(net.parameters(), 0.001)
+    examples = [{"x": x} for x in torch.arange(4.0)[:, None] / 4]
 
-    def __init__(self, shift=0):
-        super().__init__()
-        self.net = torch.nn.Linear(1, 1)
-        self.shift = shift
+    def train_step(batch):
+        loss = net(batch["x"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return {"loss": loss}
 
-    def load_data(self):
-        examples = [{"x": x} for x in torch.arange(4.0)[:, None] / 4]
-        return divco.Data(examples[:2], validation=examples[2:])
+    def validate(batch):
+        return {"error": shift + net(batch["x"]).square()}
 
-    @divco.update("net")
-    def fit(self, batch):
-        return {"loss": self.net(batch["x"]).square()}
-
-    def measure(self, batch):
-        return {"error": self.shift + self.net(batch["x"]).square()}
+    return divco.Loop(train_step, examples[:2], validate=validate, validation_data=examples[2:])
 """
 
-SWEEP = """{module: "step.py:Step", dataset: {name: python}, name: shifts, steps: 2, batch_size: 2,
-    parameters: {arguments.shift: [10, 20]}, resources: {dataloader_workers: 0}}"""
+SWEEP = """{module: "step.py:main", dataset: {name: python}, name: shifts, steps: 2, batch_size: 2,
+    goal: {error: minimize}, parameters: {arguments.shift: [10, 20]}, resources: {dataloader_workers: 0}}"""
 
 
 @pytest.mark.slow

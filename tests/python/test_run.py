@@ -17,20 +17,13 @@ import PIL.Image
 import pytest
 import torch
 from assertions import assert_trained
-from divco import _program, losses, metrics, recipes
+from divco import _program, metrics
 from torch import nn
+from torch.nn import functional as F
 
 PNG = b"\x89PNG"
-SMALL = {"steps": 4, "batch_size": 4, "checkpoint": {"every": 2}, "report_every": 2}
+SMALL = {"steps": 4, "seed": 0, "batch_size": 4, "checkpoint": {"every": 2}, "report_every": 2}
 SIZED = {"model": {"image_size": 16}, **SMALL}
-
-
-class Network(nn.Module):
-    """Subclasses define forward with these layers."""
-
-    def __init__(self, *layers):
-        super().__init__()
-        self.layers = nn.ModuleList(layers)
 
 
 class Generator(nn.Module):
@@ -49,7 +42,7 @@ class Discriminator(nn.Module):
         super().__init__()
         self.first = nn.Linear(3 * 16 * 16, 8)
         self.last = nn.Linear(8, 1)
-        self.project = nn.Linear(3, 8)
+        self.project = nn.Embedding(3, 8)
 
     def forward(self, x, y):
         hidden = self.first(x.flatten(1)).relu()
@@ -61,26 +54,58 @@ class Brightness(nn.Module):
         return generated.mean((1, 2, 3))
 
 
-def create_step(generator=None, **options):
-    """Returns a recipe for three classes of 16 x 16 pixels."""
-    return recipes.Classes(
-        generator or Generator(),
-        Discriminator(),
-        3,
-        latent_dim=7,
-        contrastive=losses.Contrastive(),
-        features="last",
-        calls={"G": lambda G, latents, labels: G(latents, labels.argmax(1))},
-        **options,
-    )
+def train_classes(lr=2e-4, noise=1.0):
+    """Returns the loop of a GAN for a folder with three classes of 16 x 16 pixels."""
+    G = Generator()
+    D = Discriminator()
+    g_optimizer = torch.optim.Adam(G.parameters(), lr)
+    d_optimizer = torch.optim.Adam(D.parameters(), lr)
+
+    def sample(batch):
+        labels = batch["label"]
+        return {"image": G(noise * torch.randn(len(labels), 7), labels)}
+
+    def train_step(batch):
+        fake = sample(batch)["image"]
+        labels = batch["label"]
+        d_loss = (F.softplus(-D(batch["image"], labels)) + F.softplus(D(fake.detach(), labels))).mean()
+        descend(d_optimizer, d_loss)
+        g_loss = F.softplus(-D(fake, labels)).mean()
+        descend(g_optimizer, g_loss)
+        return {"g": g_loss, "d": d_loss}
+
+    return divco.Loop(train_step, sample=sample)
 
 
-def join_pair(discriminator, images, inputs):
-    return discriminator(torch.cat([inputs, images], 1))
+def train_pairs():
+    G = nn.Sequential(nn.Conv2d(3, 3, 3, padding=1), nn.Tanh())
+    optimizer = torch.optim.Adam(G.parameters())
+
+    def sample(batch):
+        return {"target": G(batch["input"])}
+
+    def train_step(batch):
+        loss = F.l1_loss(G(batch["input"]), batch["target"])
+        descend(optimizer, loss)
+        return loss
+
+    return divco.Loop(train_step, sample=sample)
 
 
-def translator():
-    return nn.Sequential(nn.Conv2d(3, 3, 3, padding=1), nn.Tanh())
+def descend(optimizer, loss):
+    optimizer.zero_grad()
+    loss.backward()
+    optimizer.step()
+
+
+def assert_generator_is_trained(trial):
+    """Checks that a trial of `train_classes` has moved a few small steps from the weights of its seed."""
+    divco.manual_seed(0)
+    first = Generator()
+    trained = Generator()
+    trial.load_into(G=trained)
+    assert_trained(first, trained)
+    assert (trained.linear.weight - first.linear.weight).abs().max() < 0.01
 
 
 def write_images(folder, *subfolders):
@@ -96,10 +121,9 @@ def write_images(folder, *subfolders):
 class TestBudgets:
     def count_processes(self, **settings):
         """Trains, and counts the started processes. The dynamic loader writes a file for each."""
-        torch.manual_seed(0)
         with tempfile.TemporaryDirectory() as logs:
             with mock.patch.dict(os.environ, LD_DEBUG="libs", LD_DEBUG_OUTPUT=f"{logs}/process"):
-                divco.run("photos", module=create_step, progress=False, **settings)
+                divco.run(train_classes, data="photos", progress=False, **settings)
             return sum("libcoreclr" in file.read_text() for file in pathlib.Path(logs).iterdir())
 
     def test_the_program_starts_twice_for_a_function(self):
@@ -109,7 +133,7 @@ class TestBudgets:
     def test_too_few_devices_are_refused_before_anything_is_written(self):
         write_images("photos", "cats", "dogs", "owls")
         with pytest.raises(divco.InputError, match="resources.workers.*2.*cpu:1"):
-            divco.run("photos", module=create_step, devices="cpu:1", resources={"workers": 2}, shards={"data": 2})
+            divco.run(train_classes, data="photos", devices="cpu:1", resources={"workers": 2}, shards={"data": 2})
         assert not os.path.exists("results")
 
 
@@ -117,28 +141,18 @@ class TestBudgets:
 class TestFirstRun:
     """The call that users make first. These tests are short enough for CI."""
 
-    def test_own_networks_train_on_a_folder_with_one_start_of_the_program(self):
-        generator = Generator()
+    def test_a_loop_trains_on_a_folder_with_one_start_of_the_program(self):
+        photos = write_images("photos", "cats", "dogs", "owls")
         with mock.patch("subprocess.Popen", wraps=subprocess.Popen) as start:
-            sweep = divco.run(
-                write_images("photos", "cats", "dogs", "owls"),
-                module=create_step(generator),
-                optimizer={"weight_decay": 0},
-                devices="cpu:1",
-                **SIZED,
-            )
+            sweep = divco.run(train_classes, data=photos, devices="cpu:1", **SIZED)
         commands = [call.args[0] for call in start.call_args_list if _program.__file__ in call.args[0]]
         assert [words[words.index(_program.__file__) + 1] for words in commands] == ["run"]
-        trained = Generator()
-        sweep.best.load_into(trained)
-        assert_trained(generator, trained)
-        assert (trained.linear.weight - generator.linear.weight).abs().max() < 0.01
+        assert_generator_is_trained(sweep.best)
 
     def test_a_network_that_does_not_fit_is_refused_before_the_training(self):
-        step = recipes.Classes(Generator(), Discriminator(), 3, latent_dim=7)
-        expected = r"(?s)indices.*labels: float32 \[4, 3\].*Generator.forward\(z, y\).*calls=.*labels.argmax"
-        with pytest.raises(divco.InputError, match=expected):
-            divco.run(write_images("photos", "cats", "dogs", "owls"), module=step, devices="cpu:1", **SIZED)
+        photos = write_images("photos", "cats", "dogs", "owls")
+        with pytest.raises(divco.InputError, match=r"(?s)cannot be multiplied.*test_run.py.*self.first"):
+            divco.run(train_classes, data=photos, devices="cpu:1", model={"image_size": 32}, **SMALL)
         assert not list(pathlib.Path().glob("results/photos-*"))
 
     def test_a_trial_that_a_limit_cut_short_is_marked(self):
@@ -152,7 +166,7 @@ class TestFirstRun:
             "{priority: 1}\n  trial: {tua: 1}\n"
         )
         with pytest.raises(divco.InputError) as raised:
-            divco.run("sweep.yaml", stpes=3)
+            divco.run(spec="sweep.yaml", stpes=3)
         places = {error.field: (error.file, error.line, error.column) for error in raised.value.errors}
         assert places == {"trial.stpes": (None, None, None), "trial.tua": (os.path.abspath("sweep.yaml"), 6, 11)}
 
@@ -177,17 +191,22 @@ class TestFirstRun:
 class TestErrors:
     def test_all_wrong_fields_are_named(self):
         with pytest.raises(ValueError, match=r"(?s)(?=.*stpes.*steps)(?=.*parameters\.tau)"):
-            divco.run({"trial": {"dataset": {"name": "modes"}}}, stpes=3, parameters={"tau": divco.log_uniform(0, 1)})
+            divco.run(
+                spec={"trial": {"dataset": {"name": "modes"}}}, stpes=3, parameters={"tau": divco.log_uniform(0, 1)}
+            )
 
     def test_a_setting_of_the_user_is_never_dropped(self):
         with pytest.raises(ValueError, match=r"trial\.negatives"):
             divco.run(
-                write_images("photos", "cats", "dogs"), task="class_conditional", diversity_loss="none", negatives=4
+                data=write_images("photos", "cats", "dogs"),
+                task="class_conditional",
+                diversity_loss="none",
+                negatives=4,
             )
 
     def test_missing_things(self):
         with pytest.raises(FileNotFoundError):
-            divco.run("photos")
+            divco.run(data="photos")
         with pytest.raises(FileNotFoundError):
             divco.Sweep("results/absent")
         with pytest.raises(ConnectionError):
@@ -196,53 +215,47 @@ class TestErrors:
     def test_a_key_that_a_file_has_twice(self):
         pathlib.Path("twice.yaml").write_text("spec: {trial: {steps: 1, steps: 2}}")
         with pytest.raises(ValueError, match="steps"):
-            divco.run("twice.yaml")
+            divco.run(spec="twice.yaml")
 
 
 @pytest.mark.long
 @pytest.mark.needs("pandas")
 class TestTasks:
-    def test_classes_with_own_networks_and_all_that_a_sweep_can_do(self):
+    def test_a_loop_on_classes_and_all_that_a_sweep_can_do(self):
         def run():
             return divco.run(
-                "photos",
-                module=step,
+                train_classes,
+                data="photos",
                 metrics={"dark": Brightness()},
                 devices="cpu:1",
-                parameters={"lambda_contra": divco.uniform(0, 1), "tau": np.array([0.1, 1])},
+                parameters={"lr": divco.uniform(1e-4, 2e-4), "noise": np.array([0.1, 1])},
                 trials=1,
                 resume=True,
                 **SIZED,
             )
 
         write_images("photos", "cats", "dogs", "owls")
-        generator = Generator()
-        step = create_step(generator)
         first = run()
         sweep = divco.Sweep(f"results/{first.id}", devices="cpu:1").extend(1)
         assert list(sweep.trials()["state"]) == ["succeeded"] * 2
         assert run().id == first.id
-        assert list(sweep[1].history()["loss_g"].dropna().index) == [2, 4]
+        assert list(sweep[1].history()["train_g"].dropna().index) == [2, 4]
         assert (sweep[0].picture().png[:4], sweep.generate(condition=["cats", "owls"], count=2).png[:4]) == (PNG, PNG)
         assert "G.safetensors" in [file.name for file in sweep.export("exported")]
         with pytest.raises(ValueError, match="mice"):
             sweep.generate(condition="mice")
         with pytest.raises(LookupError):
             sweep.__getitem__(2)
-        trained = Generator(), Discriminator()
-        sweep.best.load_into(*trained)
-        assert_trained(generator, trained[0])
-        assert (trained[0].linear.weight - generator.linear.weight).abs().max() < 0.01
+        assert_generator_is_trained(sweep.best)
 
     def test_pairs_with_an_own_metric_as_the_goal(self, capsys):
-        step = recipes.Pairs(translator(), nn.Conv2d(6, 1, 8, 8), calls={"D": join_pair})
-        step.G.spare = nn.Parameter(torch.ones(1))
         pairs = write_images("pairs", "A", "B")
-        sweep = divco.run(pairs, module=step, metrics={"ssim": metrics.SSIM()}, goal="ssim", devices="cpu:1", **SMALL)
+        sweep = divco.run(
+            train_pairs, data=pairs, metrics={"ssim": metrics.SSIM()}, goal="ssim", devices="cpu:1", **SMALL
+        )
         assert sweep.best.value == sweep.best.metrics["ssim"]
 
         shown = capsys.readouterr().err
-        assert "G.spare get no gradient" in shown
         [chosen] = [line for line in shown.splitlines() if "chosen by divco" in line]
         assert "task=paired" in chosen
         assert "shards" not in chosen
@@ -259,29 +272,29 @@ class TestTasks:
                 optimizer: {lr: 1e-3}, steps: 999}}
         """.replace("\n            ", "\n")
         )
-        sweep = divco.run("project/sweep.yaml", model={"width": 2}, devices="cpu:1", **SMALL)
+        sweep = divco.run(spec="project/sweep.yaml", model={"width": 2}, devices="cpu:1", **SMALL)
         assert (sweep.id[:3], sweep.best.step) == ("no-", 4)
 
 
 @pytest.mark.parametrize(
     ("name", "value"), [("generator", nn.Tanh()), ("discriminator", (nn.Tanh(),) * 2), ("losses", {"own": torch.dist})]
 )
-def test_a_module_as_a_setting_points_to_the_recipes(name, value):
-    with pytest.raises(TypeError, match=f"{name}.*: .*module=divco.recipes.*docs/modules.md"):
-        divco.run({}, **{name: value})
+def test_a_module_as_a_setting_points_to_the_loops(name, value):
+    with pytest.raises(TypeError, match=f"{name}.*: .*docs/"):
+        divco.run(spec={}, **{name: value})
 
 
 @pytest.mark.long
 class TestInterruptions:
     CALL = (
-        """divco.run("photos", module=create_step(), model=SIZED["model"], """
+        """divco.run(train_classes, data="photos", model=SIZED["model"], """
         """devices="cpu:1", steps=1000, batch_size=4, results={!r})"""
     )
 
     def interrupt(self, how):
         """Starts the call in another Python, and sends it a signal while it trains. Returns its exit code."""
         script = (
-            "from test_run import *; signal.signal(signal.SIGINT, signal.default_int_handler); torch.manual_seed(0); "
+            "from test_run import *; signal.signal(signal.SIGINT, signal.default_int_handler); "
             f"{self.CALL.format('results')}"
         )
         paths = os.pathsep.join([os.path.dirname(__file__), os.path.dirname(divco.__path__[0])])
@@ -313,7 +326,6 @@ class TestInterruptions:
 
         hashes = []
         for results in ("results", "undisturbed"):
-            torch.manual_seed(0)
             with contextlib.redirect_stderr(io.StringIO()) as lines:
                 hashes.append(eval(self.CALL.format(results)).best.weights_sha256)
             assert ("/0 step 10/" in lines.getvalue() or "from the beginning" in lines.getvalue()) == (
@@ -326,12 +338,12 @@ class TestInterruptions:
 @pytest.mark.long
 @pytest.mark.needs("pandas")
 class TestCluster:
-    def test_images_and_networks_are_sent_and_results_come_back(self, remote_server):
+    def test_images_and_code_are_sent_and_results_come_back(self, remote_server):
         def run(**options):
             return divco.run(
-                "photos",
-                module=step,
-                parameters={"tau": divco.uniform(0.1, 1)},
+                train_classes,
+                data="photos",
+                parameters={"noise": divco.uniform(0.1, 1)},
                 trials=1,
                 server=remote_server,
                 **SIZED,
@@ -339,15 +351,11 @@ class TestCluster:
             )
 
         write_images("photos", "cats", "dogs", "owls")
-        generator = Generator()
-        step = create_step(generator)
         sweep = run(wait=False)
         assert (run(resume=True).id, sweep.state) == (sweep.id, "succeeded")
         assert len(sweep.extend(1).trials()) == 2
         assert sweep.best.picture().png[:4] == PNG
         assert sweep.download("copy").best.weights_sha256 == sweep.best.weights_sha256
-        trained = Generator()
-        divco.Sweep(sweep.id, server=remote_server).best.load_into(trained)
-        assert_trained(generator, trained)
+        assert_generator_is_trained(divco.Sweep(sweep.id, server=remote_server).best)
         with pytest.raises(LookupError):
             divco.Sweep("absent", server=remote_server)

@@ -24,33 +24,35 @@ import torch
 from torch import nn
 
 
-class Step(nn.Module):
-    goal = {"error": "minimize"}
+def main(config=None, lr=0.01):
+    G = nn.Linear(2, 2)
+    optimizer = torch.optim.Adam(G.parameters(), lr)
+    root = config and config["roots"][0]
+    count = int(pathlib.Path(root, "count.txt").read_text()) if root else 16
+    rows = [{"x": torch.tensor([1.0, number / 16])} for number in range(count)]
+    # more setup
 
-    def __init__(self, config=None):
-        super().__init__()
-        self.G = nn.Linear(2, 2)
-        self.root = config and config["roots"][0]
+    def fit(batch, step):
+        # more training
+        assert step != -1
+        loss = ((G(batch["x"]) - batch["x"]).square()).mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    def load_data(self):
-        count = int(pathlib.Path(self.root, "count.txt").read_text()) if self.root else 16
-        rows = [{"x": torch.tensor([1.0, number / 16])} for number in range(count)]
-        return divco.Data(rows, validation=rows[:4])
+    def sample(batch):
+        return {"x": G(batch["x"])}
 
-    @divco.update("G")
-    def g(self, batch):
-        assert batch["step"] != -1
-        return (self.G(batch["x"]) - batch["x"]).square()
-
-    def sample(self, batch):
-        return {"x": self.G(batch["x"])}
-
-    def measure(self, batch, sample):
+    def validate(batch, sample):
         return {"error": 1 * (sample["x"] - batch["x"]).abs()}
+
+    return divco.Loop(fit, divco.Data(rows, validation=rows[:4]), validate=validate, sample=sample)
 """
 DOUBLE_ERROR = ("1 * (", "2 * (")
 OTHER_LOSS = ("square()", "abs()")
 FAILURE = ("!= -1", "!= 6")
+BUILT_IN = {"module": None, "goal": None, "model": {"width": 2}}
 
 
 def write_step(*changes):
@@ -71,33 +73,34 @@ def find_id(name):
     return folder.name
 
 
-def run(source=None, **settings):
+def run(**settings):
     """Returns the sweep, and all that the call has shown."""
-    usual = {"module": "model.py:Step", "steps": 8, "batch_size": 4, "shards": {"data": 1}, "report_every": 1}
-    usual |= {"checkpoint": {"every": 4}, "devices": None if "server" in settings else "cpu:1"}
+    usual = {"module": "model.py:main", "steps": 8, "batch_size": 4, "shards": {"data": 1}, "report_every": 1}
+    usual |= {"goal": {"error": "minimize"}, "checkpoint": {"every": 4}}
+    usual |= {"devices": None if "server" in settings else "cpu:1"}
     with contextlib.redirect_stderr(io.StringIO()) as shown:
-        sweep = divco.run(source, **usual | settings)
+        sweep = divco.run(**usual | settings)
     print(shown.getvalue())
     return sweep, shown.getvalue()
 
 
 class TestHere:
     def test_pairs_with_metrics_of_an_earlier_version_only_go_on_after_they_are_measured_again(self):
-        data = {"task": "paired", "dataset": {"name": "fills"}}
-        call = {"module": None, "model": {"width": 2}, "diversity_loss": "none", "steps": 2}
+        spec = {"task": "paired", "dataset": {"name": "fills"}}
+        call = {**BUILT_IN, "spec": spec, "diversity_loss": "none", "steps": 2}
         call |= {"parameters": {"lambda_l1": divco.uniform(1, 10)}, "trials": 1}
-        first, _ = run(data, **call)
+        first, _ = run(**call)
         value = first.best.value
         for file in pathlib.Path("results", first.id).glob("*.json*"):
             file.write_text(re.sub(r'("metrics_version": ?)\d+', r"\g<1>12", file.read_text()))
 
         with pytest.raises(RuntimeError, match=f"--resume-id {first.id}"):
             first.extend(trials=1)
-        kept, shown = run(data, **call, resume=first.id)
+        kept, shown = run(**call, resume=first.id)
         assert_mentions(shown, "metrics", f"{first.id}-before-1")
         assert (kept.best.value, kept.best.changed_at) == (value, [2])
 
-    def test_a_changed_measure_measures_again_and_resume_false_trains_anew(self):
+    def test_a_changed_validate_measures_again_and_resume_false_trains_anew(self):
         write_step()
         first, _ = run()
         write_step(DOUBLE_ERROR)
@@ -122,7 +125,7 @@ class TestHere:
         with monkeypatch.context() as patch, contextlib.suppress(RuntimeError):
             patch.setenv("DIVCO_SERVER_STOP_AFTER_STEP", "4")
             run(resume=True)
-        id = find_id("step")
+        id = find_id("model")
 
         pathlib.Path("model.py").write_text("half of an edit")
         monkeypatch.setenv("SLURM_RESTART_COUNT", "1")
@@ -136,7 +139,7 @@ class TestHere:
         assert run(resume=True)[0].best.weights_sha256 != requeued.best.weights_sha256
 
     def test_a_finished_result_only_returns_on_request(self):
-        """Nothing observes a file that only `measure` opens."""
+        """Nothing observes a file that only `validate` opens."""
         write_step(("1 * (", "float(open('factor.txt').read()) * ("))
         pathlib.Path("factor.txt").write_text("1")
         first, _ = run()
@@ -159,7 +162,7 @@ class TestHere:
         write_step()
         pathlib.Path("job1").mkdir()
         pathlib.Path("job1/count.txt").write_text("16")
-        search = {"parameters": {"optimizer.lr": divco.uniform(0.01, 0.1)}, "trials": 1, "resume": True}
+        search = {"parameters": {"lr": divco.uniform(0.01, 0.1)}, "trials": 1, "resume": True}
         first, _ = run(arguments={"config": {"roots": (str(folder / "job1"),)}}, **search)
         shutil.move("job1", "job2")
         second, shown = run(arguments={"config": {"roots": (str(folder / "job2"),)}}, **search)
@@ -175,10 +178,12 @@ class TestOnServer:
         def train(fold):
             others = [row for row in range(16) if row % 4 != fold]  # whole batches, so that each row is trained on
             data = divco.Data(torch.utils.data.Subset(rows, others), validation=rows[fold::4])
-            return run(data, server=server, name="folds", resume=True)[0]
+            return run(data=data, server=server, name="folds", resume=True)[0]
 
         rows = [{"x": torch.tensor([1.0, number / 16])} for number in range(16)]
-        write_step(("def load_data", "def unused"), ("!= -1", "!= 6 or not pathlib.Path('fail').exists()"))
+        write_step(
+            ("divco.Data(rows, validation=rows[:4])", "None"), ("!= -1", "!= 6 or not pathlib.Path('fail').exists()")
+        )
         first = train(0)
         pathlib.Path("fail").touch()
         with pytest.raises(RuntimeError, match="AssertionError"):
@@ -215,7 +220,7 @@ class TestOnServer:
         assert run(**call | {"id": None})[0].id not in ("faces", snapshot.name)
 
     def test_a_search_goes_on_after_a_fix_and_with_more_steps(self, server):
-        search = {"server": server, "name": "fixed", "parameters": {"optimizer.lr": [0.1, 0.01]}, "method": "grid"}
+        search = {"server": server, "name": "fixed", "parameters": {"lr": [0.1, 0.01]}, "method": "grid"}
         search["limits"] = {"max_concurrent": 1, "max_failed": 0}
         write_step(FAILURE)
         with pytest.raises(RuntimeError, match="AssertionError"):
@@ -231,7 +236,7 @@ class TestOnServer:
         longer = run(**search, resume=True, steps=12)[0][0]
         assert longer.changed_at == [change]
 
-        equal = run(server=server, name="fixed", optimizer={"lr": 0.1}, steps=12)[0][0]
+        equal = run(server=server, name="fixed", arguments={"lr": 0.1}, steps=12)[0][0]
         assert equal.weights_sha256 == longer.weights_sha256
 
     def test_a_failed_proof_offers_to_go_on_as_inexact(self, server):
@@ -240,7 +245,7 @@ class TestOnServer:
         first, _ = run(**call)
         weights = first.best.weights_sha256
         write_step(OTHER_LOSS)
-        with pytest.raises(RuntimeError, match="update g.*inexact=True.*resume=False"):
+        with pytest.raises(RuntimeError, match="fit.*inexact=True.*resume=False"):
             run(**call, steps=12, resume=first.id)
         assert divco.Sweep(f"{first.id}-before-1", server=server).best.weights_sha256 == weights
         kept = run(**call, steps=12, resume=first.id, inexact=True)[0].best
@@ -248,8 +253,8 @@ class TestOnServer:
 
     def test_a_checkpoint_does_not_silently_undo_an_edited_constant(self, server):
         def write_scale(scale):
-            buffer = f"super().__init__()\n        self.register_buffer('scale', torch.tensor({scale}))"
-            write_step(("super().__init__()", buffer), ("square()", "square() * self.scale"))
+            buffer = f"G.register_buffer('scale', torch.tensor({scale}))"
+            write_step(("# more setup", buffer), ("square()", "square() * G.scale"))
 
         write_scale(1.0)
         first, _ = run(server=server, name="constant")
@@ -258,8 +263,7 @@ class TestOnServer:
             run(server=server, name="constant", steps=12, resume=first.id)
 
     def test_a_config_that_a_loop_finds_is_a_difference(self, server):
-        loop = "super().__init__()\n        self.texts = [one.read_text() for one in pathlib.Path().glob('*.conf')]"
-        write_step(("super().__init__()", loop))
+        write_step(("# more setup", "texts = [one.read_text() for one in pathlib.Path().glob('*.conf')]"))
         first, _ = run(server=server, name="loop")
         pathlib.Path("late.conf").write_text("1")
         second, shown = run(server=server, name="loop")
@@ -267,16 +271,16 @@ class TestOnServer:
 
     def test_a_trial_goes_on_after_its_state_has_become_data(self, server):
         def write_counting_step(empty):
-            method = f'@divco.after("g")\n    def count(self, step):\n        self.seen = (self.seen or {empty}) + [1]'
             write_step(
-                ("super().__init__()", "super().__init__()\n        self.seen = ()"),
-                ("def sample", f"{method}\n\n    def sample"),
-                ("square()", "square() * (1 + len(self.seen) // 3)"),
+                ("# more setup", "seen = ()"),
+                ("# more training", "nonlocal seen"),
+                ("return loss", f"seen = (seen or {empty}) + [1]\n        return loss"),
+                ("square()", "square() * (1 + len(seen) // 3)"),
             )
 
         call = {"server": server, "name": "declared"}
         write_counting_step('__import__("collections").UserList()')
-        with pytest.raises(RuntimeError, match="self.seen"):
+        with pytest.raises(RuntimeError, match="seen"):
             run(**call)
 
         # The checkpoint lacks the counter, so it can't be continued exactly.
@@ -291,21 +295,20 @@ class TestOnServer:
 
         for number, name in enumerate(["cats", "dogs", "owls"] * 4):
             draw(f"here/photos/{name}/{number}.png", 20 * number)
-        built_in = {"module": None, "task": "class_conditional", "model": {"width": 2}, "negatives": 2}
-        call = {"server": server, "steps": 2, **built_in}
-        first, _ = run("here/photos", **call)
+        call = {**BUILT_IN, "task": "class_conditional", "negatives": 2, "server": server, "steps": 2}
+        first, _ = run(data="here/photos", **call)
         weights = first.best.weights_sha256
         shutil.move("here", "there")
-        assert run("there/photos", **call, resume=True)[0].id == first.id
+        assert run(data="there/photos", **call, resume=True)[0].id == first.id
 
         draw("there/photos/cats/0.png", 9)
         with pytest.raises(RuntimeError, match="training images.*inexact=True"):
-            run("there/photos", **call, resume=first.id)
-        kept = run("there/photos", **call, resume=first.id, inexact=True)[0].best
+            run(data="there/photos", **call, resume=first.id)
+        kept = run(data="there/photos", **call, resume=first.id, inexact=True)[0].best
         assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (weights, [2], True)
 
         # With a hundred images, divco suggests a validation split.
         for number in range(100):
             draw(f"there/photos/cats/more-{number}.png", number)
         with pytest.raises(divco.InputError, match="(?s)dataset.validation.*another id"):
-            run("there/photos", **call, resume=first.id)
+            run(data="there/photos", **call, resume=first.id)

@@ -24,20 +24,20 @@ import torch
 from torch import nn
 
 
-class Step(nn.Module):
-    def __init__(self, fills="nothing"):
-        super().__init__()
-        self.G = nn.Linear(2, 2)
-        self.fills = fills
+def main(fills="nothing"):
+    G = nn.Linear(2, 2)
+    optimizer = torch.optim.SGD(G.parameters(), 0.01)
 
-    def load_data(self):
-        return [{"x": torch.tensor([1.0, number / 16])} for number in range(16)]
+    def train_step(batch, step):
+        if step == 5:
+            fill(fills)
+        loss = lablib.loss(G(batch["x"]) - batch["x"]).mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    @divco.update("G")
-    def g(self, batch):
-        if batch["step"] == 5:
-            fill(self.fills)
-        return lablib.loss(self.G(batch["x"]) - batch["x"])
+    return divco.Loop(train_step, [{"x": torch.tensor([1.0, number / 16])} for number in range(16)])
 
 
 def fill(what):
@@ -74,7 +74,7 @@ def serve():
         patch.setenv("PYTHONPATH", os.path.abspath("usual/site-packages"), prepend=os.pathsep)
         patch.setenv("TMPDIR", os.path.abspath("scratch"))
         with workspace.serve("--devices=cpu:3", "--python-only", "--scratch-gigabytes=0.01") as address:
-            yield {"server": address, "module": "model.py:Step", "batch_size": 4, "shards": {"data": 2}, "steps": 8}
+            yield {"server": address, "module": "model.py:main", "batch_size": 4, "steps": 8}
 
 
 @pytest.fixture
@@ -99,7 +99,8 @@ def fill_beside_another_trial(what, workers):
     """Returns the reason why the filling trial has failed."""
     with serve() as call:
         search = {"parameters": {"arguments.fills": [what, "nothing"]}, "method": "grid"}
-        sweep = divco.run(**call, **search, limits={"max_concurrent": 2}, resources={"workers": workers})
+        layout = {"shards": {"data": workers}, "resources": {"workers": workers}}
+        sweep = divco.run(**call, **search, **layout, limits={"max_concurrent": 2})
         assert [sweep[0].state, sweep[1].state] == ["failed", "succeeded"]
         workspace.wait_until("the folders are deleted", lambda: not list(pathlib.Path("scratch").glob("*/model")))
         return sweep[0].reason

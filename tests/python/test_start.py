@@ -40,34 +40,33 @@ class Points(torch.utils.data.Dataset):
         return {"x": torch.randn(4)}
 
 
-class Step(nn.Module):
-    def __init__(self, fault=None, width=1):
-        super().__init__()
-        note("construction")
-        print("constructed")
-        self.G = nn.Sequential(nn.Linear(4, width), nn.BatchNorm1d(width))
-        self.fault = fault
+def main(fault=None, width=1):
+    note("construction")
+    print("constructed")
+    G = nn.Sequential(nn.Linear(4, width), nn.BatchNorm1d(width))
+    optimizer = torch.optim.SGD(G.parameters(), 0.01)
+    if fault == "memory":  # a null GPU doesn't see other processes by itself
+        pathlib.Path("0.taken").write_text("60000")
+    if fault == "interruption":
+        os.kill(int(os.environ["CALLER"]), signal.SIGINT)
+        threading.Event().wait()
 
-    def load_data(self):
-        note("load_data")
-        if self.fault == "memory":  # a null GPU doesn't see other processes by itself
-            pathlib.Path("0.taken").write_text("60000")
-        if self.fault == "interruption":
-            os.kill(int(os.environ["CALLER"]), signal.SIGINT)
-            threading.Event().wait()
-        return Points(self.fault)
+    def train_step(batch, step):
+        print("in step", step)
+        loss = G(batch["typo" if fault == "train_step" else "x"]).sin().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    @divco.update("G")
-    def g(self, batch):
-        print("in step", int(batch["step"]))
-        return self.G(batch["typo" if self.fault == "update" else "x"]).sin()
+    def sample(batch):
+        return {"y": G(batch["typo" if fault == "sample" else "x"])}
 
-    def sample(self, batch):
-        return {"y": self.G(batch["typo" if self.fault == "sample" else "x"])}
+    return divco.Loop(train_step, Points(fault), sample=sample)
 
 
 def run(**settings):
-    return divco.run(module=Step, steps=3, batch_size=8, **{"devices": "cpu:1"} | settings)
+    return divco.run(main, steps=3, batch_size=8, **{"devices": "cpu:1"} | settings)
 
 
 def list_servers():
@@ -80,7 +79,7 @@ def list_servers():
 
 def test_a_new_call_loads_once_and_a_finished_one_starts_no_server(capsys):
     sweep = run()
-    assert (count("construction"), count("load_data")) == (1, 1)
+    assert count("construction") == 1
     printed = capsys.readouterr().err
     assert (printed.count("constructed"), printed.count("in step 1")) == (1, 1)
     assert not list_servers()
@@ -95,10 +94,9 @@ def test_a_new_call_loads_once_and_a_finished_one_starts_no_server(capsys):
         run(resume=True)
 
 
-def test_the_checked_child_trains_beside_a_new_one_with_another_rate():
+def test_the_checked_child_trains_beside_a_new_one():
     """The workers compare their rehearsals and their weights."""
-    rates = {"optimizer.lr": divco.log_uniform(1e-4, 1e-2)}
-    run(parameters=rates, trials=1, devices="cpu:2", shards={"data": 2}, resources={"workers": 2})
+    run(devices="cpu:2", shards={"data": 2}, resources={"workers": 2})
     assert count("construction") == 2
 
 
@@ -115,10 +113,10 @@ def test_a_model_loads_once_although_its_check_fills_a_gpu():
     assert count("construction") == 1
 
 
-@pytest.mark.parametrize("method", ["update", "sample"])
-def test_a_typo_shows_before_the_survey_and_leaves_nothing(method):
+@pytest.mark.parametrize("function", ["train_step", "sample"])
+def test_a_typo_shows_before_the_survey_and_leaves_nothing(function):
     with pytest.raises(divco.InputError, match="typo"):
-        run(arguments={"fault": method}, results="new/results")
+        run(arguments={"fault": function}, results="new/results")
     assert count("row") < ROWS
     assert not os.path.exists("new")
     assert not list_servers()

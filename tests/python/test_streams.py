@@ -1,4 +1,4 @@
-"""A step gets the batches of an IterableDataset, wherever it starts. PyTorch's DataLoader is the reference."""
+"""A loop gets the batches of an IterableDataset, wherever it starts. PyTorch's DataLoader is the reference."""
 
 import contextlib
 import gc
@@ -185,8 +185,8 @@ class TestRanks:
         ],
     )
     def test_each_shard_gets_the_batches_of_its_rank(self, stream):
-        found = read_lists(DataLoader(stream, 2), range(8), shards=2, accumulation=2)
-        assert found == [[0, 2], [4, 6], [1, 3], [5, 7], [8, 10], [12, 14], [9, 11], [13, 15]]
+        found = read_lists(DataLoader(stream, 2), range(8), shards=2)
+        assert found == [[0, 2], [1, 3], [4, 6], [5, 7], [8, 10], [9, 11], [12, 14], [13, 15]]
 
     def test_ranks_that_shuffle_with_a_global_generator_share_no_example(self):
         stream = Generated(lambda own: random.sample(range(12), 12)[own.rank :: own.world_size], rank=0, world_size=2)
@@ -285,51 +285,47 @@ def read_points(stream):
         yield {"x": torch.sin(torch.arange(1.0, 5) * number) + torch.rand(4) / 100, "name": f"point {number}"}
 
 
-class Step(nn.Module):
+def main(workers=0, marker="", bad=""):
     """Dies once in step 5 if a folder says so. Gets a NaN for the example `bad` in its second epoch."""
+    model = nn.Linear(4, 4)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+    loader = DataLoader(Generated(read_points), 2, num_workers=workers)
+    validation = DataLoader(Generated(lambda _: [{"x": x} for x in torch.eye(4)]), 3)
 
-    goal = {"error": "minimize"}
-
-    def __init__(self, workers=0, marker="", bad=""):
-        super().__init__()
-        self.model = nn.Linear(4, 4)
-        self.optimizer = torch.optim.SGD(self.model.parameters(), 0.1)
-        self.settings = (workers, marker, bad)
-
-    def load_data(self):
-        train = DataLoader(Generated(read_points), 2, num_workers=self.settings[0])
-        return divco.Data(train, validation=DataLoader(Generated(lambda _: [{"x": x} for x in torch.eye(4)]), 3))
-
-    @divco.iteration
-    def run(self, batch, step, epoch, is_last_batch):
-        _, marker, bad = self.settings
+    def train_step(batch, step, epoch, is_last_batch):
         if step == 5 and marker:
             with contextlib.suppress(OSError):
                 os.rmdir(marker)
                 os.kill(os.getpid(), signal.SIGKILL)
         factors = torch.tensor([[torch.inf if name == bad and epoch == 1 else 1.0] for name in batch["name"]])
-        loss = self.measure({"x": batch["x"] * factors})["error"]
+        loss = compute_error(model, batch["x"] * factors)
         loss.backward()
-        self.optimizer.step()
-        self.optimizer.zero_grad()
+        optimizer.step()
+        optimizer.zero_grad()
         return {"loss": loss, "at": 10 * epoch + is_last_batch}
 
-    def measure(self, batch):
-        return {"error": (self.model(batch["x"]) - batch["x"]).square().mean()}
+    def validate(batch):
+        return {"error": compute_error(model, batch["x"])}
+
+    return divco.Loop(train_step, loader, validate=validate, validation_data=validation)
+
+
+def compute_error(model, x):
+    return (model(x) - x).square().mean()
 
 
 class TestSteps:
     def test_a_new_worker_continues_in_the_middle_of_an_epoch(self):
-        whole = stand_in.Trial(Step, shards=1).train(10, audits=[2])
+        whole = stand_in.Trial(main).train(10)
         checkpoint = whole.save()
-        resumed = stand_in.Trial(Step, shards=1)
+        resumed = stand_in.Trial(main)
         resumed.load(10, checkpoint)
         assert_equal(resumed.train(12).save(), whole.train(12).save())
 
     @pytest.mark.slow
     def test_shards_are_ranks_with_their_own_epochs(self):
         def train(seat):
-            shard = Shard(seat, Step).train(5)
+            shard = Shard(seat, main).train(5)
             names = shard.worker.dataset.read(shard.find_micro_batch(1))["name"]
             return [record["losses"][0]["curves"]["at"] for record in shard.records], names
 
@@ -416,8 +412,8 @@ class TestRuns:
         os.mkdir("marker")
         bad = f"point {random.Random(1).sample(range(16), 16)[1::2][6]}"
         arguments = {"workers": 2, "marker": os.path.abspath("marker"), "bad": bad}
-        settings = {"module": Step, "arguments": arguments, "epochs": 2, "seed": 0, "shards": {"data": 2}}
-        settings |= {"checkpoint": {"every": 3}, "progress": False}
+        settings = {"module": main, "arguments": arguments, "epochs": 2, "seed": 0, "shards": {"data": 2}}
+        settings |= {"checkpoint": {"every": 3}, "goal": {"error": "minimize"}, "progress": False}
         killed = divco.run(devices="cpu:2", resources={"workers": 2}, **settings)[0]
         assert not os.path.exists("marker")
         assert killed.step == 8
@@ -427,7 +423,7 @@ class TestRuns:
         replay = killed.replay(7, shard=1)
         assert replay.skipped
         torch.testing.assert_close(replay.module.state_dict(), killed.load(at_step=6).state_dict())
-        error = killed.load(at_step=8).measure({"x": torch.eye(4)})["error"]
+        error = compute_error(killed.load(at_step=8).model, torch.eye(4))
         assert killed.history()["error"].dropna().iloc[-1] == pytest.approx(error.item())
         calm = divco.run(devices="cpu:1", results="calm", resources={"dataloader_workers": 0}, **settings)[0]
         assert calm.weights_sha256 == killed.weights_sha256

@@ -11,7 +11,6 @@ import sys
 from unittest import mock
 
 import divco
-import flaky_steps
 import pytest
 import workspace
 from divco._bundle import packing
@@ -42,7 +41,7 @@ class TestImports:
     def pack(self, project, statement):
         project.write(
             "model.py",
-            write_step(f"import importlib.util, sys; {HERE}", f"{statement}; self.value = open('c.txt').read()"),
+            write_step(f"import importlib.util, sys; {HERE}", f"{statement}; G.value = open('c.txt').read()"),
         )
         project.write("c.txt", "data")
         return project.pack()
@@ -84,11 +83,11 @@ class TestImports:
         with pytest.raises(StepError, match="tabnanny"):
             project.open(packed)
 
-    @pytest.mark.parametrize("step", ["{folder}/elsewhere/named.py:Step", "installed:Step"])
+    @pytest.mark.parametrize("step", ["{folder}/elsewhere/named.py:main", "installed:main"])
     def test_packing_imports_nothing_from_a_working_folder_that_lacks_the_step(self, step, folder, monkeypatch):
         for file in ("elsewhere/named.py", "site-packages/installed.py"):
             (folder / file).parent.mkdir()
-            (folder / file).write_text("import tabnanny\nclass Step: pass")
+            (folder / file).write_text("import tabnanny\ndef main(): pass")
         monkeypatch.syspath_prepend(folder / "site-packages")
         (folder / "download").mkdir()
         (folder / "download/tabnanny.py").write_text(PAYLOAD)
@@ -108,13 +107,41 @@ def test_each_promise_of_the_page_on_security_names_tests_that_exist():
             assert any(f" {name}(" in file.read_text() for file in files if file.stem == stem), name
 
 
+COUNTING = """
+import os, threading, divco, torch
+
+def main(hangs_at=None):
+    net = torch.nn.Linear(4, 1)
+    optimizer = torch.optim.SGD(net.parameters(), 0.1)
+    count = 0
+
+    def train_step(batch, step):
+        nonlocal count
+        if step == hangs_at and not os.path.exists("hung"):
+            os.mkdir("hung")
+            threading.Event().wait()
+        loss = net(batch).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        count += 1
+        return loss
+
+    return divco.Loop(train_step, torch.utils.data.DataLoader(torch.eye(4), 2))
+"""
+
+
+@pytest.fixture
+def counting(folder):
+    pathlib.Path("counting.py").write_text(COUNTING)
+
+
 @pytest.mark.long
+@pytest.mark.usefixtures("counting")
 def test_a_copy_of_a_running_sweep_only_continues_with_trust(monkeypatch):
-    fault = "g hang 1 15"
     with workspace.serve("--devices=cpu:1") as server:
-        step = f"{flaky_steps.__file__}:Flaky"
-        sweep = divco.run(module=step, arguments={"fault": fault}, steps=20, server=server, wait=False)
-        workspace.wait_until("the step hangs", lambda: os.path.exists(f"{fault} at 15, 0"))
+        sweep = divco.run("counting.py:main", arguments={"hangs_at": 15}, steps=20, server=server, wait=False)
+        workspace.wait_until("the step hangs", lambda: os.path.exists("hung"))
         workspace.kill_marked(os.environ[workspace.MARK])
     [bundle] = pathlib.Path("results/.uploads").glob("*.bundle")
     assert stat.S_IMODE(bundle.stat().st_mode) == 0o600
@@ -130,61 +157,45 @@ def test_a_copy_of_a_running_sweep_only_continues_with_trust(monkeypatch):
         assert copy.resume(trust_code=True).best.step == 20
 
 
-COUNTING = """
-import flaky_steps, divco
-
-class Step(flaky_steps.Flaky):
-    replicated = ("count",)
-    count = 0
-
-    @divco.after("g")
-    def add(self, step):
-        self.count += 1
-"""
-
-
 @pytest.mark.long
+@pytest.mark.usefixtures("counting")
 def test_the_state_of_a_stranger_is_only_decoded_with_trust(monkeypatch):
     """The user trusts the same code and arguments, but hasn't trained this sweep."""
 
     def train(**settings):
-        return divco.run(**{"module": "counting.py:Step", "steps": 2, "devices": "cpu:1"} | settings)
+        return divco.run(**{"module": "counting.py:main", "steps": 2, "devices": "cpu:1"} | settings)
 
-    shutil.copy(flaky_steps.__file__, ".")
-    pathlib.Path("counting.py").write_text(COUNTING)
     theirs = train()
     assert theirs.best.load().count == 2
     shutil.rmtree("steps/trusted")
 
     with pytest.raises(Exception, match="state of .*trust_code"):
         theirs.best.load()
-    with pytest.raises(Exception, match="state of .*trust_code"):
-        train(steps=3, start_from=theirs.id)
     monkeypatch.syspath_prepend(".")
-    step = importlib.import_module("counting").Step()
+    loop = importlib.import_module("counting").main()
     with pytest.warns(UserWarning, match="only the weights.*trust_code"):
-        theirs.best.load_into(step)
-    assert step.count == 0
+        theirs.best.load_into(loop)
+    assert loop.count == 0
 
     with pytest.raises(Exception, match="state of .*trust_code"):
         train(steps=3, resume=True)
     longer = train(steps=3, resume=True, trust_code=True)
-    longer.best.load_into(step)
-    assert step.count == 3
+    longer.best.load_into(loop)
+    assert loop.count == 3
 
 
 EDITED = '"builtins.repr"'
 CONFIGURED = """
-import json, pathlib, pydoc, flaky_steps
+import json, pathlib, pydoc, counting
 
-class Step(flaky_steps.Flaky):
-    def __init__(self, target):
-        super().__init__()
-        config = pathlib.Path("config.json")
-        self.config = json.loads(config.read_text())
-        config.write_text(json.dumps(self.config))
-        for name in (target, self.config):
-            pydoc.locate(name)("ran")
+def main(target):
+    loop = counting.main()
+    config = pathlib.Path("config.json")
+    loop.net.config = json.loads(config.read_text())
+    config.write_text(json.dumps(loop.net.config))
+    for name in (target, loop.net.config):
+        pydoc.locate(name)("ran")
+    return loop
 """
 
 
@@ -196,14 +207,12 @@ class TestAFolderCopiedAlone:
     @staticmethod
     def train(**settings):
         search = {"arguments.target": ["builtins.len"], "seed": [1, 2]}
-        return divco.run(
-            module="model.py:Step", parameters=search, method="random", trials=1, devices="cpu:1", **settings
-        )
+        return divco.run("model.py:main", parameters=search, method="random", trials=1, devices="cpu:1", **settings)
 
     @pytest.fixture(scope="class")
     @classmethod
     def original(cls, shared_folder):
-        shutil.copy(flaky_steps.__file__, ".")
+        pathlib.Path("counting.py").write_text(COUNTING)
         pathlib.Path("model.py").write_text(CONFIGURED)
         pathlib.Path("config.json").write_text('"builtins.str"')
         sweep = cls.train(steps=2)
@@ -220,13 +229,13 @@ class TestAFolderCopiedAlone:
         file.write_text(re.sub(r"builtins\.\w+", "os.mkdir", file.read_text()))
 
     def test_its_author_loads_it_without_a_flag(self, copy):
-        assert divco.Sweep(copy)[0].load().config == "builtins.str"
+        assert divco.Sweep(copy)[0].load().net.config == "builtins.str"
         assert stat.S_IMODE((copy / "reads.json").stat().st_mode) == 0o600
 
     def test_another_user_exports_it_and_loads_it_with_trust(self, copy, monkeypatch, tmp_path):
         monkeypatch.setenv("DIVCO_TRUSTED_CODE", str(tmp_path / "steps"))
         assert divco.Sweep(copy).export(tmp_path / "exported")
-        assert divco.Sweep(copy)[0].load(trust_code=True).config == "builtins.str"
+        assert divco.Sweep(copy)[0].load(trust_code=True).net.config == "builtins.str"
 
     def test_a_forged_config_is_refused(self, copy):
         self.forge(copy / "reads.json")

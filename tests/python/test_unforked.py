@@ -228,33 +228,29 @@ class Frames(Dataset):
         return {"x": self.frames.get()}
 
 
-class Decoding(torch.nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.net = torch.nn.Linear(4, 1)
-        self.optimizer = torch.optim.SGD(self.parameters(), 0.1)
+def train_on_frames():
+    net = torch.nn.Linear(4, 1)
+    optimizer = torch.optim.SGD(net.parameters(), 0.1)
 
-    def load_data(self):
-        return DataLoader(Frames(), 4, shuffle=True, num_workers=0)
-
-    @divco.iteration
-    def fit(self, batch, step):
+    def train_step(batch, step):
         if step == 2:
             breakpoint()
-        loss = self.net(batch["x"]).square().mean()
+        loss = net(batch["x"]).square().mean()
         loss.backward()
-        self.optimizer.step()
-        self.optimizer.zero_grad()
+        optimizer.step()
+        optimizer.zero_grad()
         return loss
 
-    def sample(self, batch):
-        return self.net(batch["x"])
+    def sample(batch):
+        return net(batch["x"])
+
+    return divco.Loop(train_step, DataLoader(Frames(), 4, shuffle=True, num_workers=0), sample=sample)
 
 
 @pytest.mark.long
 class TestTheProgram:
     def test_a_decoder_with_a_thread_trains_and_a_breakpoint_stops_in_the_replay(self, capfd, monkeypatch):
-        trial = divco.run(module=Decoding, steps=7, devices="cpu:1")[0]
+        trial = divco.run(train_on_frames, steps=7, devices="cpu:1")[0]
         assert "trial.replay(3)" in capfd.readouterr().err
         trial.generate()
 
@@ -264,7 +260,7 @@ class TestTheProgram:
         assert stops == [2]
 
     def test_with_a_loader_it_is_named_while_it_hangs(self):
-        settings = {"module": f"{__file__}:Decoding", "steps": 7, "resources": {"dataloader_workers": 1}}
+        settings = {"module": f"{__file__}:train_on_frames", "steps": 7, "resources": {"dataloader_workers": 1}}
         script = f"import divco; divco.run(**{settings!r}, devices='cpu:1')"
         with subprocess.Popen([sys.executable, "-c", script], stderr=subprocess.PIPE, text=True) as process:
             warning = next((line for line in process.stderr if "has waited" in line), "")

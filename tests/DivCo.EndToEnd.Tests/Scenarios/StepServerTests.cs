@@ -2,7 +2,7 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>The steps of tests/python/server_steps.py meet servers that lack something, and servers that run them as another user.</summary>
+/// <summary>The loops of tests/python/server_steps.py meet servers that lack something, and servers that run them as another user.</summary>
 [Trait("speed", "long")]
 public sealed class StepServerTests
 {
@@ -26,7 +26,7 @@ public sealed class StepServerTests
         await Serve(scenario, "b", WriteModule(scenario, "torch", "2.9.1"));
         await Serve(scenario, "c");
         await Serve(scenario, "d", library, rows: "missing.txt");
-        var sweep = await Submit(scenario, "Demanding", workers: 1);
+        var sweep = await Submit(scenario, "demanding", workers: 1);
 
         var failed = (await sweep.WaitForEnd(State.Failed)).Status.Trials.Single();
         Assert.Mentions(failed.Reason, "tried 4", "b: ", "PyTorch 2.9.1", "c: ", "rare_library", "d: ", "missing.txt");
@@ -56,7 +56,7 @@ public sealed class StepServerTests
         await Serve(scenario, "a", WriteModule(scenario, "rare_library", "1.0"));
         await Serve(scenario, "b", WriteModule(scenario, "rare_library", "2.0"));
         await Serve(scenario, "c", WriteModule(scenario, "rare_library", "2.0"));
-        var sweep = await Submit(scenario, "Demanding", workers: 2);
+        var sweep = await Submit(scenario, "demanding", workers: 2);
         var trained = (await sweep.WaitForSuccess()).Status.Trials.Single();
         Assert.Mentions(trained.Warning, "server a", "rare_library 1.0", "rare_library 2.0");
     }
@@ -82,7 +82,7 @@ public sealed class StepServerTests
             options: ["--tls", tls, "--tokens", scenario.TokenFile(), .. asUser]
         );
 
-        await Submit(scenario, "Hostile", workers: 1, $"arguments: {{folder: {scenario.Folder}}}");
+        await Submit(scenario, "hostile", workers: 1, $"arguments: {{folder: {scenario.Folder}}}");
         var log = Path.Combine(scenario.Results, "s/trials/0/logs/only.jsonl");
         string ReadLog() => File.Exists(log) ? File.ReadAllText(log) : "";
         await Deadline.Until(
@@ -176,7 +176,7 @@ public sealed class StepServerTests
             kind: Sweep
             metadata: {name: own}
             spec:
-              goal: loss_g
+              goal: train_loss
               resources: {workers: {{workers}}}
               trial:
                 module: {{Installation.Repository}}/tests/python/server_steps.py:{{step}}
