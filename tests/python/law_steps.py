@@ -1,70 +1,71 @@
-"""The steps of test_laws.py: every recipe, every example, and each kind of state that real trainings carry."""
+"""The loops of test_laws.py: every example, and each kind of state that real trainings carry."""
 
-import ast
 import copy
-import inspect
-import json
+import dataclasses
 import os
 import pathlib
 import random
-import re
 import signal
 import sys
+from collections.abc import Callable
+from unittest import mock
 
 import divco
 import iteration_steps
-import test_recipes
 import torch
-from divco import losses, recipes
 from promised_steps import is_first
-from test_recipes import ROWS, draw_images, draw_labelled
 from torch import nn
 from torch.nn import functional as F
-from torch.utils.data import StackDataset, Subset, default_collate
+from torch.utils.data import DataLoader, StackDataset, default_collate
+from trainers import Trainer
 
-REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
-EXAMPLE_FOLDER = REPOSITORY / "examples/python"
-sys.path += [str(EXAMPLE_FOLDER), str(EXAMPLE_FOLDER / "loops")]
+EXAMPLE_FOLDER = pathlib.Path(__file__).resolve().parents[2] / "examples/python"
+sys.path.append(str(EXAMPLE_FOLDER))
 
 HELD_OUT = 3
 KILLED_IN = 4
 
 
-class Fit(nn.Module):
-    """The file kill-CASE makes it kill its process once."""
+class Fit(Trainer):
+    """A file such as kill-Fit makes it kill its process once."""
 
     def __init__(self):
         super().__init__()
         self.G = nn.Sequential(nn.Linear(4, 8), nn.Tanh(), nn.Linear(8, 4))
+        self.optimizer = torch.optim.SGD(self.G.parameters(), 0.2, momentum=0.5)
 
-    def create_optimizers(self):
-        self.sgd = torch.optim.SGD(self.G.parameters(), 0.2, momentum=0.5)
-        return self.sgd
+    def load_data(self):
+        return DataLoader(StackDataset(x=torch.randn(24, 4), y=torch.randn(24, 4)), batch_size=4, shuffle=True)
 
-    @divco.update("G")
-    def g(self, batch):
-        if batch["step"] == KILLED_IN and is_first(f"kill-{self.case}"):
+    def train_step(self, batch, step):
+        if step == KILLED_IN and is_first(f"kill-{type(self).__name__}"):
             os.kill(os.getpid(), signal.SIGKILL)
-        return self.loss(batch["x"], batch["y"])
+        loss = self.loss(batch["x"], batch["y"])
+        self.optimizer.zero_grad()
+        loss.backward()
+        self.optimizer.step()
+        with torch.no_grad():
+            self.follow(step)
+        return loss
 
     def loss(self, x, y):
         return F.mse_loss(self.G(x), y)
 
+    def follow(self, step):
+        pass
+
     def sample(self, batch):
         return {"y": self.G(batch["x"])}
 
-    def measure(self, batch, sample):
-        return {"error": F.mse_loss(sample["y"], batch["y"])}
+    def validate(self, batch):
+        return {"error": F.mse_loss(self.sample(batch)["y"], batch["y"])}
 
 
 class OwnAverage(Fit):
-    replicated = ("shadow",)
-
     def __init__(self):
         super().__init__()
         self.shadow = {name: weight.detach().clone() for name, weight in self.G.named_parameters()}
 
-    @divco.after("g")
     def follow(self, step):
         for name, weight in self.G.named_parameters():
             self.shadow[name].lerp_(weight, 0.5)
@@ -74,15 +75,12 @@ class OwnAverage(Fit):
 
 
 class DiffusersAverage(Fit):
-    replicated = ("ema",)
-
     def __init__(self):
         from diffusers.training_utils import EMAModel
 
         super().__init__()
         self.ema = EMAModel(self.G.parameters())
 
-    @divco.after("g")
     def follow(self, step):
         self.ema.step(self.G.parameters())
 
@@ -117,8 +115,6 @@ class History:
 class Pool(Fit):
     """Its pool fills up in the second step."""
 
-    per_shard = ("pool",)
-
     def __init__(self):
         super().__init__()
         self.pool = History(6)
@@ -131,16 +127,14 @@ class Pool(Fit):
 
 
 class EpochEnd(Fit):
-    replicated = ("present_rate",)
     present_rate = 0.2
 
-    @divco.after("g")
-    def decay(self, step):
-        if (int(step) + 1) % 2 == 0:
+    def follow(self, step):
+        if (step + 1) % 2 == 0:
             self.present_rate /= 2
-            self.sgd.param_groups[0]["lr"] = self.present_rate
+            self.optimizer.param_groups[0]["lr"] = self.present_rate
 
-    def measure(self, batch, sample):
+    def validate(self, batch):
         return {"rate": self.present_rate}
 
 
@@ -150,7 +144,7 @@ class Copy:
 
 
 class Taught(Fit):
-    """Its teacher's parameters lie outside the step's modules."""
+    """Its teacher's parameters lie outside its modules."""
 
     def __init__(self):
         super().__init__()
@@ -159,17 +153,12 @@ class Taught(Fit):
     def loss(self, x, y):
         return super().loss(x, y) + super().loss(x, self.teacher.network(x))
 
-    @divco.after("g")
     def follow(self, step):
         for old, new in zip(self.teacher.network.parameters(), self.G.parameters()):
             old.lerp_(new, 0.1)
 
     def sample(self, batch):
         return {"y": self.teacher.network(batch["x"])}
-
-
-class DeclaredTeacher(Taught):
-    replicated = ("teacher",)
 
 
 class TeacherInExtraState(Taught):
@@ -181,9 +170,7 @@ class TeacherInExtraState(Taught):
 
 
 class Frequencies(Fit):
-    """Has random constants outside its trained network, and divco's average."""
-
-    optimizers = {"G": {"ema_decay": 0.5}}
+    """Has random constants outside its trained network."""
 
     def __init__(self):
         super().__init__()
@@ -199,8 +186,6 @@ class Frequencies(Fit):
 
 class Codebook(Fit):
     """Replaces a code by a row of each batch, and counts the rows in a buffer that no state_dict has."""
-
-    summed = ("seen",)
 
     def __init__(self):
         super().__init__()
@@ -219,165 +204,125 @@ class Codebook(Fit):
         return {"y": self.quantize(self.G(batch["x"])) / self.seen}
 
 
-def define(code):
-    """Runs only the imports, classes and functions of some code, and returns them by name."""
-    tree = ast.parse(code)
-    kinds = (ast.Import, ast.ImportFrom, ast.ClassDef, ast.FunctionDef)
-    tree.body = [statement for statement in tree.body if isinstance(statement, kinds)]
-    names = {"__name__": "printed"}
-    exec(compile(tree, "<printed>", "exec"), names)
-    return names
+class Accumulating(iteration_steps.Accumulating):
+    validate = None
 
 
-def define_first_step(page):
-    return define(re.search(r"```python\n(import divco.*?)```", (REPOSITORY / page).read_text(), re.DOTALL)[1])
+class Switching(iteration_steps.Switching):
+    validate = None
 
 
-def create_guide():
-    return define_first_step("docs/modules.md")["Translation"](width=2), draw_images("input", "target", side=12)
+class WithTrainer(iteration_steps.WithTrainer):
+    validate = None
 
 
-def create_notebook():
-    cells = json.loads((EXAMPLE_FOLDER / "own-gan.ipynb").read_text())["cells"]
-    names = define("\n".join("".join(cell["source"]) for cell in cells if cell["cell_type"] == "code"))
-    networks = names["Generator"](), names["Discriminator"]()
-    calls = dict.fromkeys("GD", names["with_class_numbers"])
-    step = recipes.Classes(*networks, 2, latent_dim=16, contrastive=losses.Contrastive(), features="judge", calls=calls)
-    return step, draw_images("image", side=16) | {"label": torch.arange(ROWS) % 2}
+def run_on_noise(example, width):
+    """Calls the `main` of an example, with noise instead of Fashion-MNIST."""
+    images = torch.randint(256, (400, 1, 28, 28), dtype=torch.uint8)
+    labels = torch.arange(400) % 10
+    with mock.patch.object(example, "read_fashion_mnist", return_value=(images, labels)):
+        return example.main(batch_size=4, width=width)
+
+
+def create_classes():
+    import divco_classes
+
+    return run_on_noise(divco_classes, width=4)
+
+
+def create_domains():
+    import divco_domains
+
+    return run_on_noise(divco_domains, width=4)
 
 
 def create_flow():
     import flow_matching
 
-    step = flow_matching.create_step()
-    step.sampling_steps = 1
-    return step, draw_labelled(side=8)
+    return run_on_noise(flow_matching, width=4)
+
+
+def create_pairs():
+    import divco_pairs
+
+    return run_on_noise(divco_pairs, width=4)
 
 
 def create_script():
     import own_script
 
-    loop = own_script.main()
-    del loop.load_data, loop.measure  # they would hide those of Measured
-    return loop, draw_images("image", side=own_script.SIDE)
+    return own_script.main()
 
 
-def create_pairs():
-    import pairs
+def create_stylegan2():
+    import stylegan2
 
-    return pairs.Pairs(width=2), draw_images("input", "target", side=32)
-
-
-def create_plane():
-    import plane
-
-    return plane.Plane(), {"point": torch.randn(ROWS, 2), "label": torch.arange(ROWS) % 2}
+    return run_on_noise(stylegan2, width=2)
 
 
-def create_projected():
-    import projected
-
-    return projected.Projected(width=2, side=16), draw_images("input", "target", channels=3, side=16)
-
-
-def create_stage(name):
-    import two_stages
-
-    rows = draw_images("input", channels=3, side=4) | draw_images("target", channels=3, side=16)
-    return getattr(two_stages, name)(), rows
-
-
-def create_vocoder():
-    import vocoder
-
-    return vocoder.create_step(16000), {"wave": torch.rand(ROWS, 1, 1024) - 0.5}
-
-
-def create_volumes():
-    import volumes
-
-    step = volumes.VolumeTranslation()
-    step.optimizers = {"G": step.optimizers["G"] | {"schedule": "constant", "warmup": 2}}  # so that more steps continue
-    return step, {name: torch.randn(ROWS, 1, 8, 8, 8) for name in ("t1", "t2")}
-
-
-def create_classifier():
-    import with_divco
-
-    rows = draw_labelled(side=8)
-    return with_divco.Classifier(with_divco.create_model(), steps=10), (rows["image"], rows["label"])
-
-
-def with_points(kind):
-    return lambda: (kind(), {"x": torch.randn(ROWS, 4), "y": torch.randn(ROWS, 4)})
-
-
-STATEFUL = {
-    kind.__name__: with_points(kind)
-    for kind in (
-        OwnAverage,
-        DiffusersAverage,
-        Pool,
-        EpochEnd,
-        DeclaredTeacher,
-        TeacherInExtraState,
-        Frequencies,
-        Codebook,
-    )
-}
-ITERATIONS = {
-    name: with_points(getattr(iteration_steps, name)) for name in ("Accumulating", "Switching", "WithTrainer")
-}
-RECIPES = {create.__name__.removeprefix("create_"): create for create in test_recipes.RECIPES}
+TRAINERS = [OwnAverage, DiffusersAverage, Pool, EpochEnd, Taught, TeacherInExtraState, Frequencies, Codebook]
+TRAINERS += [Accumulating, Switching, WithTrainer]
+STATEFUL = {kind.__name__: kind.main for kind in TRAINERS}
 EXAMPLES = {
-    "flow_matching:create_step": create_flow,
-    "own-gan:step": create_notebook,
-    "own_script:main": create_script,
-    "pairs:Pairs": create_pairs,
-    "plane:Plane": create_plane,
-    "projected:Projected": create_projected,
-    "two_stages:first_stage": lambda: create_stage("first_stage"),
-    "two_stages:second_stage": lambda: create_stage("second_stage"),
-    "vocoder:create_step": create_vocoder,
-    "volumes:VolumeTranslation": create_volumes,
-    "with_divco:classifier": create_classifier,
+    "divco_classes": create_classes,
+    "divco_domains": create_domains,
+    "divco_pairs": create_pairs,
+    "flow_matching": create_flow,
+    "own_script": create_script,
+    "stylegan2": create_stylegan2,
 }
-"""By the name of their file, and what it gives to `module=`."""
+"""By the name of their file."""
 
-CASES = STATEFUL | ITERATIONS | RECIPES | EXAMPLES | {"guide": create_guide}
+CASES = STATEFUL | EXAMPLES
 
 
-class Measured:
-    """Gives a step a few rows, and metrics that plain PyTorch can repeat, because they have their own seed."""
+@dataclasses.dataclass
+class Parts:
+    """The arguments that a case gives to divco.Loop."""
 
-    goal = {"trace": "minimize"}
+    train_step: Callable
+    data: DataLoader | divco.Data
+    sample: Callable
+    validate: Callable | None = None
+    validation_data: DataLoader | None = None
+    per_shard: tuple[str, ...] = ()
 
-    def load_data(self):
-        return divco.Data(self.rows, validation=Subset(self.rows, range(HELD_OUT)))
+    def list_held_out(self):
+        examples = self.data.train if isinstance(self.data, divco.Data) else self.data.dataset
+        return [examples[index] for index in range(HELD_OUT)]
 
-    def measure(self, batch):
+
+def create_parts(case):
+    def collect(train_step, data, **others):
+        return Parts(train_step, data, **others)
+
+    with mock.patch.object(divco, "Loop", collect):
+        return CASES[case]()
+
+
+def main(case):
+    """Gives a case a few held-out examples, and metrics that a plain call can repeat, because they have their own seed."""
+    parts = create_parts(case)
+    sample = parts.sample
+    own_validate = parts.validate if case in STATEFUL else None  # an example's metric needs many images
+
+    def validate(batch):
         torch.manual_seed(0)
-        sample = self.sample(batch) if hasattr(self, "sample") else {"logits": self.model(batch[0])}
-        values = torch.cat([tensor.flatten() for tensor in sample.values()]).double()
-        method = getattr(super(), "measure", lambda _: {})
-        own = method(batch, sample) if "sample" in inspect.signature(method).parameters else method(batch)
+        values = torch.cat([tensor.flatten() for tensor in sample(batch).values()]).double()
+        own = own_validate(batch) if own_validate else {}
         return own | {"trace": values @ torch.arange(len(values)).double().cos()}
 
-
-def is_iteration(case):
-    return case in [*ITERATIONS, "own_script:main", "pairs:Pairs", "projected:Projected"]
-
-
-def create(case):
-    step, rows = CASES[case]()
-    step.__class__ = type(type(step).__name__, (Measured, type(step)), {})
-    step.case = case
-    step.rows = StackDataset(**rows) if isinstance(rows, dict) else StackDataset(*rows)
-    return step
+    held_out = parts.list_held_out()
+    if isinstance(parts.data, divco.Data):
+        data = dataclasses.replace(parts.data, validation=held_out)
+    else:
+        data = divco.Data(parts.data, validation=DataLoader(held_out, HELD_OUT))
+    return divco.Loop(parts.train_step, data, validate=validate, sample=sample)
 
 
 @torch.no_grad()
-def measure(step, rows):
-    """Returns the metrics of the held-out rows in plain PyTorch. They fit into one batch."""
-    results = step.measure(default_collate([rows[row] for row in range(HELD_OUT)]))
-    return {name: torch.as_tensor(value).double().mean().item() for name, value in results.items()}
+def measure(loop, case):
+    """Returns the metrics of the held-out examples in plain PyTorch. They fit into one batch."""
+    divco.manual_seed(0)
+    batch = default_collate(create_parts(case).list_held_out())
+    return {name: float(value) for name, value in loop.measure(batch).items()}

@@ -210,6 +210,11 @@ EXTRAS = {
         if step == 5 and not isinstance(optimizer, torch.optim.Adagrad):  # only its constructor creates its state
             optimizer.state.clear()"""
     ),
+    "counter_in_a_group": Part(
+        "optimizer.param_groups[0]['count'] = 0",
+        "shift += optimizer.param_groups[0]['count']",
+        "optimizer.param_groups[0]['count'] += 1",
+    ),
     "clamp": Part(after="model[0].weight.data.clamp_(-0.4, 0.4)"),
     "global_generators": Part(before="shift += random.random() + numpy.random.rand() + torch.rand(())"),
     "own_generators": Part(
@@ -374,6 +379,7 @@ VALUES = {
 }
 
 # No checkpoint holds the attributes and the defaults of a function, or a script's own attributes on an optimizer.
+# Nor does it keep the order of a dictionary within an optimizer's group.
 PLACES = {
     "variable": Place("NAME", keyword="nonlocal"),
     "dictionary": Place("NAME['a'][1]", "NAME = {'a': {}}"),
@@ -381,7 +387,6 @@ PLACES = {
     "dataclass": Place("NAME.value", "NAME = Box()"),
     "slots": Place("NAME.value", "NAME = Slots()"),
     "own_module": Place("NAME.value", "NAME = Own()"),
-    "group": Place("optimizer.param_groups[0]['NAME']"),
     "weight": Place("model[0].weight.NAME"),
     "model": Place("model.NAME", needs_audit=True),
     "global": Place("NAME", "global NAME", keyword="global", needs_audit=True),

@@ -1,4 +1,4 @@
-"""Runs the same tests for a built-in task, a Python step with a folder, and a Python step with a Dataset.
+"""Runs the same tests for a built-in task, a loop with a folder, and a loop with a Dataset.
 
 They follow the table in docs/two-ways.md, and share one server.
 """
@@ -23,27 +23,32 @@ SIZE = 32
 FOLDER = {"task": "class_conditional", "dataset": {"name": "image-folder", "path": "images"}}
 
 
-class Gan(nn.Module):
-    def __init__(self, schedule=None):
-        super().__init__()
-        self.G = nn.Linear(6, SIZE * SIZE)
-        self.D = nn.Linear(SIZE * SIZE, 1)
-        self.optimizers = {"D": {"schedule": schedule}}
+def gan():
+    G = nn.Linear(6, SIZE * SIZE)
+    D = nn.Linear(SIZE * SIZE, 1)
+    optimizer_g = torch.optim.Adam(G.parameters())
+    optimizer_d = torch.optim.Adam(D.parameters())
 
-    @divco.update("D")
-    def d(self, batch):
-        fake = self.sample(batch)["image"]
-        return F.softplus(self.D(fake.flatten(1))) + F.softplus(-self.D(batch["image"].flatten(1)))
-
-    @divco.update("G")
-    def g(self, batch):
-        sign = 1 if os.path.exists("changed") else -1  # a file that the step's identity can't know
-        return F.softplus(sign * self.D(self.sample(batch)["image"].flatten(1)))
-
-    def sample(self, batch):
+    def sample(batch):
         labels = F.one_hot(batch["label"], 2)
         latents = torch.randn(len(labels), 4, device=labels.device)
-        return {"image": self.G(torch.cat([latents, labels], 1)).tanh().view(-1, 1, SIZE, SIZE)}
+        return {"image": G(torch.cat([latents, labels], 1)).tanh().view(-1, 1, SIZE, SIZE)}
+
+    def minimize(loss, optimizer):
+        optimizer.zero_grad()
+        loss.backward()
+        optimizer.step()
+
+    def train_step(batch):
+        fake = sample(batch)["image"].flatten(1)
+        loss_d = (F.softplus(D(fake.detach())) + F.softplus(-D(batch["image"].flatten(1)))).mean()
+        minimize(loss_d, optimizer_d)
+        sign = 1 if os.path.exists("changed") else -1  # a file that the loop's identity can't know
+        loss_g = F.softplus(sign * D(fake)).mean()
+        minimize(loss_g, optimizer_g)
+        return {"g": loss_g, "d": loss_d}
+
+    return divco.Loop(train_step, sample=sample)
 
 
 def draw_images(count, seed):
@@ -67,10 +72,9 @@ def write_images():
 class Features:
     """The tests of all ways. Each test has its own seed, so that it continues no sweep of another one."""
 
-    source: object
     own_settings: dict
-    prefixes = {"G": "G.", "D": "D."}
-    """The start of the names of each network's tensors in checkpoints."""
+    optimizer = {}
+    """The settings of an optimizer with much state. A loop has its own."""
 
     @pytest.fixture(scope="class", autouse=True)
     @classmethod
@@ -81,7 +85,7 @@ class Features:
     def train(self, **settings):
         common = {"name": "ways", "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2, "keep_last": 9}}
         common["resume"] = True
-        return divco.run(self.source, server=self.server, progress=False, **(common | self.own_settings | settings))
+        return divco.run(server=self.server, progress=False, **(common | self.own_settings | settings))
 
     def train_again(self, sweep):
         """Trains the same sweep from step 0, on one worker."""
@@ -103,7 +107,7 @@ class Features:
         return load_file(path)
 
     def test_more_steps_and_workers_continue_with_the_hash_of_one_training(self):
-        settings = {"seed": 1, "optimizer": {"type": "adamw", "max_grad_norm": 0.01, "warmup": 4, "ema_decay": 0.9}}
+        settings = {"seed": 1, **self.optimizer}
         self.train(steps=3, **settings)
         longer = self.train(steps=6, resources={"workers": 2}, **settings)
         assert self.find_first_step(longer) == 3
@@ -116,8 +120,21 @@ class Features:
         assert sweep[0].weights_sha256 != sweep[1].weights_sha256
 
 
-class Training(Features):
-    """The tests that don't depend on where the rows come from, so one kind of Python step is enough."""
+class Evaluation(Features):
+    """The tests that don't depend on where the examples come from, so one kind of loop is enough."""
+
+    def test_FID_can_be_the_goal_and_an_evaluation_can_be_added_later(self):
+        self.train(seed=7, steps=2)
+        sweep = self.train(seed=7, steps=2, evaluation={"samples": 100}, goal="frechet_distance")
+        assert self.find_first_step(sweep) == 2
+        best = sweep.best
+        assert best.value > 0
+        assert best.metrics["frechet_distance"] == best.value
+
+
+class TestBuiltIn(Evaluation):
+    own_settings = FOLDER | {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
+    optimizer = {"optimizer": {"type": "adamw", "max_grad_norm": 0.01, "warmup": 4, "ema_decay": 0.9}}
 
     def test_a_falling_rate_continues_from_before_its_decay(self):
         self.train(seed=2, steps=4, optimizer={"schedule": "cosine", "decay_from": 2})
@@ -139,8 +156,8 @@ class Training(Features):
         before = self.read_checkpoint(sweep, 2, "weights")
         after = self.read_checkpoint(sweep, 3, "weights")
         moments = self.read_checkpoint(sweep, 3, "optimizer")
-        for network, rate, limit in [("G", 0.1 * 0.25, 1e-3), ("D", 0.02 * 0.75, 2e-3)]:
-            names = [name for name in after if name.startswith(self.prefixes[network])]
+        for network, rate, limit in [("generator", 0.1 * 0.25, 1e-3), ("discriminator", 0.02 * 0.75, 2e-3)]:
+            names = [name for name in after if name.startswith(f"{network}.")]
             gradients = {name: moments[f"{name}.exp_avg"] for name in names if f"{name}.exp_avg" in moments}
             norm = torch.cat([gradient.flatten() for gradient in gradients.values()]).norm()
             assert norm.item() / limit == pytest.approx(1, abs=5e-4)
@@ -149,46 +166,26 @@ class Training(Features):
                 is_large = gradient.abs() > 1e-14
                 torch.testing.assert_close(after[name][is_large], expected[is_large])
 
-    def test_FID_can_be_the_goal_and_an_evaluation_can_be_added_later(self):
-        self.train(seed=7, steps=2)
-        sweep = self.train(seed=7, steps=2, evaluation={"samples": 100}, goal="frechet_distance")
-        assert self.find_first_step(sweep) == 2
-        best = sweep.best
-        assert best.value > 0
-        assert best.metrics["frechet_distance"] == best.value
+
+class TestLoopWithFolder(Features):
+    own_settings = FOLDER | {"module": gan, "model": {"image_size": SIZE, "channels": 1}}
 
 
-class TestBuiltIn(Training):
-    source = FOLDER
-    own_settings = {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
-    prefixes = {"G": "generator.", "D": "discriminator."}
-
-
-class TestStepWithFolder(Features):
-    source = FOLDER
-    own_settings = {"module": Gan, "model": {"image_size": SIZE, "channels": 1}}
-
-    def test_a_schedule_of_the_step_itself_cannot_continue(self):
-        first = self.train(seed=5, steps=2, arguments={"schedule": "linear"})
-        status = self.get_status(self.train(seed=5, steps=3, arguments={"schedule": "linear"}))
-        assert re.search(f"step 0.*{first.id}-before-1/0.*schedule.*start_from", status["warning"])
-
-
-class TestStepWithDataset(Training):
-    source = divco.Data(
+class TestLoopWithDataset(Evaluation):
+    data = divco.Data(
         *(StackDataset(image=images[:, None] / 127.5 - 1, label=labels) for images, labels in SPLITS.values())
     )
-    own_settings = {"module": Gan}
+    own_settings = {"module": gan, "data": data}
 
     @pytest.fixture
     def switch(self, folder):
-        """The file whose existence changes what the step computes."""
+        """The file whose existence changes what the loop computes."""
         file = folder / "changed"
         yield file
         file.unlink(missing_ok=True)
 
-    def test_a_step_that_computes_other_values_does_not_continue(self, switch):
+    def test_a_loop_that_computes_other_values_does_not_continue(self, switch):
         self.train(seed=6, steps=2)
         switch.touch()
-        with pytest.raises(RuntimeError, match="update g.*inexact=True.*resume=False"):
+        with pytest.raises(RuntimeError, match="train_step.*inexact=True.*resume=False"):
             self.train(seed=6, steps=4)

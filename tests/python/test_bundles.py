@@ -1,4 +1,4 @@
-"""Tests the packing of steps, their identity, and what a new process gets from a bundle."""
+"""Tests the packing of scripts, their identity, and what a new process gets from a bundle."""
 
 import contextlib
 import io
@@ -17,8 +17,6 @@ import pytest
 import torch
 from divco._bundle.identity import Identity
 
-pytestmark = pytest.mark.long
-
 PROJECT = {
     "train.py": """
         import time
@@ -32,19 +30,15 @@ PROJECT = {
             def __getitem__(self, row):
                 return {"x": torch.randn(2)}
 
-        class Step(torch.nn.Module):
-            def __init__(self, width=2, rate=0.5, betas=(0.5, 0.9)):
-                super().__init__()
-                self.G = build("wide", width)
-                self.given = (width, rate, betas)
-                self.began = time.time()
-                self.register_buffer("base", torch.tensor(float(open("base.txt").read())))
-            def load_data(self):
-                return Rows()
-            @divco.update("G")
-            def fit(self, batch):
+        def main(width=2, rate=0.5, betas=(0.5, 0.9)):
+            G = build("wide", width)
+            given = (width, rate, betas)
+            began = time.time()
+            base = float(open("base.txt").read())
+            def fit(batch):
                 from extras.late import scale
-                return self.G(batch["x"]) * scale()
+                return G(batch["x"]) * scale() * base, given, began
+            return divco.Loop(fit, Rows())
 
         if __name__ == "__main__":
             import plots
@@ -79,20 +73,21 @@ class Rows(torch.utils.data.Dataset):
     def __getitem__(self, row):
         return self.cache.setdefault(row, self.values[row]) * random.uniform(0.9, 1)
 
-class Step(nn.Module):
-    goal = {"val/PSNR": "maximize"}
+class Network(nn.Module):
     def __init__(self):
         super().__init__()
         self.G = nn.utils.parametrizations.spectral_norm(nn.Linear(2, 2))
         self.frozen = nn.Linear(2, 2).requires_grad_(False)
         self.frozen.register_forward_hook(lambda layer, inputs, output: output * len(KINDS))
-    @divco.update("G")
     @torch.enable_grad()
     def fit(self, batch):
         return self.G(self.frozen(batch)) * SCALE * late.scale()
 
+def main():
+    return divco.Loop(network.fit)
+
 torch.manual_seed(0)
-step, rows = Step(), Rows()
+network, rows = Network(), Rows()
 """
 
 KERNEL = """
@@ -106,48 +101,41 @@ for name, (old, new) in json.loads(sys.argv[2]).items():
     linecache.cache[file] = (len(text), None, text.splitlines(True), file)
     exec(compile(text, file, "exec"))
     state = torch.get_rng_state()
-    packed = packing.pack(packing.Request(step, data=rows))
+    packed = packing.pack(packing.Request(main, data=rows))
     assert torch.equal(state, torch.get_rng_state()) and not rows.cache
-    assert packing.pack(packing.Request(step, data=rows)).value == packed.value
+    assert packing.pack(packing.Request(main, data=rows)).value == packed.value
     found[name] = packed.value
-found["loss"] = step.eval().fit(torch.ones(2)).tolist()
+found["loss"] = network.eval().fit(torch.ones(2)).tolist()
 print(json.dumps(found))
 """
 
-ORDERED = """
-import copy, json, re, divco, torch
+HOOKED = """
+import json, divco, torch
 from divco._bundle.packing import Request, StepError, pack
 
-class Step(torch.nn.Linear):
-    def __init__(self):
-        super().__init__(1, 1)
-    g = divco.update("weight")(lambda self, batch: 0)
-    d = divco.update("bias")(lambda self, batch: 0)
-    z = divco.after("d")(lambda self, step: 0)
-    a = divco.after("d")(lambda self, step: 0)
+def main():
+    return divco.Loop(network.forward)
 
-step = Step()
-values = [pack(Request(one)).value for one in (Step, step)]
 refusals = []
 for method in ("register_hook", "register_post_accumulate_grad_hook"):
-    hooked = copy.deepcopy(step)
-    getattr(hooked.weight, method)(lambda _: None)
+    network = torch.nn.Linear(1, 1)
+    getattr(network.weight, method)(lambda _: None)
     try:
-        pack(Request(hooked))
+        pack(Request(main))
     except StepError as error:
-        refusals += re.findall("would lose its gradient hook", str(error))
-print(json.dumps({"values": values, "refusals": refusals}))
+        refusals.append(str(error))
+print(json.dumps(refusals))
 """
 
 CACHING = """
-import functools, json, typing, torch
+import functools, json, typing, divco, torch
 from divco._bundle.packing import Request, StepError, pack
 
 @functools.cache
 def factorial(n):
     return n * factorial(n - 1) if n else 1
 
-class Step(torch.nn.Module):
+class Network(torch.nn.Module):
     function = staticmethod(factorial)
     @functools.lru_cache(maxsize=3, typed=True)
     def scale(self, n):
@@ -159,13 +147,17 @@ class Sentinel:
 
 ABSENT = Sentinel()
 Width = typing.NewType("Width", int)
-step = Step()
-step.scale(9)
-value = pack(Request(step)).value
+network = Network()
+network.scale(9)
+
+def main():
+    return divco.Loop(network.forward)
+
+value = pack(Request(main)).value
 refusals = []
-for step.named in (ABSENT, Width):
+for network.named in (ABSENT, Width):
     try:
-        pack(Request(step))
+        pack(Request(main))
     except StepError as error:
         refusals.append(str(error))
 print(json.dumps({"value": value, "refusals": refusals}))
@@ -186,16 +178,16 @@ ASSIGNING = """
 import json, os, sys, divco, torch, settings
 from divco._bundle.packing import Request, pack
 
-class Step(torch.nn.Module):
-    @divco.update("G")
-    def fit(self, batch):
+def main():
+    def fit(batch):
         return settings.activate(settings.SCALE * settings.OPTIONS.rates["G"] * settings.Sizes.width)
+    return divco.Loop(fit)
 
 def halve(x):
     return x / 2
 
 exec(sys.argv[1])
-print(json.dumps(vars(pack(Request(Step)))))
+print(json.dumps(vars(pack(Request(main)))))
 """
 
 
@@ -234,7 +226,7 @@ class InProject:
             return json.loads(pool.submit(run_script, code, arguments, folder or self.project).result())
 
     def pack(self):
-        request = {"step": f"{self.project}/train.py:Step"}
+        request = {"step": f"{self.project}/train.py:main"}
         return self.python("-c", "from divco._bundle import packing; packing.main()", input=json.dumps(request))
 
     def edit(self, name, old, new):
@@ -256,6 +248,7 @@ class InProject:
         return self.fork(f"{start}{textwrap.dedent(code)}\nprint(json.dumps(result))", file, folder=self.root)
 
 
+@pytest.mark.slow
 class TestFiles(InProject):
     def test_a_child_runs_the_packed_text_and_no_other_own_file(self):
         packed = self.pack()
@@ -265,10 +258,10 @@ class TestFiles(InProject):
         result = self.open(
             packed["value"],
             """
-            step = bundle.create({"width": 3, "rate": {"float": "1.0"}, "betas": {"tuple": [0, 0.9]}})
+            loop = bundle.create({"width": 3, "rate": {"float": "1.0"}, "betas": {"tuple": [0, 0.9]}})
             from extras import late
             import nets.deep
-            result = [repr(step.given), late.scale(), inspect.getsource(late.scale), late.__file__, bundle.data]
+            result = [repr(loop.given), late.scale(), inspect.getsource(late.scale), late.__file__, bundle.data]
             result += [refusal(lambda: importlib.import_module("plots")), refusal(lambda: bundle.create({"depth": 1}))]
             """,
         )
@@ -282,7 +275,7 @@ class TestFiles(InProject):
         self.edit("train.py", 'open("base.txt").read()', "1")
         packed = self.pack()
         shutil.rmtree(self.project)
-        code = 'result = list(bundle.create({"width": 5}).fit({"x": torch.ones(2)}).shape)'
+        code = 'result = list(bundle.create({"width": 5}).fit({"x": torch.ones(2)})[0].shape)'
         assert self.open(packed["value"], code) == [5]
 
     def test_code_counts_but_comments_and_unused_files_do_not(self):
@@ -312,17 +305,14 @@ class TestNotebooks(InProject):
 
         assert describe(0, 1) == describe(1, 0)
 
-    def test_a_class_keeps_the_order_of_its_updates_and_an_instance_never_loses_a_hook(self):
-        packed = self.fork(ORDERED)
-        assert packed["refusals"] == ["would lose its gradient hook"] * 2
-        code = "result = [name for name in vars(type(bundle.create({}))) if len(name) == 1]"
-        assert [self.open(value, code) for value in packed["values"]] == [list("gdza")] * 2
+    def test_a_network_never_loses_a_hook(self):
+        assert ["would lose its gradient hook" in refusal for refusal in self.fork(HOOKED)] == [True, True]
 
     def test_a_scripts_cached_functions_arrive_empty_and_other_bare_names_are_refused(self):
         packed = self.fork(CACHING)
         code = """
-            step = bundle.create({})
-            result = [step.scale(4), step.function.cache_info().currsize, step.scale.cache_parameters()]
+            network = bundle.create({}).self
+            result = [network.scale(4), network.function.cache_info().currsize, network.scale.cache_parameters()]
             """
         assert self.open(packed["value"], code) == [48, 5, {"maxsize": 3, "typed": True}]
         assert [refusal.partition(",")[0] for refusal in packed["refusals"]] == ["ABSENT", "Width"]
@@ -341,15 +331,16 @@ class TestNotebooks(InProject):
         assert "settings.activate is __main__.halve" in warning
         assert "settings.Sizes.width is 3" in list_warnings("settings.Sizes.width = 3")[0]
 
+    @pytest.mark.slow
     def test_two_kernels_agree_and_every_edit_counts(self):
         same = {"none": ["", ""], "a comment": ["SCALE = 0.5", "# why\nSCALE = 0.5"]}
         edits = {
             "a global": ["SCALE = 0.5", "SCALE = 0.6"],
             "a hook": ["output * len", "output + len"],
             "an augmentation": ["0.9, 1", "0.8, 1"],
-            "a frozen weight": ["Step(), Rows()", "Step(), Rows(); step.frozen.bias.data[1] += 1"],
-            "one row": ["Step(), Rows()", "Step(), Rows(); rows.values[7] = 0"],
-            "the mode": ["Step(), Rows()", "Step(), Rows(); step.frozen.eval()"],
+            "a frozen weight": ["Network(), Rows()", "Network(), Rows(); network.frozen.bias.data[1] += 1"],
+            "one row": ["Network(), Rows()", "Network(), Rows(); rows.values[7] = 0"],
+            "the mode": ["Network(), Rows()", "Network(), Rows(); network.frozen.eval()"],
         }
         first = self.python("-c", KERNEL, CELL, json.dumps({"none": ["", ""]}), PYTHONHASHSEED="1")
         second = self.python("-c", KERNEL, CELL, json.dumps(edits | same), PYTHONHASHSEED="2")
@@ -360,11 +351,9 @@ class TestNotebooks(InProject):
         result = self.open(
             first["none"],
             """
-            step = bundle.create({}).eval()
-            result = [step.fit(torch.ones(2)).tolist(), len(bundle.data), inspect.getsource(step.fit)]
-            result.append(refusal(lambda: bundle.create({"width": 1})))
+            network = bundle.create({}).self.eval()
+            result = [network.fit(torch.ones(2)).tolist(), len(bundle.data), inspect.getsource(network.fit)]
             """,
         )
         assert [first["loss"], 480] == result[:2]
         assert "* SCALE *" in result[2]
-        assert re.search("arguments.width.*instance", result[3])

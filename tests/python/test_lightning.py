@@ -13,6 +13,7 @@ import pytest
 import stand_in
 import torch
 from assertions import assert_equal, assert_mentions
+from divco import _program
 from divco._bundle import bundle, digests
 from divco._client.modules import pack_step
 from divco._core import progress
@@ -33,7 +34,7 @@ CASES = ["gan", "classifier", "accumulating", "bf16", "ema", "own_average", "gro
 
 
 def with_lightning(test):
-    marks = [pytest.mark.long, pytest.mark.needs("lightning", "torchmetrics"), pytest.mark.filterwarnings("ignore")]
+    marks = [pytest.mark.needs("lightning", "torchmetrics"), pytest.mark.filterwarnings("ignore")]
     for mark in marks:
         test = mark(test)
     return test
@@ -44,6 +45,11 @@ def modules():
     import lightning_modules
 
     return lightning_modules
+
+
+def main():
+    """A script, which has no use for a Trainer."""
+    return divco.Loop(lambda batch: None)
 
 
 def open_trial(create, datamodule=None, trainer=None, data=None, seat=None, epochs=EPOCHS):
@@ -110,21 +116,21 @@ class TestArguments:
     )
     def test_what_divco_cannot_follow_is_refused_by_name(self, trainer, words):
         with pytest.raises(divco.InputError) as refusal:
-            divco.run(module=nn.Identity, trainer=trainer)
+            divco.run(main, trainer=trainer)
         assert_mentions(refusal.value, *words)
 
     def test_they_travel_with_the_step_and_tell_two_sweeps_apart(self):
-        values = [pack_step(nn.Identity, None, {"gradient_clip_val": limit}) for limit in (1, 2)]
+        values = [pack_step(main, None, {"gradient_clip_val": limit}) for limit in (1, 2)]
         opened = [bundle.load((digests.find_store() / f"{one.rpartition(':')[2]}.zip").open("rb")) for one in values]
         identities = [one._archive.read(bundle.DESCRIPTION) for one in opened]
         assert identities[0] != identities[1]
         with opened[0]._file, opened[1]._file:
-            assert type(opened[1].create({})) is nn.Identity
+            assert type(opened[1].create({})) is divco.Loop
         assert opened[1].fit.trainer == {"gradient_clip_val": 2}
 
-    def test_another_step_does_not_ignore_them(self):
+    def test_a_loop_does_not_ignore_them(self):
         with pytest.raises(StepError, match="trainer= needs a LightningModule"):
-            open_trial(nn.Identity, trainer={"precision": "bf16-mixed"})
+            open_trial(main, trainer={"precision": "bf16-mixed"})
 
 
 class Augmented(Dataset):
@@ -179,6 +185,7 @@ class TestLikeTrainerFit:
         assert (trial.warning, trial.probed["warnings"]) == (None, [])
         assert open_trial(*modules.CASES[case]).load(7, checkpoint).train(steps).hash() == trial.hash()
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("case", ["gan", "accumulating", "ema"])
     def test_with_ddp_and_after_a_restart(self, modules, case):
         steps = EPOCHS * BATCHES[2]
@@ -212,6 +219,15 @@ class TestLikeTrainerFit:
         expected = describe(*modules.fit(*arguments, max_steps=stand_in.STEPS // 2))
         trial = open_trial(*arguments, epochs=None).train(stand_in.STEPS)
         assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
+
+    def test_max_steps_counts_the_last_batch_of_an_epoch_as_a_step_of_the_optimizer(self, modules):
+        trial = open_trial(*modules.CASES["accumulating"], epochs=None)
+        assert stand_in.STEPS == 2 * BATCHES[1]
+        assert trial.worker.step.module.trainer.max_steps == 2 * 3
+
+    def test_the_curve_of_the_loss_is_not_divided_by_the_accumulation(self, modules):
+        curves = list_curves(open_trial(*modules.CASES["accumulating"]).train(2))
+        assert curves["training_step"] == curves["train_loss_step"]
 
     def test_the_example(self, modules):
         example = runpy.run_path(str(EXAMPLE))
@@ -356,6 +372,12 @@ class TestRefusals:
         trial = open_trial(create, trainer={"logger": "dummy"})
         assert trial.train(6, audits=[4]).warning is None
 
+    def test_arguments_for_an_instance(self, modules):
+        digest = pack_step(modules.Gan(), None).rpartition(":")[2]
+        with (digests.find_store() / f"{digest}.zip").open("rb") as file, pytest.raises(StepError) as refusal:
+            bundle.load(file).create({"lr": 1})
+        assert_mentions(refusal.value, "arguments.lr", "instance")
+
     def test_data_that_divco_cannot_read(self, modules):
         loader = DataLoader(torch.zeros(8, 4))
         self.refuse(modules, "one DataLoader", "dict", train_dataloader=lambda _: {"a": loader, "b": loader})
@@ -399,8 +421,19 @@ class TestRefusals:
         )
 
 
+def read_history(trial):
+    """Returns each metric's values after the start. Unlike `trial.history`, it needs no pandas."""
+    reports = []
+    _program.call("history", trial.id, on_result=reports.append)
+    history = collections.defaultdict(dict)
+    for report in reports:
+        for name, value in report["metrics"].items():
+            history[name][report["step"]] = value
+    return {name: [value for step, value in sorted(values.items()) if step > 0] for name, values in history.items()}
+
+
 @with_lightning
-@pytest.mark.needs("pandas")
+@pytest.mark.slow
 class TestProgram:
     def test_a_killed_trial_has_the_weights_and_the_metrics_of_ddp(self, modules):
         callbacks = [modules.Average(), modules.Killing(os.path.abspath("kill"), batch=4)]
@@ -412,14 +445,14 @@ class TestProgram:
         os.mkdir("kill")
         settings = {"seed": 0, "shards": {"data": 2}, "report_every": 1, "goal": {"val/loss": "minimize"}}
         trial = divco.run(
-            modules.Points(), module=modules.Classifier, trainer=keywords, epochs=EPOCHS, devices="cpu:1", **settings
+            modules.Classifier, data=modules.Points(), trainer=keywords, epochs=EPOCHS, devices="cpu:1", **settings
         )[0]
         assert not os.path.exists("kill")
         assert not trial.inexact
-        history = trial.history().query("step > 0")
-        assert history["train_loss_step"].tolist() == expected["curves"]["train_loss_step"]
+        history = read_history(trial)
+        assert history["train_loss_step"] == expected["curves"]["train_loss_step"]
         for name in ("val/loss", "val/largest", "val/BinaryAUROC"):
-            assert history[name].dropna().tolist() == expected["curves"][name]  # a checkpoint after each epoch
+            assert history[name] == expected["curves"][name]  # a checkpoint after each epoch
 
         with warnings.catch_warnings():
             warnings.filterwarnings("error", module=__name__)

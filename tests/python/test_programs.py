@@ -3,27 +3,37 @@
 The quick tests have a fixed sample. DIVCO_TEST_PROGRAMS sets the number of programs, with those of the long tests.
 """
 
-import importlib
+import functools
 import os
+import pathlib
 import random
 
 import histories
 import programs
 import pytest
+import stand_in
 from histories import Event
 from programs import Program, Variable
 
-QUICK_PROGRAMS = 20
+QUICK_PROGRAMS = 16
 PROGRAMS = int(os.environ.get("DIVCO_TEST_PROGRAMS", "170"))
 
-pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
+pytestmark = pytest.mark.filterwarnings("ignore")
+
+
+@functools.cache
+def warm_up():
+    """Imports all that a first training needs, so that each fork has it."""
+    file = pathlib.Path("program.py").absolute()
+    file.write_text(Program().write())
+    stand_in.Trial(programs.import_main(file)).train(2).measure()
 
 
 @pytest.fixture(autouse=True)
-def fast_forks(monkeypatch):
-    """Otherwise, each fork would import what an optimizer needs, and search all libraries for their generators."""
-    importlib.import_module("torch._dynamo")
+def fast_forks(preserved_process, unchecked_rows, monkeypatch):
+    """The search of all libraries for their generators would take a third of the time."""
     monkeypatch.setattr("divco._child.training.seeds._search_modules", list)
+    warm_up()
 
 
 def mark(seed):

@@ -1,107 +1,110 @@
-"""Tests own steps with the real program."""
+"""Compares loops whose batches the real program chooses with plain PyTorch, and tests the settings that they refuse."""
 
 import os
 
 import divco
-import hidden_steps
+import forked_shards
 import numpy as np
-import ordinary_steps
 import PIL.Image
 import pytest
-import step_peer
 import torch
-from assertions import assert_mentions
-from four_updates import FourUpdates
-from torch import nn
+from assertions import assert_equal, assert_mentions
+from torch import distributed, nn
+from torch.nn import functional as F
+from torch.utils.data import StackDataset
 
-MODES = {"dataset": {"name": "modes"}}
+EPOCH_ORDER = 2
+"""The stream of random numbers that shuffles the examples."""
 
-
-class Simple(nn.Module):
-    """Trains one layer on a function of the layer's result, [rows, 4, 8, 8]."""
-
-    def __init__(self, loss):
-        super().__init__()
-        torch.manual_seed(0)
-        self.G = nn.Conv2d(1, 4, 4, 4)
-        self.loss = loss
-
-    @divco.update("G")
-    def g(self, batch):
-        return self.loss(self.G(batch["image"]))
+LEVELS = torch.randint(256, (20, 1, 32, 32), dtype=torch.uint8, generator=torch.Generator().manual_seed(0))
+EXAMPLES = {"image": (LEVELS - 127.5) / 127.5, "label": torch.arange(20) // 5}
+SETTINGS = {"steps": 7, "batch_size": 6, "seed": 0, "progress": False}
 
 
-class LateDiscriminator(ordinary_steps.LateStart):
-    optimizers = {"D": {"lr": 0.01, "warmup": 3, "schedule": "linear", "ema_decay": 0.9}}
+def main(has_ddp=False):
+    model = nn.Sequential(nn.Conv2d(1, 4, 8, 8), nn.BatchNorm2d(4), nn.Dropout(0.2), nn.Flatten(), nn.Linear(64, 4))
+    wrapped = nn.parallel.DistributedDataParallel(model) if has_ddp else model
+    optimizer = torch.optim.SGD(model.parameters(), 0.1, momentum=0.5)
+
+    def train_step(batch):
+        loss = F.cross_entropy(wrapped(batch["image"]), batch["label"])
+        optimizer.zero_grad()
+        loss.backward()
+        optimizer.step()
+        return loss
+
+    return divco.Loop(train_step)
 
 
-@pytest.mark.slow
+def philox(c0, c1, c2, c3, seed):
+    """Returns the four words of Philox4x32-10 for each counter (Salmon et al., SC 2011)."""
+    c0, c1, c2, c3 = (np.asarray(word, dtype=np.uint64) for word in np.broadcast_arrays(c0, c1, c2, c3))
+    k0 = seed % 2**32
+    k1 = seed >> 32
+    for _ in range(10):
+        p0 = c0 * 0xD2511F53
+        p1 = c2 * 0xCD9E8D57
+        c0 = (p1 >> 32) ^ c1 ^ k0
+        c1 = p1 % 2**32
+        c2 = (p0 >> 32) ^ c3 ^ k1
+        c3 = p0 % 2**32
+        k0 = (k0 + 0x9E3779B9) % 2**32
+        k1 = (k1 + 0xBB67AE85) % 2**32
+    return np.stack([c0, c1, c2, c3], 1)
+
+
+def choose_rows(seed, step, count, batch_size):
+    epoch, batch = divmod(step, count // batch_size)
+    words = philox(0, EPOCH_ORDER << 24, np.arange(count), epoch, seed)
+    order = np.argsort(words[:, 1] << 32 | words[:, 0], kind="stable")
+    return torch.from_numpy(order[batch * batch_size : (batch + 1) * batch_size])
+
+
+def train_with_ddp():
+    """Runs in each rank, and returns its weights and buffers."""
+    rank = distributed.get_rank()
+    divco.manual_seed(0)
+    loop = main(has_ddp=True)
+    for step in range(SETTINGS["steps"]):
+        rows = choose_rows(0, step, len(LEVELS), SETTINGS["batch_size"]).chunk(distributed.get_world_size())[rank]
+        divco.manual_seed(0, step, rank)
+        loop.train_step({name: tensor[rows] for name, tensor in EXAMPLES.items()})
+    return loop.model.state_dict()
+
+
 class TestAgainstPyTorch:
-    def test_seven_steps_with_every_feature(self):
-        torch.manual_seed(0)
-        levels = torch.randint(256, (20, 1, 32, 32), dtype=torch.uint8)
-        rows = {"image": (levels - 127.5) / 127.5, "label": torch.arange(20) // 5}
-        for number, (image, label) in enumerate(zip(levels, rows["label"])):
+    def compare(self, shards, **settings):
+        """Returns the state of a trial on two workers, and that of DDP's rank 0."""
+        expected, *_ = forked_shards.run_with_gloo(shards, train_with_ddp)
+        placement = {"shards": {"data": shards}, "devices": "cpu:2", "resources": {"workers": 2}}
+        trial = divco.run(main, **SETTINGS, **placement, **settings)[0]
+        return trial.load(at_step=SETTINGS["steps"]).model.state_dict(), expected
+
+    @pytest.mark.slow
+    def test_three_shards_on_a_folder_of_images_over_several_epochs(self):
+        for number, (image, label) in enumerate(zip(LEVELS, EXAMPLES["label"])):
             os.makedirs(f"rows/{label}", exist_ok=True)
             PIL.Image.fromarray(image[0].numpy()).save(f"rows/{label}/{number:02}.png")
-        source = {"dataset": {"name": "image-folder", "path": "rows"}, "model": {"channels": 1}}
-        found = step_peer.compare(FourUpdates, source, rows=rows, steps=7, batch_size=6, shards=3, workers=(2,))
-        assert np.max(found.errors) < 1e-3, found.errors
+        found, expected = self.compare(3, dataset={"name": "image-folder", "path": "rows"}, model={"channels": 1})
+        torch.testing.assert_close(found, expected)  # gloo adds three numbers in another order
 
-
-@pytest.mark.long
-class TestOwnData:
-    def test_a_late_network_counts_from_its_start_over_several_epochs(self):
-        found = step_peer.compare(LateDiscriminator, steps=10, batch_size=8, workers=(2,), goal="loss_g")
-        assert np.max(found.errors) < 1e-4, found.errors
-
-    def test_an_audit_fails_the_trial_and_names_the_attribute(self):
-        with pytest.raises(RuntimeError, match="self.calls"):
-            divco.run(module=hidden_steps.LateCounter, steps=20, batch_size=8, shards={"data": 2}, progress=False)
+    @pytest.mark.long
+    def test_two_shards_on_a_dataset_over_several_epochs(self):
+        assert_equal(*self.compare(2, data=StackDataset(**EXAMPLES)))
 
 
 @pytest.mark.long
 class TestSettings:
-    def run_step(self, step, **settings):
-        return divco.run(MODES, module=step, progress=False, **({"batch_size": 2, "steps": 2} | settings))
-
-    def refuse(self, step, settings, *parts):
+    def refuse(self, settings, *words):
         with pytest.raises(divco.InputError) as raised:
-            self.run_step(step, **settings)
-        assert_mentions(raised.value, *parts)
+            divco.run(main, dataset={"name": "modes"}, **SETTINGS, **settings)
+        assert_mentions(raised.value, *words)
 
-    def test_searched_values_reach_the_step(self):
-        tau = divco.number("tau", 9)
-        other = divco.number("n", 9)
-        step = Simple(lambda x: {"contra": 0 * x + tau, "b": 0 * x + other})
-        step.loss_weights = {"b": 100}
-        parameters = {"loss_weights.b": [0, 1], "numbers.n": [-3], "tau": [0.5], "lambda_contra": [4]}
-        sweep = self.run_step(step, parameters=parameters, method="grid", goal="loss_g")
-        assert [sweep[index].metrics["loss_g"] for index in range(2)] == [2, -1]
+    def test_the_hyperparameters_of_the_built_in_tasks_are_refused(self):
+        self.refuse({"tau": 1}, "trial.tau")
+        self.refuse({"r1": 1}, "r1")
 
-    def test_the_trial_overrides_the_optimizers_of_the_step(self):
-        class Step(Simple):
-            optimizers = dict.fromkeys("GH", {"lr": 0.5})
-
-            @divco.update("H")
-            def h(self, batch):
-                return self.H(batch["image"])
-
-        step = Step(lambda x: x)
-        step.H = nn.Conv2d(1, 4, 4, 4)
-        trial = self.run_step(step, optimizer={"lr": 0.25}, optimizers={"H": {"lr": 0.125}})[0]
-        weights, _ = step_peer.read_checkpoint("results", trial)
-        torch.testing.assert_close(weights["G.bias"], step.G.bias - 2 * 0.25)
-        torch.testing.assert_close(weights["H.bias"], step.H.bias - 2 * 0.125)
-
-    def test_unknown_names_are_refused(self):
-        settings = {"tau": 1, "parameters": {"optimizers.H.lr": [0.1, 0.2]}}
-        self.refuse(FourUpdates, settings, "trial.tau", "gamma", "optimizers.H.lr")
-        self.refuse(FourUpdates, {"loss_weights": {"style": 1}}, "loss_weights.style", "features")
-        self.refuse(FourUpdates, {"r1": 1}, "r1")
-        self.refuse(Simple(lambda x: x), {"optimizer": {"final_factor": 0.5}}, "final_factor", "optimizer.schedule")
-
-    def test_the_rules_of_the_program_name_the_cause(self):
-        step = Simple(lambda x: x)
-        step.optimizers = {"G": {"lr": 7, "betas": (0, 0.9)}}
-        self.refuse(step, {}, "optimizers.G.lr", "7", "optimizers.G.betas", "beta1")
+    def test_their_optimizers_and_their_precision_are_refused(self):
+        self.refuse({"optimizer": {"lr": 0.1}}, "optimizer")
+        self.refuse({"parameters": {"optimizers.G.lr": [0.1, 0.2]}}, "optimizers.G.lr")
+        self.refuse({"precision": "bf16"}, "precision", "torch.autocast")

@@ -1,4 +1,4 @@
-"""Tests that a step with `threads` computes the bits of PyTorch with as many threads, on any cores."""
+"""Tests that a loop with `threads` computes the bits of PyTorch with as many threads, on any cores."""
 
 import contextlib
 import os
@@ -8,38 +8,35 @@ import signal
 import divco
 import plain_loop
 import pytest
-import step_peer
 import torch
 from assertions import assert_mentions
 from divco._child.data.rows import Request, Rows
 from divco._child.process.device import Device
-from stand_in import Trial, run_loop
+from stand_in import Trial
 from torch import nn
+from torch.utils.data import DataLoader
 
 THREADS = 3
 
 
-class Wide(nn.Module):
+def wide():
     """Large enough for the kernels of ATen, oneDNN and MKL to divide their sums."""
+    loader = DataLoader(list(torch.randn(16, 3, 32, 32)), batch_size=8)
+    model = nn.Sequential(nn.Conv2d(3, 16, 3), nn.BatchNorm2d(16), nn.GELU(), nn.Flatten(), nn.Linear(16 * 30 * 30, 8))
+    nn.init.orthogonal_(model[-1].weight)
+    optimizer = torch.optim.Adam(model.parameters())
 
-    def __init__(self):
-        super().__init__()
-        layers = [nn.Conv2d(3, 16, 3), nn.BatchNorm2d(16), nn.GELU(), nn.Flatten(), nn.Linear(16 * 30 * 30, 8)]
-        self.G = nn.Sequential(*layers)
-        nn.init.orthogonal_(self.G[-1].weight)
-
-    def load_data(self):
-        return [{"x": torch.randn(3, 32, 32)} for _ in range(16)]
-
-    def create_optimizers(self):
-        return torch.optim.Adam(self.parameters())
-
-    @divco.update("G")
-    def g(self, batch):
-        if batch["step"] == 5 and os.path.exists("kill"):
+    def train_step(images, step):
+        if step == 5 and os.path.exists("kill"):
             os.remove("kill")
             os.kill(os.getpid(), signal.SIGKILL)
-        return self.G(batch["x"]).square().mean()
+        loss = model(images).square().mean()
+        optimizer.zero_grad()
+        loss.backward()
+        optimizer.step()
+        return loss
+
+    return divco.Loop(train_step, loader)
 
 
 class ThreadCounts(torch.utils.data.Dataset):
@@ -50,20 +47,20 @@ class ThreadCounts(torch.utils.data.Dataset):
         return {"threads": torch.get_num_threads()}
 
 
-def has_weights(step, weights):
-    return all(weight.equal(weights[name]) for name, weight in step.named_parameters())
+def has_weights(loop, weights):
+    return all(weight.equal(weights[name]) for name, weight in loop.named_parameters())
 
 
 def test_the_weights_are_those_of_a_loop_with_as_many_threads():
-    weights, _ = Trial(Wide, shards=1, threads=THREADS).train(3, audits=[0, 1]).save()
+    weights, _ = Trial(wide, threads=THREADS).train(3).save()
     for threads in (1, THREADS):
         torch.set_num_threads(threads)
-        assert has_weights(run_loop(Wide, 3, shards=1).step, weights) == (threads == THREADS)
+        assert has_weights(plain_loop.train(wide, 3), weights) == (threads == THREADS)
 
 
-def test_two_new_workers_continue_with_the_hash_of_one():
-    alone = Trial(Wide, shards=2, threads=THREADS).train(1)
-    continued = Trial(Wide, shards=2, workers=2, threads=THREADS).load(alone.step, alone.save())
+def test_a_new_worker_continues_with_the_same_hash():
+    alone = Trial(wide, threads=THREADS).train(1)
+    continued = Trial(wide, threads=THREADS).load(alone.step, alone.save())
     assert alone.audit() == continued.prove()
     assert alone.train(3).hash() == continued.train(3).hash()
 
@@ -80,12 +77,9 @@ def test_rows_are_read_with_one_thread(loaders):
 class TestProgram:
     def train_plainly(self, steps):
         torch.set_num_threads(THREADS)
-        step = plain_loop.construct(Wide)
-        reader = plain_loop.DatasetReader(step)
-        loop = plain_loop.Loop(step, steps, shards=1)
-        loop.run(lambda number, _: reader.read(step_peer.choose_rows(0, number, 16, 8).tolist(), epoch=0))
+        loop = plain_loop.train(wide, steps)
         torch.set_num_threads(1)
-        return step
+        return loop
 
     def test_one_core_and_a_kill_give_the_weights_of_pytorch(self, monkeypatch, request):
         early, last = self.train_plainly(3), self.train_plainly(8)
@@ -96,15 +90,15 @@ class TestProgram:
         monkeypatch.setenv("OMP_THREAD_LIMIT", "1")
         pathlib.Path("kill").touch()
 
-        settings = {"steps": 8, "batch_size": 8, "seed": 0, "checkpoint": {"every": 4}, "progress": False}
-        trial = divco.run(module=Wide, threads=THREADS, devices=f"cpu:{THREADS}", **settings).best
+        settings = {"steps": 8, "seed": 0, "checkpoint": {"every": 4}, "progress": False}
+        trial = divco.run(wide, threads=THREADS, devices=f"cpu:{THREADS}", **settings).best
         assert not os.path.exists("kill")
         assert has_weights(last, trial.load().state_dict())
         assert has_weights(early, trial.load(at_step=3).state_dict())
         assert torch.get_num_threads() == 1
 
     def test_a_call_with_the_defaults_names_idle_cores_and_its_sweep_with_other_shards(self, capsys):
-        settings = {"module": Wide, "steps": 1, "batch_size": 8, "devices": "cpu:2"}
+        settings = {"module": wide, "steps": 1, "devices": "cpu:2"}
         sharded = divco.run(shards={"data": 2}, **settings)
         assert "trial.threads" not in capsys.readouterr().err
         divco.run(**settings)
