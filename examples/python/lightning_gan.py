@@ -68,6 +68,6 @@ class Circle(L.LightningDataModule):
 
 if __name__ == "__main__":
     search = {"method": "grid", "parameters": {"lr": [1e-3, 4e-3]}, "goal": {"val_distance": "minimize"}}
-    sweep = divco.run(Circle(), module=Gan, epochs=50, **search)
+    sweep = divco.run(Gan, data=Circle(), epochs=50, **search)
     print(sweep.best.parameters, sweep.best.metrics["val_distance"])
     gan = sweep.best.load()

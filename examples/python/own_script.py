@@ -74,7 +74,7 @@ def main(lr=0.003, kl_weight=0.01):
 
 
 if __name__ == "__main__":
-    sweep = divco.run(module=main, epochs=8, parameters={"lr": [0.001, 0.01]}, goal={"error": "minimize"})
+    sweep = divco.run(main, epochs=8, parameters={"lr": [0.001, 0.01]}, goal={"error": "minimize"})
     sweep.best.picture().save("spots.png")
     trained = sweep.best.load()
     print(f"the best EMA has had {trained.updates} updates")

@@ -1,4 +1,4 @@
-"""Small conditional GANs in five widely used forms. They have ten latents, four classes and grey images of 32 x 32."""
+"""Small conditional GANs in widely used forms. They have ten latents, four classes and grey images of 32 x 32."""
 
 import torch
 from torch import nn
@@ -28,24 +28,6 @@ class UNet(nn.Module):
         first = self.down1(image)
         second = self.down2(first)
         return self.up1(torch.cat([first, self.up2(torch.cat([second, self.inner(second)], 1))], 1))
-
-
-class Patches(nn.Module):
-    """The discriminator for UNet judges patches of the input and an image, which come as one tensor."""
-
-    def __init__(self):
-        super().__init__()
-        self.model = nn.Sequential(
-            nn.Conv2d(2, 4, 4, 2, 1),
-            nn.LeakyReLU(0.2, True),
-            nn.Conv2d(4, 8, 4, 2, 1, bias=False),
-            nn.BatchNorm2d(8),
-            nn.LeakyReLU(0.2, True),
-            nn.Conv2d(8, 1, 4, 1, 1),
-        )
-
-    def forward(self, both):
-        return self.model(both)
 
 
 class ConditionalNorm(nn.Module):
@@ -262,7 +244,6 @@ class MapsDiscriminator(nn.Module):
 
 
 GANS = {
-    "unet": (UNet, Patches),
     "resnet": (ResNetGenerator, ProjectionDiscriminator),
     "shuffle": (ShuffleGenerator, DenseDiscriminator),
     "pooled": (PooledGenerator, PooledDiscriminator),

@@ -17,13 +17,11 @@ assert torch.__version__.startswith({sys.argv[2]!r}), torch.__version__
 assert sweep.state == "succeeded" and list(sweep.trials()["state"]) == ["succeeded"] * 3
 assert sweep.best.history()["grey"].dropna().gt(0).all()
 
-# The loaded step has the trained weights, and the original is as it was.
-torch.manual_seed(0)
-assert torch.equal(G.embed.weight, Generator().embed.weight)
-assert not torch.equal(trained.G.embed.weight, G.embed.weight) and discs.std() > 0.1
+# The loaded loop has the trained weights.
+assert not torch.equal(trained.G.embed.weight, sweep.best.load(at_step=0).G.embed.weight) and discs.std() > 0.1
 
 # Only a built-in task needs libtorch.
-divco.run("shapes", task="class_conditional", name="built-in", steps=2, model=dict(width=2))
+divco.run(spec=dict(trial=dict(dataset=dict(name="modes"))), name="built-in", steps=2, model=dict(width=2))
 """
 
 assert os.geteuid() != 0

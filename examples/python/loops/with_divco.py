@@ -1,4 +1,4 @@
-"""Trains a classifier as a module, and writes model.pt. After an interruption, the same command continues.
+"""Trains the classifier of with_ddp.py in two shards, and writes model.pt. The same command resumes it.
 
 python with_divco.py
 """
@@ -6,45 +6,38 @@ python with_divco.py
 import divco
 import torch
 from stripes import Stripes, create_model
-from torch import nn
+from torch import distributed
 from torch.nn import functional as F
+from torch.nn.parallel import DistributedDataParallel
 from torch.optim.lr_scheduler import CosineAnnealingLR
+from torch.utils.data import DataLoader, DistributedSampler
+
+EPOCHS = 3
 
 
-class Classifier(nn.Module):
-    goal = {"accuracy": "maximize"}
+def main(accumulation=2):
+    distributed.init_process_group("gloo")
+    torch.manual_seed(0)
+    model = DistributedDataParallel(create_model())
+    data = Stripes("train")
+    loader = DataLoader(data, batch_size=8, sampler=DistributedSampler(data), drop_last=True)
+    optimizer = torch.optim.AdamW(model.parameters(), lr=0.02)
+    scheduler = CosineAnnealingLR(optimizer, EPOCHS * len(loader) // accumulation)
 
-    def __init__(self, model, steps):
-        super().__init__()
-        self.model = model
-        self.steps = steps
-
-    @divco.update("model", max_grad_norm=0.3)
-    def classify(self, batch):
+    def train_step(batch, batch_idx):
         images, labels = batch
-        return F.cross_entropy(self.model(images), labels)
+        loss = F.cross_entropy(model(images), labels)
+        (loss / accumulation).backward()
+        if (batch_idx + 1) % accumulation == 0:
+            torch.nn.utils.clip_grad_norm_(model.parameters(), 0.3)
+            optimizer.step()
+            scheduler.step()
+            optimizer.zero_grad()
+        return loss
 
-    def measure(self, batch):
-        images, labels = batch
-        return {"accuracy": (self.model(images).argmax(1) == labels).float().mean()}
-
-    def create_optimizers(self):
-        optimizer = torch.optim.AdamW(self.model.parameters(), lr=0.02)
-        return optimizer, CosineAnnealingLR(optimizer, self.steps)
-
-
-def train(model, epochs=3, batch_size=32):
-    data = divco.Data(Stripes("train"), validation=Stripes("test"))
-    steps = epochs * (len(data.train) // batch_size)
-    classifier = Classifier(model, steps)
-    sweep = divco.run(
-        data, module=classifier, steps=steps, batch_size=batch_size, shards={"data": 2}, gradient_accumulation=2
-    )
-    sweep.best.load_into(model=model)
+    return divco.Loop(train_step, loader)
 
 
 if __name__ == "__main__":
-    torch.manual_seed(0)
-    model = create_model()
-    train(model)
-    torch.save(model.state_dict(), "model.pt")
+    sweep = divco.run(main, epochs=EPOCHS, shards={"data": 2})
+    torch.save(sweep.best.load().model.module.state_dict(), "model.pt")

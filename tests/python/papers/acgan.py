@@ -8,6 +8,8 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
+from . import minimize
+
 CLASSES = 4
 LATENTS = 10
 
@@ -52,26 +54,27 @@ class Discriminator(nn.Module):
         return self.source(x), self.classes(x)
 
 
-class Step(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.G = Generator()
-        self.D = Discriminator()
+def main(loader):
+    G = Generator()
+    D = Discriminator()
+    optimizer_g = torch.optim.Adam(G.parameters(), 2e-4, betas=(0.5, 0.999))
+    optimizer_d = torch.optim.Adam(D.parameters(), 2e-4, betas=(0.5, 0.999))
 
-    def judge_generated(self, classes):
+    def judge_generated(classes):
         latents = torch.randn(len(classes), LATENTS, device=classes.device)
-        return self.D(self.G(latents, F.one_hot(classes, CLASSES).float()))
+        return D(G(latents, F.one_hot(classes, CLASSES).float()))
 
-    @divco.update("D")
-    def d(self, batch):
-        on_real, class_of_real = self.D(batch["image"])
-        on_fake, class_of_fake = self.judge_generated(batch["label"])
-        return {
-            "source": -on_real.sigmoid().log() - (1 - on_fake.sigmoid()).log(),
-            "class": F.cross_entropy(class_of_real, batch["label"]) + F.cross_entropy(class_of_fake, batch["label"]),
-        }
+    def train_step(batch):
+        real, classes = batch
+        on_real, class_of_real = D(real)
+        on_fake, class_of_fake = judge_generated(classes)
+        source = -on_real.sigmoid().log() - (1 - on_fake.sigmoid()).log()
+        loss_d = source.mean() + F.cross_entropy(class_of_real, classes) + F.cross_entropy(class_of_fake, classes)
+        minimize(loss_d, optimizer_d)
 
-    @divco.update("G")
-    def g(self, batch):
-        on_fake, class_of_fake = self.judge_generated(batch["label"])
-        return {"source": -on_fake.sigmoid().log(), "class": F.cross_entropy(class_of_fake, batch["label"])}
+        on_fake, class_of_fake = judge_generated(classes)
+        loss_g = -on_fake.sigmoid().log().mean() + F.cross_entropy(class_of_fake, classes)
+        minimize(loss_g, optimizer_g)
+        return {"g": loss_g, "d": loss_d}
+
+    return divco.Loop(train_step, loader)

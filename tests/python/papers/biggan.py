@@ -8,6 +8,8 @@ from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
 
+from . import minimize
+
 CLASSES = 4
 SHARED = 6
 CHUNK = 3
@@ -97,36 +99,32 @@ class Discriminator(nn.Module):
         return self.linear(h) + (self.embedding(classes) * h).sum(1, keepdim=True)
 
 
-class Step(nn.Module):
-    optimizers = {"G": {"lr": 5e-5, "beta1": 0}, "D": {"beta1": 0}}
-    loss_weights = {"orthogonal": 1e-4}
+def measure_overlap(network):
+    """Returns the orthogonal regularization of the filters."""
+    filters = [weight.flatten(1) for weight in network.parameters() if weight.dim() == 4]
+    return sum((w @ w.T * (1 - torch.eye(len(w), device=w.device))).square().sum() for w in filters)
 
-    def __init__(self):
-        super().__init__()
-        self.G = Generator()
-        self.D = Discriminator()
 
-    def generate(self, classes):
-        return self.G(torch.randn(len(classes), 3 * CHUNK, device=classes.device), classes)
+def main(loader):
+    G = Generator()
+    D = Discriminator()
+    optimizer_g = torch.optim.Adam(G.parameters(), 5e-5, betas=(0.0, 0.999))
+    optimizer_d = torch.optim.Adam(D.parameters(), 2e-4, betas=(0.0, 0.999))
 
-    def hinge(self, real, classes):
-        with torch.no_grad():
-            fake = self.generate(classes)
-        on_fake, on_real = self.D(torch.cat([fake, real]), classes.repeat(2)).chunk(2)
-        return F.relu(1 - on_real) + F.relu(1 + on_fake)
+    def generate(classes):
+        return G(torch.randn(len(classes), 3 * CHUNK, device=classes.device), classes)
 
-    @divco.update("D")
-    def d1(self, batch):
-        return self.hinge(batch["image"][::2], batch["label"][::2])
+    def train_step(batch):
+        images, labels = batch
+        for real, classes in zip(images.chunk(2), labels.chunk(2)):
+            with torch.no_grad():
+                fake = generate(classes)
+            on_fake, on_real = D(torch.cat([fake, real]), classes.repeat(2)).chunk(2)
+            loss_d = (F.relu(1 - on_real) + F.relu(1 + on_fake)).mean()
+            minimize(loss_d, optimizer_d)
 
-    @divco.update("D")
-    def d2(self, batch):
-        return self.hinge(batch["image"][1::2], batch["label"][1::2])
+        loss_g = -D(generate(labels), labels).mean() + 1e-4 * measure_overlap(G)
+        minimize(loss_g, optimizer_g)
+        return {"g": loss_g, "d": loss_d}
 
-    @divco.update("G")
-    def g(self, batch):
-        filters = [weight.flatten(1) for weight in self.G.parameters() if weight.dim() == 4]
-        return {
-            "adv": -self.D(self.generate(batch["label"]), batch["label"]),
-            "orthogonal": sum((w @ w.T * (1 - torch.eye(len(w), device=w.device))).square().sum() for w in filters),
-        }
+    return divco.Loop(train_step, loader)

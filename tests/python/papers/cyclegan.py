@@ -2,10 +2,14 @@
 identity losses.
 """
 
+import random
+
 import divco
 import torch
 from torch import nn
 from torch.nn import functional as F
+
+from . import minimize
 
 
 def normed(convolution):
@@ -57,32 +61,47 @@ def cost(logits, target):
     return F.mse_loss(logits, torch.full_like(logits, target))
 
 
-class Step(nn.Module):
-    loss_weights = {"cycle": 10, "identity": 5}
+class Pool:
+    """A history of three generated images (Shrivastava et al., CVPR 2017)."""
 
     def __init__(self):
-        super().__init__()
-        self.G = create_generator()
-        self.F = create_generator()
-        self.D_X = create_discriminator()
-        self.D_Y = create_discriminator()
+        self.images = []
 
-    @divco.update("G", "F")
-    def g(self, batch):
-        x = batch["a"]
-        y = batch["b"]
-        fake_y = self.G(x)
-        fake_x = self.F(y)
-        return {
-            "adv": cost(self.D_Y(fake_y), 1) + cost(self.D_X(fake_x), 1),
-            "cycle": F.l1_loss(self.F(fake_y), x) + F.l1_loss(self.G(fake_x), y),
-            "identity": F.l1_loss(self.G(y), y) + F.l1_loss(self.F(x), x),
-        }
+    def swap(self, new):
+        shown = []
+        for image in new.detach():
+            if len(self.images) < 3:
+                self.images.append(image)
+            elif random.random() < 0.5:
+                slot = random.randrange(3)
+                image, self.images[slot] = self.images[slot], image
+            shown.append(image)
+        return torch.stack(shown)
 
-    @divco.update("D_X", "D_Y")
-    def d(self, batch):
-        x = batch["a"]
-        y = batch["b"]
-        on_real = cost(self.D_Y(y), 1) + cost(self.D_X(x), 1)
-        on_fake = cost(self.D_Y(self.G(x).detach()), 0) + cost(self.D_X(self.F(y).detach()), 0)
-        return (on_real + on_fake) / 2
+
+def main(loader):
+    to_x = create_generator()
+    to_y = create_generator()
+    D_X = create_discriminator()
+    D_Y = create_discriminator()
+    optimizer_g = torch.optim.Adam([*to_x.parameters(), *to_y.parameters()], 2e-4, betas=(0.5, 0.999))
+    optimizer_d = torch.optim.Adam([*D_X.parameters(), *D_Y.parameters()], 2e-4, betas=(0.5, 0.999))
+    pool_x = Pool()
+    pool_y = Pool()
+
+    def train_step(batch):
+        x, y = batch
+        fake_y = to_y(x)
+        fake_x = to_x(y)
+        cycle = F.l1_loss(to_x(fake_y), x) + F.l1_loss(to_y(fake_x), y)
+        identity = F.l1_loss(to_y(y), y) + F.l1_loss(to_x(x), x)
+        loss_g = cost(D_Y(fake_y), 1) + cost(D_X(fake_x), 1) + 10 * cycle + 5 * identity
+        minimize(loss_g, optimizer_g)
+
+        on_real = cost(D_Y(y), 1) + cost(D_X(x), 1)
+        on_fake = cost(D_Y(pool_y.swap(fake_y)), 0) + cost(D_X(pool_x.swap(fake_x)), 0)
+        loss_d = (on_real + on_fake) / 2
+        minimize(loss_d, optimizer_d)
+        return {"g": loss_g, "d": loss_d}
+
+    return divco.Loop(train_step, loader)

@@ -26,24 +26,25 @@ def create_generator():
     return nn.Sequential(*first, *second, nn.ConvTranspose2d(4, 1, 4, 2, 1), nn.Tanh())
 
 
-class Step(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.G = create_generator()
-        self.D = Discriminator()
-        self.bce = nn.BCELoss()
+def main(loader):
+    G = create_generator()
+    D = Discriminator()
+    optimizer_g = torch.optim.Adam(G.parameters(), 2e-4, betas=(0.5, 0.999))
+    optimizer_d = torch.optim.Adam(D.parameters(), 2e-4, betas=(0.5, 0.999))
+    bce = nn.BCELoss()
 
-    def generate(self, real):
-        return self.G(torch.randn(len(real), LATENTS, 1, 1, device=real.device))
+    def train_step(batch):
+        real, _ = batch
+        fake = G(torch.randn(len(real), LATENTS, 1, 1, device=real.device))
+        D.zero_grad()
+        bce(D(real), real.new_ones(len(real))).backward()
+        bce(D(fake.detach()), real.new_zeros(len(real))).backward()
+        optimizer_d.step()
 
-    @divco.update("D")
-    def d(self, batch):
-        real = batch["image"]
-        fake = self.generate(real)
-        self.bce(self.D(real), real.new_ones(len(real))).backward()
-        self.bce(self.D(fake.detach()), real.new_zeros(len(real))).backward()
+        G.zero_grad()
+        loss = bce(D(fake), real.new_ones(len(real)))
+        loss.backward()
+        optimizer_g.step()
+        return loss.item()
 
-    @divco.update("G")
-    def g(self, batch):
-        real = batch["image"]
-        return self.bce(self.D(self.generate(real)), real.new_ones(len(real)))
+    return divco.Loop(train_step, loader)

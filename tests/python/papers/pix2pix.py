@@ -7,6 +7,8 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
+from . import minimize
+
 
 class UNet(nn.Module):
     def __init__(self, width=4):
@@ -61,24 +63,26 @@ def create_discriminator(width=4):
     )
 
 
-class Step(nn.Module):
-    loss_weights = {"l1": 100}
+def main(loader):
+    G = UNet()
+    D = create_discriminator()
+    optimizer_g = torch.optim.Adam(G.parameters(), 2e-4, betas=(0.5, 0.999))
+    optimizer_d = torch.optim.Adam(D.parameters(), 2e-4, betas=(0.5, 0.999))
 
-    def __init__(self):
-        super().__init__()
-        self.G = UNet()
-        self.D = create_discriminator()
-
-    def cost(self, x, images, is_real):
-        logits = self.D(torch.cat([x, images], 1))
+    def cost(x, images, is_real):
+        logits = D(torch.cat([x, images], 1))
         return F.binary_cross_entropy_with_logits(logits, torch.full_like(logits, is_real))
 
-    @divco.update("D")
-    def d(self, batch):
-        x = batch["input"]
-        return (self.cost(x, batch["target"], True) + self.cost(x, self.G(x).detach(), False)) / 2
+    def train_step(batch):
+        x, real = batch
+        fake = G(x)
+        D.requires_grad_(True)
+        loss_d = (cost(x, real, True) + cost(x, fake.detach(), False)) / 2
+        minimize(loss_d, optimizer_d)
 
-    @divco.update("G")
-    def g(self, batch):
-        fake = self.G(batch["input"])
-        return {"adv": self.cost(batch["input"], fake, True), "l1": F.l1_loss(fake, batch["target"])}
+        D.requires_grad_(False)
+        loss_g = cost(x, fake, True) + 100 * F.l1_loss(fake, real)
+        minimize(loss_g, optimizer_g)
+        return {"g": loss_g, "d": loss_d}
+
+    return divco.Loop(train_step, loader)

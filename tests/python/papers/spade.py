@@ -7,10 +7,11 @@ A small random network stands in for VGG-19.
 
 import divco
 import torch
-from divco.losses import FeatureMatching, Perceptual
 from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils.parametrizations import spectral_norm
+
+from . import minimize
 
 LATENTS = 8
 STAGE_WEIGHTS = (1 / 4, 1)
@@ -96,35 +97,35 @@ class Stages(nn.Module):
         return [x := self.first(images), self.second(x)]
 
 
-class Step(nn.Module):
-    optimizers = {"G": {"lr": 1e-4, "beta1": 0}, "D": {"lr": 4e-4, "beta1": 0}}
-    loss_weights = {"matching": 10, "perceptual": 10}
+def main(loader):
+    G = Generator()
+    D = Discriminator()
+    vgg = Stages().eval().requires_grad_(False)
+    optimizer_g = torch.optim.Adam(G.parameters(), 1e-4, betas=(0.0, 0.999))
+    optimizer_d = torch.optim.Adam(D.parameters(), 4e-4, betas=(0.0, 0.999))
 
-    def __init__(self):
-        super().__init__()
-        self.G = Generator()
-        self.D = Discriminator()
-        self.matching = FeatureMatching()
-        self.perceptual = Perceptual(Stages(), STAGE_WEIGHTS)
+    def generate(layout):
+        return G(layout, torch.randn(len(layout), LATENTS, device=layout.device))
 
-    def generate(self, batch):
-        inputs = batch["input"]
-        return self.G(inputs, torch.randn(len(inputs), LATENTS, device=inputs.device))
+    def judge(layout, fake, real):
+        """Returns the discriminator's results for both, scale by scale."""
+        return zip(D(torch.cat([layout, fake], 1)), D(torch.cat([layout, real], 1)))
 
-    def judge(self, batch, fake):
-        return [self.D(torch.cat([batch["input"], images], 1)) for images in (fake, batch["target"])]
+    def train_step(batch):
+        layout, real = batch
+        loss_d = 0
+        for on_fake, on_real in judge(layout, generate(layout).detach(), real):
+            loss_d += F.relu(1 + on_fake[-1]).mean() + F.relu(1 - on_real[-1]).mean()
+        minimize(loss_d, optimizer_d)
 
-    @divco.update("D")
-    def d(self, batch):
-        scales = zip(*self.judge(batch, self.generate(batch).detach()))
-        return sum(F.relu(1 + on_fake[-1]).mean() + F.relu(1 - on_real[-1]).mean() for on_fake, on_real in scales)
+        fake = generate(layout)
+        loss_g = 0
+        for on_fake, on_real in judge(layout, fake, real):
+            matching = sum(F.l1_loss(one, other.detach()) for one, other in zip(on_fake[:-1], on_real[:-1]))
+            loss_g += 10 * matching - on_fake[-1].mean()
+        for weight, one, other in zip(STAGE_WEIGHTS, vgg(fake), vgg(real)):
+            loss_g += 10 * weight * F.l1_loss(one, other)
+        minimize(loss_g, optimizer_g)
+        return {"g": loss_g, "d": loss_d}
 
-    @divco.update("G")
-    def g(self, batch):
-        fake = self.generate(batch)
-        on_fake, on_real = self.judge(batch, fake)
-        return {
-            "adv": sum(-scale[-1].mean() for scale in on_fake),
-            "matching": self.matching(on_fake, on_real),
-            "perceptual": self.perceptual(fake, batch["target"]),
-        }
+    return divco.Loop(train_step, loader)

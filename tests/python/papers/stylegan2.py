@@ -7,6 +7,8 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
+from . import minimize
+
 LATENTS = 8
 CLASSES = 4
 WIDTH = 6
@@ -119,29 +121,26 @@ class Discriminator(nn.Module):
         return (self.out(x.flatten(1)) * labels).sum(1, keepdim=True)
 
 
-class Step(nn.Module):
-    optimizers = dict.fromkeys("GD", {"lr": 0.0025, "beta1": 0, "beta2": 0.99})
-    loss_weights = {"r1": GAMMA / 2}
+def main(loader):
+    G = Generator()
+    D = Discriminator()
+    optimizer_g = torch.optim.Adam(G.parameters(), 0.0025, betas=(0.0, 0.99))
+    optimizer_d = torch.optim.Adam(D.parameters(), 0.0025, betas=(0.0, 0.99))
 
-    def __init__(self):
-        super().__init__()
-        self.G = Generator()
-        self.D = Discriminator()
+    def judge_generated(labels):
+        return D(G(torch.randn(len(labels), LATENTS, device=labels.device), labels), labels)
 
-    def judge_generated(self, labels):
-        return self.D(self.G(torch.randn(len(labels), LATENTS, device=labels.device), labels), labels)
-
-    @divco.update("D")
-    def d(self, batch):
-        labels = F.one_hot(batch["label"], CLASSES).float()
-        real = batch["image"].requires_grad_()
-        on_real = self.D(real, labels)
+    def train_step(batch):
+        real, classes = batch
+        labels = F.one_hot(classes, CLASSES).float()
+        on_real = D(real.requires_grad_(), labels)
         (slope,) = torch.autograd.grad(on_real.sum(), real, create_graph=True)
-        return {
-            "adv": F.softplus(-on_real) + F.softplus(self.judge_generated(labels)),
-            "r1": slope.square().sum((1, 2, 3)),
-        }
+        r1 = slope.square().sum((1, 2, 3)).mean()
+        loss_d = (F.softplus(-on_real) + F.softplus(judge_generated(labels))).mean() + GAMMA / 2 * r1
+        minimize(loss_d, optimizer_d)
 
-    @divco.update("G")
-    def g(self, batch):
-        return F.softplus(-self.judge_generated(F.one_hot(batch["label"], CLASSES).float()))
+        loss_g = F.softplus(-judge_generated(labels)).mean()
+        minimize(loss_g, optimizer_g)
+        return {"g": loss_g, "d": loss_d}
+
+    return divco.Loop(train_step, loader)

@@ -7,6 +7,7 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
+from . import minimize
 from .acgan import CLASSES, LATENTS, Generator
 
 
@@ -27,29 +28,28 @@ class Critic(nn.Module):
         return self.layers(torch.cat([images, labels[:, :, None, None].expand(-1, -1, 32, 32)], 1))
 
 
-class Step(nn.Module):
-    optimizers = dict.fromkeys("GD", {"lr": 1e-4, "beta1": 0, "beta2": 0.9})
-    loss_weights = {"penalty": 10}
+def main(loader):
+    G = Generator()
+    D = Critic()
+    optimizer_g = torch.optim.Adam(G.parameters(), 1e-4, betas=(0.0, 0.9))
+    optimizer_d = torch.optim.Adam(D.parameters(), 1e-4, betas=(0.0, 0.9))
 
-    def __init__(self):
-        super().__init__()
-        self.G = Generator()
-        self.D = Critic()
+    def generate(labels):
+        return G(torch.randn(len(labels), LATENTS, device=labels.device), labels)
 
-    @divco.update("D")
-    def critic(self, batch):
-        real = batch["image"]
-        labels = F.one_hot(batch["label"], CLASSES).float()
-        fake = self.G(torch.randn(len(real), LATENTS, device=real.device), labels).detach()
+    def train_step(batch, step):
+        real, classes = batch
+        labels = F.one_hot(classes, CLASSES).float()
+        fake = generate(labels).detach()
         epsilon = torch.rand(len(real), 1, 1, 1, device=real.device)
         mixed = (epsilon * real + (1 - epsilon) * fake).requires_grad_()
-        (slope,) = torch.autograd.grad(self.D(mixed, labels).sum(), mixed, create_graph=True)
-        return {
-            "distance": self.D(fake, labels) - self.D(real, labels),
-            "penalty": (slope.flatten(1).norm(dim=1) - 1) ** 2,
-        }
+        (slope,) = torch.autograd.grad(D(mixed, labels).sum(), mixed, create_graph=True)
+        penalty = (slope.flatten(1).norm(dim=1) - 1).square().mean()
+        loss = (D(fake, labels) - D(real, labels)).mean() + 10 * penalty
+        minimize(loss, optimizer_d)
 
-    @divco.update("G", every=5)
-    def g(self, batch):
-        labels = F.one_hot(batch["label"], CLASSES).float()
-        return -self.D(self.G(torch.randn(len(labels), LATENTS, device=labels.device), labels), labels)
+        if step % 5 == 4:
+            minimize(-D(generate(labels), labels).mean(), optimizer_g)
+        return loss
+
+    return divco.Loop(train_step, loader)
