@@ -12,9 +12,10 @@ import sys
 
 import divco
 import torch
-from divco import recipes
 from torch import nn
 from torch.nn import functional as F
+
+SAMPLING_STEPS = 50
 
 
 class Transformer(nn.Module):
@@ -35,13 +36,34 @@ class Transformer(nn.Module):
 
 
 def create_diffusion():
-    return recipes.FlowMatching(Transformer(), sampling_steps=50)
+    """Flow matching, whose samples take 50 steps."""
+    net = Transformer()
+    optimizer = torch.optim.Adam(net.parameters(), 2e-4)
+
+    def train_step(batch):
+        images = batch["image"]
+        noise = torch.randn_like(images)
+        times = torch.rand(len(images), device=images.device)
+        loss = F.mse_loss(net(noise.lerp(images, times.view(-1, 1, 1, 1)), times), images - noise)
+        optimizer.zero_grad()
+        loss.backward()
+        optimizer.step()
+        return loss
+
+    def sample(batch):
+        points = torch.randn_like(batch["image"])
+        for time in torch.arange(SAMPLING_STEPS, device=points.device) / SAMPLING_STEPS:
+            points += net(points, time.expand(len(points))) / SAMPLING_STEPS
+        return {"image": points.clamp(-1, 1)}
+
+    return divco.Loop(train_step, sample=sample)
 
 
 def main(kind, steps, workers, results):
-    settings = {"module": create_diffusion} if kind == "diffusion" else {"model": {"width": 4}, "batch_size": 16}
+    diffusion = {"module": create_diffusion, "shards": {"data": int(workers)}}
+    settings = diffusion if kind == "diffusion" else {"model": {"width": 4}, "batch_size": 16}
     settings |= {"steps": int(steps), "devices": f"cpu:{workers}", "resources": {"workers": int(workers)}}
-    sweep = divco.run({"dataset": {"name": "modes"}}, results=results, progress=False, **settings)
+    sweep = divco.run(spec={"dataset": {"name": "modes"}}, results=results, progress=False, **settings)
     report(pathlib.Path(results, sweep.id))
 
 
@@ -49,7 +71,7 @@ def report(folder):
     lines = [json.loads(line) for line in (folder / "trials/0/metrics.jsonl").read_text().splitlines()]
     [trial] = json.loads((folder / "sweep.json").read_text())["status"]["trials"]
 
-    # The time for the samples of a Python step's initial weights counts from the report before them, if there is one.
+    # The time for the samples of a loop's initial weights counts from the report before them, if there is one.
     began = {0: read_time(trial, "started_at")}
     began |= {line["step"]: read_time(line) for line in lines if "image_distance" not in line["metrics"]}
     began |= {line["step"]: read_time(before) for before, line in zip(lines, lines[1:]) if line["kind"] == "start"}

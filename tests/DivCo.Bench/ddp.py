@@ -1,6 +1,6 @@
 """Measures a transformer's step on several workers, on each route of divco and with DDP. Prints JSON.
 
-    PYTHONPATH=src/python python tests/DivCo.Bench/ddp.py [--gpus 0,1 | --cpus 4] [--iteration | --fsdp] [--small]
+    PYTHONPATH=src/python python tests/DivCo.Bench/ddp.py [--gpus 0,1 | --cpus 4] [--fsdp] [--small]
 
 With --fsdp, all sides split the model with fully_shard, and PyTorch's side is called FSDP instead of DDP.
 Without GPUs, each side has CPU workers, and DDP uses gloo. The sides take turns. The time is that on the clock,
@@ -33,15 +33,16 @@ INEXACT = "exact: false"
 # Rows are those of one worker. The size for GPUs is that of DiT-B/2.
 SIZES = {
     "small": {"width": 64, "depth": 1, "tokens": 4, "rows": 2, "warm_up": 2, "steps": 6},
-    "cpu": {"width": 256, "depth": 4, "tokens": 32, "rows": 8, "warm_up": 20, "steps": 80},
-    "second": {"width": 384, "depth": 4, "tokens": 64, "rows": 16, "warm_up": 17, "steps": 51},
+    "cpu": {"width": 384, "depth": 4, "tokens": 64, "rows": 16, "warm_up": 17, "steps": 51},
     "short": {"width": 512, "depth": 6, "tokens": 256, "rows": 16, "warm_up": 20, "steps": 120},
     "gpu": {"width": 768, "depth": 12, "tokens": 256, "rows": 16, "warm_up": 20, "steps": 300},
 }
 
 
 class Denoiser(nn.Module):
-    def __init__(self, size):
+    """Both sides train it. `split_on` is the type of device for FSDP, if any."""
+
+    def __init__(self, size, has_bf16, split_on=None):
         super().__init__()
         if size == "small":  # a null GPU has no values for fused attention
             torch.backends.cuda.enable_flash_sdp(False)
@@ -54,26 +55,6 @@ class Denoiser(nn.Module):
             for _ in range(SIZES[size]["depth"])
         ]
         self.net = nn.Sequential(nn.Linear(CHANNELS, width), *blocks, nn.Linear(width, CHANNELS))
-
-    def load_data(self):
-        return data.StackDataset(tokens=torch.randn(4096, self.tokens, CHANNELS))
-
-    def compute_loss(self, batch):
-        noise = torch.randn_like(batch["tokens"])
-        return nn.functional.mse_loss(self.net(batch["tokens"] + noise), noise)
-
-
-class Update(Denoiser):
-    @divco.update("net")
-    def denoise(self, batch):
-        return self.compute_loss(batch)
-
-
-class Iteration(Denoiser):
-    """PyTorch's side runs this step too. `split_on` is the type of device for FSDP, if any."""
-
-    def __init__(self, size, has_bf16, split_on=None):
-        super().__init__(size)
         self.has_bf16 = has_bf16
         if split_on:
             mesh = device_mesh.init_device_mesh(split_on, (distributed.get_world_size(),))
@@ -81,14 +62,22 @@ class Iteration(Denoiser):
                 fsdp.fully_shard(module, mesh=mesh)
         self.optimizer = torch.optim.Adam(self.parameters(), 2e-4, fused=True)
 
-    @divco.iteration
-    def denoise(self, batch):
+    def load_data(self):
+        return data.StackDataset(tokens=torch.randn(4096, self.tokens, CHANNELS))
+
+    def train_step(self, batch):
+        noise = torch.randn_like(batch["tokens"])
         with torch.autocast(batch["tokens"].device.type, torch.bfloat16, enabled=self.has_bf16):
-            loss = self.compute_loss(batch)
+            loss = nn.functional.mse_loss(self.net(batch["tokens"] + noise), noise)
         self.optimizer.zero_grad()
         loss.backward()
         self.optimizer.step()
         return loss
+
+
+def create_loop(size, has_bf16, split_on=None):
+    denoiser = Denoiser(size, has_bf16, split_on)
+    return divco.Loop(denoiser.train_step, denoiser.load_data())
 
 
 def train_ddp(rank, options, is_deterministic, folder):
@@ -106,17 +95,17 @@ def train_ddp(rank, options, is_deterministic, folder):
     os.environ.update(GLOO_SOCKET_IFNAME="lo", NCCL_SOCKET_IFNAME="=lo")
     backend = "nccl" if options.gpus else "gloo"
     distributed.init_process_group(backend, f"file://{folder}/store", rank=rank, world_size=options.workers)
-    step = Iteration(options.size, options.precision == "bf16", options.split_on).to(device)
+    denoiser = Denoiser(options.size, options.precision == "bf16", options.split_on).to(device)
     if not (options.fsdp or (options.small and options.gpus)):  # a null GPU can't run DDP's collectives
-        step.net = nn.parallel.DistributedDataParallel(step.net)
-    rows = step.load_data()
+        denoiser.net = nn.parallel.DistributedDataParallel(denoiser.net)
+    rows = denoiser.load_data()
     loader = data.DataLoader(rows, size["rows"], sampler=data.DistributedSampler(rows), pin_memory=bool(options.gpus))
     batches = itertools.chain.from_iterable(itertools.repeat(loader))
 
     def train(steps):
         start = time.perf_counter()
         for batch in itertools.islice(batches, steps):
-            loss = step.denoise({"tokens": batch["tokens"].to(device, non_blocking=True)})
+            loss = denoiser.train_step({"tokens": batch["tokens"].to(device, non_blocking=True)})
         loss.item()  # waits for a GPU
         return (time.perf_counter() - start) / steps
 
@@ -130,20 +119,14 @@ def measure_ddp(options, folder, is_deterministic):
     return {"seconds": float((folder / "seconds-0").read_text())}
 
 
-def describe_step(options):
-    file = os.path.abspath(__file__)
-    arguments = {"size": options.size}
-    if options.iteration:
-        arguments["has_bf16"] = options.precision == "bf16"
-        if options.fsdp:
-            arguments["split_on"] = options.split_on
-        return {"module": f"{file}:Iteration", "arguments": arguments}
-    return {"module": f"{file}:Update", "arguments": arguments, "precision": options.precision}
-
-
 def measure_divco(options, folder, route, processes, is_exact=True):
     size = SIZES[options.size]
-    trial = describe_step(options) | {
+    arguments = {"size": options.size, "has_bf16": options.precision == "bf16"}
+    if options.fsdp:
+        arguments["split_on"] = options.split_on
+    trial = {
+        "module": f"{os.path.abspath(__file__)}:create_loop",
+        "arguments": arguments,
         "dataset": {"name": "python"},
         "exact": is_exact,
         "batch_size": options.workers * size["rows"],
@@ -207,19 +190,16 @@ def parse_options():
     parser.add_argument("--gpus", type=lambda text: text.split(","), default=[], help="numbers of GPUs, such as 0,1")
     parser.add_argument("--cpus", type=int, choices=(2, 4, 8, 16), default=2, help="number of workers without GPUs")
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--iteration", action="store_true", help="instead of an update; on CPUs, with a larger step")
-    parser.add_argument("--fsdp", action="store_true", help="that iteration, split by fully_shard")
+    parser.add_argument("--fsdp", action="store_true", help="split the model with fully_shard")
     parser.add_argument("--small", action="store_true", help="only test this script; its times mean nothing")
     parser.add_argument("--short", action="store_true", help="on GPUs, a step that suits a T4")
     parser.add_argument("--divco", type=os.path.abspath, help="the program; default: that of the package")
     options = parser.parse_args()
-    options.iteration |= options.fsdp
     options.peer = "FSDP" if options.fsdp else "DDP"
     device_type = "cuda" if options.gpus else "cpu"
     options.split_on = device_type if options.fsdp else None
     options.workers = len(options.gpus) or options.cpus
-    size_on_cpus = "second" if options.iteration else "cpu"
-    options.size = "gpu" if options.gpus else size_on_cpus
+    options.size = "gpu" if options.gpus else "cpu"
     if options.short and options.gpus:
         options.size = "short"
     if options.small:
@@ -256,8 +236,7 @@ def main():
     for side, seconds in medians.items():
         ratios = {peer: seconds / medians[peer] for peer in peers if side not in peers}
         results[side] = {"step_seconds": seconds, "ratios": ratios, "runs": runs[side]}
-    form = "iteration" if options.iteration else "update"
-    settings = {"form": form, "workers": options.workers, "precision": options.precision}
+    settings = {"workers": options.workers, "precision": options.precision}
     print(json.dumps(settings | {"sides": results, "failures": failures}))
     if len({run["state_sha256"] for side in runs if side not in (*peers, INEXACT) for run in runs[side]}) > 1:
         sys.exit("the runs of divco have different hashes")

@@ -45,7 +45,7 @@ class Job:
         """Returns the highest step with a loss, so a step that is repeated after a kill doesn't count again."""
         files = self.folder.glob("results/*/trials/0/metrics.jsonl")
         lines = [line for file in files for line in file.read_text().split("\n")[:-1]]
-        return max((json.loads(line)["step"] for line in lines if '"loss_g"' in line), default=0)
+        return max((json.loads(line)["step"] for line in lines if '"train_loss"' in line), default=0)
 
     def wait_for(self, step):
         while self.count_steps() < step:
@@ -75,13 +75,13 @@ class Job:
 
 def describe_sweep(photos, **fields):
     common = {"name": "job", "dataset": {"name": "image-folder", "path": photos}, "batch_size": peer.BATCH}
-    step = {"module": f"{os.path.abspath(peer.__file__)}:create_step", "optimizer": {"ema_decay": 0}}
-    plain = step | {"checkpoint": {"every": peer.CHECKPOINT_EVERY}}
+    loop = {"module": f"{os.path.abspath(peer.__file__)}:create_loop"}
+    plain = loop | {"checkpoint": {"every": peer.CHECKPOINT_EVERY}}
     return json.dumps(common | plain | fields)
 
 
 def time_sweep(photos):
-    rates = {"optimizer.lr": {"distribution": "log_uniform", "min": 1e-4, "max": 1e-3}}
+    rates = {"arguments.lr": {"distribution": "log_uniform", "min": 1e-4, "max": 1e-3}}
     search = {"method": "random", "limits": {"max_trials": peer.TRIALS}, "parameters": rates}
     sweep = describe_sweep(photos, steps=peer.SHORT_STEPS, **search)
     ours = Job(find_program(), "run", sweep, "--devices", "cpu:2").finish()

@@ -50,32 +50,16 @@ def create_networks(width=32):
     return Generator(), Discriminator()
 
 
-def create_step():
-    """Returns the same networks in divco's recipe."""
-    from divco.recipes import Classes
-
-    step = Classes(*create_networks(), CLASSES, latent_dim=LATENT_DIM, adversarial="bce")
-    step.optimizers = {"G": {"ema_decay": 0.999}}  # the peer has no weight decay
-    return step
-
-
-def create_residual_networks():
+def create_optimizers(networks, lr):
     import torch
-    from divco import models
 
-    torch.manual_seed(0)
-    return models.ResidualGenerator(CLASSES, 32, 3, 32), models.ProjectionDiscriminator(CLASSES, 32, 3, 32)
+    return [torch.optim.Adam(network.parameters(), lr, (0.5, 0.999), fused=True) for network in networks]
 
 
-def train(networks, photos, folder, steps, lr=2e-4):
-    """Trains with checkpoints and sample pictures, and continues from the checkpoint in the folder."""
+def train_gan(networks, optimizers, images, numbers):
+    """Trains both networks on one batch, and returns the generator's loss. They may have wrappers of DDP."""
     import torch
-    import torchvision
     from torch.nn.functional import one_hot, softplus
-
-    def judge(network, images, labels):
-        outputs = network(images, labels)
-        return outputs[0] if isinstance(outputs, tuple) else outputs
 
     def update(optimizer, loss):
         optimizer.zero_grad()
@@ -83,7 +67,41 @@ def train(networks, photos, folder, steps, lr=2e-4):
         optimizer.step()
 
     generator, discriminator = networks
-    optimizers = [torch.optim.Adam(network.parameters(), lr, (0.5, 0.999), fused=True) for network in networks]
+    labels = one_hot(numbers, CLASSES).float()
+    fakes = generator(torch.randn(len(images), LATENT_DIM), labels)
+    real, fake = discriminator(torch.cat([images, fakes.detach()]), labels.repeat(2, 1)).chunk(2)
+    update(optimizers[1], softplus(-real).mean() + softplus(fake).mean())
+    unwrapped = getattr(discriminator, "module", discriminator)
+    loss = softplus(-unwrapped(fakes, labels)).mean()
+    update(optimizers[0], loss)
+    return loss
+
+
+def create_loop(lr=2e-4):
+    """Returns the same training for divco, which reads the photos."""
+    import divco
+    import torch
+
+    networks = create_networks()
+    optimizers = create_optimizers(networks, lr)
+
+    def train_step(batch):
+        return train_gan(networks, optimizers, batch["image"], batch["label"])
+
+    def sample(batch):
+        labels = torch.nn.functional.one_hot(batch["label"], CLASSES).float()
+        return {"image": networks[0](torch.randn(len(labels), LATENT_DIM), labels)}
+
+    return divco.Loop(train_step, sample=sample)
+
+
+def train(networks, photos, folder, steps, lr=2e-4):
+    """Trains with checkpoints and sample pictures, and continues from the checkpoint in the folder."""
+    import torch
+    import torchvision
+
+    generator, _ = networks
+    optimizers = create_optimizers(networks, lr)
     parts = [*networks, *optimizers]
     checkpoint = f"{folder}/checkpoint.pt"
     os.makedirs(folder, exist_ok=True)
@@ -99,16 +117,11 @@ def train(networks, photos, folder, steps, lr=2e-4):
     dataset = torchvision.datasets.ImageFolder(photos, torchvision.transforms.ToTensor())
     batches = torch.utils.data.DataLoader(dataset, rows, shuffle=True, drop_last=True)
     for step, (images, numbers) in zip(range(done + 1, steps + 1), batches):
-        labels = one_hot(numbers, CLASSES).float()
-        fakes = networks[0](torch.randn(rows, LATENT_DIM), labels)
-        real, fake = judge(networks[1], torch.cat([images * 2 - 1, fakes.detach()]), labels.repeat(2, 1)).chunk(2)
-        update(optimizers[1], softplus(-real).mean() + softplus(fake).mean())
-        loss = softplus(-judge(discriminator, fakes, labels)).mean()
-        update(optimizers[0], loss)
+        loss = train_gan(networks, optimizers, images * 2 - 1, numbers)
         if rank > 0:
             continue
         with open(f"{folder}/metrics.jsonl", "a") as file:
-            print(f'{{"step": {step}, "loss_g": {loss.item()}}}', file=file)
+            print(f'{{"step": {step}, "train_loss": {loss.item()}}}', file=file)
         if step % CHECKPOINT_EVERY == 0:
             torch.save((step, [part.state_dict() for part in parts]), f"{checkpoint}.new")
             os.replace(f"{checkpoint}.new", checkpoint)
@@ -176,15 +189,13 @@ def run_ddp(photos):
 
 def run_script(photos):
     os.environ["OMP_NUM_THREADS"] = "1"  # like divco's default
-    train(create_residual_networks(), photos, "results/job/trials/0", steps=2)
+    train(create_networks(), photos, "results/job/trials/0", steps=2)
 
 
 def run_divco(photos):
     import divco
-    from divco.recipes import Classes
 
-    step = Classes(*create_residual_networks(), CLASSES)
-    divco.run(photos, module=step, steps=2, report_every=1, batch_size=BATCH, optimizer={"weight_decay": 0})
+    divco.run(create_loop, data=photos, steps=2, report_every=1, batch_size=BATCH)
 
 
 if __name__ == "__main__":

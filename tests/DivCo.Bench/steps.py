@@ -1,7 +1,7 @@
 """Times the steps of `divco run`, beside the same code in a PyTorch loop. Prints JSON.
 
 Each side is paused while the other one runs. Our time includes all processes, and the audits, checkpoints, samples and
-metrics that fall between the two steps. divco has its default shards.
+metrics that fall between the two steps.
 """
 
 import argparse
@@ -23,36 +23,55 @@ from unittest import mock
 
 import divco
 import torch
-from divco import models
 from divco._program import find_program
-from divco.recipes import Classes, Pairs, SuperResolution
 from processes import list_descendants
 from torch import nn
+from torch.nn import functional as F
 
 TURNS = 10
 PATIENCE_SECONDS = 600
 
 
-def create_own():
-    """The recipe for super-resolution from 32 to 128 pixels, with EDSR's width and depth and a discriminator."""
-    layers = []
-    for inputs, outputs in ((3, 64), (64, 128), (128, 256)):
-        layers += [nn.utils.spectral_norm(nn.Conv2d(inputs, outputs, 4, 2, 1)), nn.LeakyReLU(0.2)]
-    return SuperResolution(models.Upscaler(scale=4, width=64, blocks=16), nn.Sequential(*layers, nn.Conv2d(256, 1, 3)))
+def descend(optimizer, loss):
+    optimizer.zero_grad()
+    loss.backward(inputs=optimizer.param_groups[0]["params"])
+    optimizer.step()
 
 
-def create_residual():
-    """The residual GAN on 32 pixels, at width 64."""
-    networks = models.ResidualGenerator(10, 32, 3, 64), models.ProjectionDiscriminator(10, 32, 3, 64)
-    step = Classes(*networks, 10, adversarial="hinge")
-    step.optimizers = {"G": {"ema_decay": 0.999}}  # the peer has no weight decay
-    return step
+class Residual(nn.Sequential):
+    def forward(self, x):
+        return x + super().forward(x)
 
 
-def create_unet():
-    """The modulated U-Net on 256 pixels, at width 64."""
-    networks = models.ModulatedUNet(256, 3, 3, 64), models.PatchDiscriminator(3, 3, 64)
-    return Pairs(*networks, latent_dim=8, adversarial="lsgan")
+class SuperResolution(nn.Module):
+    """From 32 to 128 pixels, with EDSR's width and depth and a discriminator."""
+
+    def __init__(self):
+        super().__init__()
+
+        def conv(inputs=64, outputs=64):
+            return nn.Conv2d(inputs, outputs, 3, padding=1)
+
+        blocks = [Residual(conv(), nn.ReLU(), conv()) for _ in range(16)]
+        doublings = [nn.Sequential(conv(outputs=256), nn.PixelShuffle(2)) for _ in range(2)]
+        self.G = nn.Sequential(conv(inputs=3), Residual(*blocks, conv()), *doublings, conv(outputs=3))
+        layers = []
+        for inputs, outputs in ((3, 64), (64, 128), (128, 256)):
+            layers += [nn.utils.spectral_norm(nn.Conv2d(inputs, outputs, 4, 2, 1)), nn.LeakyReLU(0.2)]
+        self.D = nn.Sequential(*layers, nn.Conv2d(256, 1, 3))
+        self.for_g = torch.optim.Adam(self.G.parameters(), 2e-4, fused=True)
+        self.for_d = torch.optim.Adam(self.D.parameters(), 2e-4, fused=True)
+
+    def train_step(self, batch):
+        fake = self.G(batch["input"])
+        loss = F.l1_loss(fake, batch["target"]) + 0.01 * F.softplus(-self.D(fake)).mean()
+        descend(self.for_g, loss)
+        real_logits, fake_logits = self.D(torch.cat([batch["target"], fake.detach()])).chunk(2)
+        descend(self.for_d, (F.softplus(-real_logits) + F.softplus(fake_logits)).mean())
+        return loss
+
+    def sample(self, batch):
+        return {"image": self.G(batch["input"])}
 
 
 class Points(nn.Module):
@@ -62,14 +81,16 @@ class Points(nn.Module):
         super().__init__()
         inner = [layer for _ in range(2) for layer in (nn.Linear(128, 128), nn.SiLU())]
         self.G = nn.Sequential(nn.Linear(3, 128), nn.SiLU(), *inner, nn.Linear(128, 2))
+        self.optimizer = torch.optim.Adam(self.G.parameters(), 2e-4, fused=True)
 
-    @divco.update("G")
-    def g(self, batch):
+    def train_step(self, batch):
         points = batch["point"]
         noise = torch.randn_like(points)
         times = torch.rand(len(points), 1)
         velocity = self.G(torch.cat([noise.lerp(points, times), times], 1))
-        return {"flow": (velocity - points + noise).square()}
+        loss = F.mse_loss(velocity, points - noise)
+        descend(self.optimizer, loss)
+        return loss
 
 
 class Published(nn.Module):
@@ -87,8 +108,7 @@ class Published(nn.Module):
         for name in self.model.model_names:
             self.add_module(name, getattr(self.model, f"net{name}"))
 
-    @divco.iteration
-    def iterate(self, batch):
+    def train_step(self, batch):
         self.model.set_input({"A": batch["input"], "B": batch["target"], "B_paths": None})
         self.model.optimize_parameters()
         return self.model.get_current_losses()
@@ -115,59 +135,35 @@ class Case:
 
 
 CASES = {
-    "own": Case(create_own, 4, lambda _: draw_pair(32, 128), (4, 204)),
+    "own": Case(SuperResolution, 4, lambda _: draw_pair(32, 128), (4, 204)),
     "tiny": Case(Points, 128, lambda _: {"point": torch.randn(2)}, (200, 4200), report_every=50, checkpoint_every=5000),
     "published": Case(Published, 2, lambda _: draw_pair(256, 256), (9, 15)),
-    "residual": Case(create_residual, 16, lambda row: {"image": draw_image(32), "label": row % 10}, (17, 31)),
-    "unet": Case(create_unet, 1, lambda _: draw_pair(256, 256), (17, 31)),
 }
 
 
-def create_with_data(name):
+def create_loop(name):
     case = CASES[name]
-    step = case.create()
+    trainer = case.create()
     rows = [case.draw_row(row) for row in range(16 * case.batch_size)]
-    step.load_data = lambda: divco.Data(rows[1:], validation=rows[:1])
-    return step
+    return divco.Loop(trainer.train_step, rows[1:], validation_data=rows[:1], sample=getattr(trainer, "sample", None))
 
 
-def create_iteration(step):
-    """Returns a function that makes a step's updates on a batch, in plain PyTorch."""
-    updates = [(step.G, step.g), (step.D, step.d)] if hasattr(step, "D") else [(step.G, step.g)]
-    optimizers = {network: torch.optim.Adam(network.parameters(), 2e-4, fused=True) for network, _ in updates}
-    weights = getattr(step, "loss_weights", {})
-    has_average = "ema_decay" in getattr(step, "optimizers", {}).get("G", {})
-    averages = [weight.detach().clone() for weight in step.G.parameters()]
-
-    def iterate(batch):
-        for network, method in updates:
-            step.requires_grad_(False)
-            network.requires_grad_(True).zero_grad()
-            sum(weights.get(name, 1) * term.mean() for name, term in method(batch).items()).backward()
-            optimizers[network].step()
-        if has_average:
-            with torch.no_grad():
-                torch._foreach_lerp_(averages, list(step.G.parameters()), 0.001)
-
-    return iterate
-
-
-class Loop:
+class PlainLoop:
     """The peer: a loop over a DataLoader without workers."""
 
     def __init__(self, name):
-        step = create_with_data(name)
-        rows = step.load_data().train
+        loop = create_loop(name)
+        rows = loop.load_data().train
         loader = torch.utils.data.DataLoader(rows, CASES[name].batch_size, shuffle=True, drop_last=True)
         self.batches = itertools.chain.from_iterable(itertools.repeat(loader))
-        self.iterate = step.iterate if hasattr(step, "iterate") else create_iteration(step)
+        self.train_step = loop.train_step
 
     def train(self, steps):
         """Returns the processor seconds and the elapsed seconds of one step."""
         start = time.process_time()
         began = time.monotonic()
         for batch in itertools.islice(self.batches, steps):
-            self.iterate(batch)
+            self.train_step(batch)
         return (time.process_time() - start) / steps, (time.monotonic() - began) / steps
 
 
@@ -179,7 +175,7 @@ class Run:
         sweep = {
             "name": "steps",
             "dataset": {"name": "python"},
-            "module": f"{os.path.abspath(__file__)}:create_with_data",
+            "module": f"{os.path.abspath(__file__)}:create_loop",
             "arguments": {"name": name},
             "steps": 10000,
             "batch_size": case.batch_size,
@@ -253,7 +249,7 @@ def main():
         os.environ.update(
             DIVCO_CACHE=f"{folder}/cache", DIVCO_TRUSTED_CODE=f"{folder}/steps", DIVCO_PYTHON=sys.executable
         )
-        loop = Loop(options.case)
+        loop = PlainLoop(options.case)
         run = Run(options.case, options.threads)
         try:
             print(json.dumps(compare(run, loop, *options.steps or CASES[options.case].steps)))

@@ -1,12 +1,10 @@
-"""Five steps at the sizes that people train on one A100."""
+"""Four trainings at the sizes that people train on one A100."""
 
 import dataclasses
 import math
 from collections.abc import Callable
 
-import divco
 import torch
-from divco import models, recipes
 from torch import nn
 from torch.nn import functional as F
 
@@ -18,6 +16,37 @@ def conv(inputs, outputs, side=3, stride=1):
 def attend(q, k, v, heads, **options):
     q, k, v = (x.unflatten(-1, (heads, -1)).transpose(1, 2) for x in (q, k, v))
     return F.scaled_dot_product_attention(q, k, v, **options).transpose(1, 2).flatten(2)
+
+
+def descend(optimizer, loss):
+    loss.backward(inputs=optimizer.param_groups[0]["params"])
+    optimizer.step()
+    optimizer.zero_grad()
+
+
+class Trainer(nn.Module):
+    """Trains all weights that aren't frozen with `compute_loss`: in bf16, with clipping, and perhaps an average."""
+
+    ema_decay = None
+
+    def prepare(self):
+        """Creates the optimizer and the average, once the weights have left the device meta."""
+        self.weights = [weight for weight in self.parameters() if weight.requires_grad]
+        self.optimizer = torch.optim.AdamW(self.weights, fused=True)
+        averages = [torch.empty_like(weight) for weight in self.weights if self.ema_decay]
+        self.averages = nn.ParameterList(averages).requires_grad_(False)
+
+    def train_step(self, batch):
+        with torch.autocast("cuda", torch.bfloat16):
+            loss = self.compute_loss(batch)
+        loss.backward()
+        nn.utils.clip_grad_norm_(self.weights, 1)
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        if self.ema_decay:
+            with torch.no_grad():
+                torch._foreach_lerp_(list(self.averages), self.weights, 1 - self.ema_decay)
+        return loss
 
 
 # An autoencoder of Stable Diffusion's size (84 million weights), with VGG16 features and a patch discriminator
@@ -53,8 +82,6 @@ class MapAttention(nn.Module):
 
 
 class Autoencoder(nn.Module):
-    loss_weights = {"kl": 1e-6}
-
     def __init__(self, width=128):
         super().__init__()
         widths = [width, 2 * width, 4 * width, 4 * width]
@@ -92,8 +119,20 @@ class Autoencoder(nn.Module):
         kl = (mean.square() + log_var.exp() - log_var - 1).sum((1, 2, 3)) / 2
         return self.G(mean + (log_var / 2).exp() * torch.randn_like(mean)), kl
 
-    @divco.update("E", "G")
-    def g(self, batch):
+    def prepare(self):
+        self.for_g = torch.optim.AdamW([*self.E.parameters(), *self.G.parameters()], fused=True)
+        self.for_d = torch.optim.AdamW(self.D.parameters(), fused=True)
+
+    def train_step(self, batch):
+        with torch.autocast("cuda", torch.bfloat16):
+            loss = self.compute_g_loss(batch)
+        descend(self.for_g, loss)
+        with torch.autocast("cuda", torch.bfloat16):
+            d_loss = self.compute_d_loss(batch)
+        descend(self.for_d, d_loss)
+        return loss
+
+    def compute_g_loss(self, batch):
         a = batch["image"]
         fake, kl = self.rebuild(a)
         b = fake
@@ -104,10 +143,10 @@ class Autoencoder(nn.Module):
             error = error + (F.normalize(a) - F.normalize(b)).square().sum(1).mean()
         adv = -self.D(fake).mean()
         sizes = [torch.autograd.grad(loss, self.G[-1].weight, retain_graph=True)[0].norm() for loss in (error, adv)]
-        return {"error": error, "kl": kl, "adv": adv * (sizes[0] / (sizes[1] + 1e-4)).clamp(0, 1e4).detach() / 2}
+        balance = (sizes[0] / (sizes[1] + 1e-4)).clamp(0, 1e4).detach()
+        return error + 1e-6 * kl.mean() + balance * adv / 2
 
-    @divco.update("D")
-    def d(self, batch):
+    def compute_d_loss(self, batch):
         with torch.no_grad():
             fake, _ = self.rebuild(batch["image"])
         return F.relu(1 - self.D(batch["image"])).mean() + F.relu(1 + self.D(fake)).mean()
@@ -151,15 +190,14 @@ class DiT(nn.Module):
         return F.pixel_shuffle(x.transpose(1, 2).unflatten(2, (latents.shape[2] // 2, -1)), 2)
 
 
-class Flow(nn.Module):
-    optimizers = {"net": {"type": "adamw", "lr": 1e-4, "beta1": 0.9, "max_grad_norm": 1.0, "ema_decay": 0.9999}}
+class Flow(Trainer):
+    ema_decay = 0.9999
 
     def __init__(self):
         super().__init__()
         self.net = DiT(width=768, depth=12, heads=12, side=32)
 
-    @divco.update("net")
-    def flow(self, batch):
+    def compute_loss(self, batch):
         data = batch["latent"]
         labels = batch["label"]
         noise = torch.randn_like(data)
@@ -188,9 +226,7 @@ class GPTBlock(nn.Module):
         return x + F.dropout(self.mlp(self.second(x)), self.dropout)
 
 
-class GPT(nn.Module):
-    optimizers = {"net": {"type": "adamw", "beta1": 0.9, "max_grad_norm": 1.0}}
-
+class GPT(Trainer):
     def __init__(self, width=768, depth=12, words=50304, dropout=0.1):
         super().__init__()
         blocks = nn.Sequential(
@@ -200,8 +236,7 @@ class GPT(nn.Module):
             {"words": nn.Embedding(words, width), "places": nn.Embedding(1024, width), "blocks": blocks}
         )
 
-    @divco.update("net")
-    def lm(self, batch):
+    def compute_loss(self, batch):
         given = batch["tokens"][:, :-1]
         wanted = batch["tokens"][:, 1:]
         x = self.net["blocks"](self.net["words"](given) + self.net["places"].weight[: given.shape[1]])
@@ -239,9 +274,7 @@ class FrozenBlock(nn.Module):
         return x + self.down(F.silu(self.gate(h)) * self.up(h))
 
 
-class LoRA(nn.Module):
-    optimizers = {"lora": {"type": "adamw", "beta1": 0.9, "max_grad_norm": 1.0}}
-
+class LoRA(Trainer):
     def __init__(self, width=2048, depth=16, words=32000):
         super().__init__()
         blocks = nn.ModuleList(FrozenBlock(width) for _ in range(depth))
@@ -249,8 +282,7 @@ class LoRA(nn.Module):
         self.base = base.requires_grad_(False)
         self.lora = nn.ModuleList(nn.ModuleList([Adapter(width, width), Adapter(width, width // 4)]) for _ in blocks)
 
-    @divco.update("lora")
-    def lm(self, batch):
+    def compute_loss(self, batch):
         base = self.base
         given = batch["tokens"][:, :-1]
         wanted = batch["tokens"][:, 1:]
@@ -261,13 +293,6 @@ class LoRA(nn.Module):
         for block, adapters in zip(base["blocks"], self.lora):
             x = block(x, *turns, adapters)
         return F.cross_entropy(F.linear(base["norm"](x), base["words"].weight).flatten(0, 1), wanted.flatten())
-
-
-def create_stylegan2():
-    generator = models.StyleGenerator(image_size=256, width=128, latent_dim=512)
-    step = recipes.StyleGAN2(generator, models.StyleDiscriminator(image_size=256, width=128), latent_dim=512)
-    step.sample = None
-    return step
 
 
 def draw_image():
@@ -284,13 +309,11 @@ def draw_tokens():
 
 @dataclasses.dataclass(frozen=True)
 class Case:
-    """A step with its data. The `measured` steps lie between two audits, and have each update in its usual share."""
+    """A training with its data. The `measured` steps lie between two audits."""
 
     create: Callable[[], nn.Module]
     draw_row: Callable[[], dict[str, torch.Tensor]]
     rows: int
-    goal: str
-    precision: str = "bf16"
     measured: range = range(5, 6)
 
     @property
@@ -299,9 +322,8 @@ class Case:
 
 
 CASES = {
-    "vae": Case(Autoencoder, draw_image, rows=8, goal="loss_g"),
-    "stylegan2": Case(create_stylegan2, draw_image, rows=16, goal="loss_g", precision="tf32", measured=range(33, 49)),
-    "dit": Case(Flow, draw_latent, rows=32, goal="loss_flow"),
-    "lora": Case(LoRA, draw_tokens, rows=4, goal="loss_lm"),
-    "gpt": Case(GPT, draw_tokens, rows=4, goal="loss_lm"),
+    "vae": Case(Autoencoder, draw_image, rows=8),
+    "dit": Case(Flow, draw_latent, rows=32),
+    "lora": Case(LoRA, draw_tokens, rows=4),
+    "gpt": Case(GPT, draw_tokens, rows=4),
 }

@@ -35,20 +35,18 @@ def build_meter():
     subprocess.run(["g++", *options, source, *libraries, "-o", LIBRARY], check=True, timeout=PATIENCE_SECONDS)
 
 
-def create_command(name, shards, gpus=1, iterates=False):
-    """Each GPU gets the rows of the case, in so many shards."""
+def create_command(name, gpus=1):
+    """Each GPU has one shard, with the rows of the case."""
     case = CASES[name]
     trial = {
-        "module": f"{HERE}/meter.py:create_step",
-        "arguments": {"name": name, "gpus": gpus, "iterates": iterates},
+        "module": f"{HERE}/meter.py:create_loop",
+        "arguments": {"name": name, "gpus": gpus},
         "batch_size": gpus * case.rows,
-        "shards": {"data": gpus * shards},
+        "shards": {"data": gpus},
         "steps": case.steps,
         "checkpoint": {"every": case.steps},
     }
-    if not iterates:
-        trial["precision"] = case.precision
-    spec = {"goal": "recent_loss" if iterates else case.goal, "resources": {"workers": gpus}, "trial": trial}
+    spec = {"resources": {"workers": gpus}, "trial": trial}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": name}, "spec": spec}
     return [find_program(), "run", json.dumps(sweep)]
 
@@ -71,7 +69,7 @@ def run(command, gpus=1):
         return [json.loads(line) for line in log.read_text().splitlines()]
 
 
-def summarize(lines, measured, shards):
+def summarize(lines, measured):
     """Returns the figures of a mean step with the peak of the whole run, and the milliseconds of each operator."""
     starts = collections.defaultdict(list)
     milliseconds = collections.Counter()
@@ -82,7 +80,7 @@ def summarize(lines, measured, shards):
         elif line["kind"] == "operator":
             milliseconds[line["name"]] += 1000 * estimate_seconds(line) / len(measured)
             launches += line["launches"]
-    if audited := [step for step in measured if len(starts[step]) != shards]:
+    if audited := [step for step in measured if len(starts[step]) != 1]:
         sys.exit(f"the steps {audited} didn't run exactly once; choose steps without audits in cases.py")
 
     def count(*names):
@@ -98,10 +96,10 @@ def summarize(lines, measured, shards):
     return {name: round(value, 3) for name, value in figures.items()}, milliseconds
 
 
-def compare(name, shards):
+def compare(name):
     measured = CASES[name].measured
-    ours, our_times = summarize(run(create_command(name, shards)), measured, shards)
-    theirs, their_times = summarize(run([sys.executable, HERE / "eager.py", name, str(shards)]), measured, shards)
+    ours, our_times = summarize(run(create_command(name)), measured)
+    theirs, their_times = summarize(run([sys.executable, HERE / "eager.py", name]), measured)
     extra = (our_times - their_times).most_common(SHOWN_OPERATORS)
     return {
         "case": name,
@@ -116,11 +114,10 @@ def compare(name, shards):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("cases", nargs="*", default=list(CASES), help=f"some of {', '.join(CASES)}")
-    parser.add_argument("--shards", type=int, default=1, help="PyTorch accumulates as many smaller batches")
     arguments = parser.parse_args()
     build_meter()
     for name in arguments.cases:
-        print(json.dumps(compare(name, arguments.shards)), flush=True)
+        print(json.dumps(compare(name)), flush=True)
 
 
 if __name__ == "__main__":

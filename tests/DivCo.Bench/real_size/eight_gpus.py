@@ -27,8 +27,7 @@ HOST_SURVEY_SECONDS = 1e-3  # Python looks at the graph before a backward pass, 
 
 _COLLECTIVE = "record_param_comms"  # PyTorch's name for each of them
 _SHOWN = ("peer_bytes", "peer_copies", "host_bytes", "waits", "announcements", "round_trips")
-_SHARED = ("compute", "exchange")  # the servers tell each other how these have ended
-_BETWEEN_ITERATIONS = 4  # the ranks share their records and their wishes, and the child gets two messages
+_BETWEEN_STEPS = 4  # the ranks share their records and their wishes, and the child gets two messages
 
 
 def select_step(lines, step):
@@ -44,29 +43,9 @@ def select_step(lines, step):
     return lines[start:end], counts
 
 
-def estimate_update(lines, counts):
-    """Returns the seconds of a step, by their cause. Adds its messages to the counts."""
-    message = "compute"
-    for line in lines:
-        # Only a busy machine needs a second poll.
-        if line["kind"] == "message" and line["name"] != message:
-            message = line["name"]
-            counts["round_trips"] += 2 if message in _SHARED else 1
-        elif line["kind"] == "operator" and line["name"] != _COLLECTIVE:
-            kind = "addition_seconds" if message in ("exchange", "poll_route") else "work_seconds"
-            counts[kind] += estimate_seconds(line)
-    pieces = counts["peer_copies"] / 2
-    return {
-        "work": counts["work_seconds"],
-        "nvlink": counts["peer_bytes"] / NVLINK_BYTES_PER_SECOND + counts["peer_copies"] * COLLECTIVE_SECONDS,
-        "additions": counts["addition_seconds"] / pieces,  # the others run while the next piece travels
-        "round_trips": counts["round_trips"] * ROUND_TRIP_SECONDS,
-    }
-
-
 @dataclasses.dataclass
 class Clocks:
-    """The times at which the host, the GPU's main stream and the route finish what an iteration has given them."""
+    """The times at which the host, the GPU's main stream and the route finish what a step has given them."""
 
     host: float = -WAIT_SECONDS
     gpu: float = 0
@@ -90,8 +69,11 @@ class Clocks:
             self.route += seconds
 
 
-def estimate_iteration(lines, counts):
-    """Like `estimate_update`. Transfers and announcements only count as far as the main stream waits for them."""
+def estimate_step(lines, counts):
+    """Returns the seconds of a step by their cause, and adds its messages to the counts.
+
+    Transfers and announcements only count as far as the main stream waits for them.
+    """
     clocks = Clocks()
     arrivals = collections.deque()
     is_in_sum = False
@@ -113,19 +95,19 @@ def estimate_iteration(lines, counts):
                 arrivals.append(clocks.route)
             case ["message", "assign"]:
                 clocks.delay_gpu(arrivals.popleft(), "nvlink")
-    counts["round_trips"] += _BETWEEN_ITERATIONS
-    return {**clocks.causes, "round_trips": _BETWEEN_ITERATIONS * ROUND_TRIP_SECONDS}
+    counts["round_trips"] += _BETWEEN_STEPS
+    return {**clocks.causes, "round_trips": _BETWEEN_STEPS * ROUND_TRIP_SECONDS}
 
 
-def compare(name, iterates):
+def compare(name):
     measured = CASES[name].measured
-    lines, counts = select_step(run(create_command(name, 1, GPUS, iterates), GPUS), measured.start)
+    lines, counts = select_step(run(create_command(name, GPUS), GPUS), measured.start)
     if not counts["peer_bytes"]:
         sys.exit("the trial has left the direct route")
-    parts = estimate_iteration(lines, counts) if iterates else estimate_update(lines, counts)
+    parts = estimate_step(lines, counts)
     parts |= {"pcie": counts["host_bytes"] / PCIE_BYTES_PER_SECOND, "waits": counts["waits"] * WAIT_SECONDS}
     milliseconds = {cause: 1000 * seconds for cause, seconds in parts.items()}
-    alone, _ = summarize(run([sys.executable, HERE / "eager.py", name, "1"]), measured, shards=1)
+    alone, _ = summarize(run([sys.executable, HERE / "eager.py", name]), measured)
     ddp = alone["milliseconds"] / DDP_EFFICIENCY
     return {
         "case": name,
@@ -138,12 +120,11 @@ def compare(name, iterates):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("cases", nargs="*", default=["dit", "gpt"], help="cases with one update: dit, gpt or lora")
-    parser.add_argument("--iteration", action="store_true", help="trains each case as an iteration")
+    parser.add_argument("cases", nargs="*", default=["dit", "gpt"], help="some of dit, gpt and lora")
     arguments = parser.parse_args()
     build_meter()
     for name in arguments.cases:
-        print(json.dumps(compare(name, arguments.iteration)), flush=True)
+        print(json.dumps(compare(name)), flush=True)
 
 
 if __name__ == "__main__":
