@@ -16,7 +16,7 @@ def describe_sides(file):
     """Yields a row for each side that ddp.py has measured."""
     lines = file.read_text().splitlines() if file.exists() else []
     for result in (json.loads(line) for line in lines if line.startswith("{")):
-        yield "form, workers, precision", f"{result['form']}, {result['workers']}, {result['precision']}"
+        yield "workers, precision", f"{result['workers']}, {result['precision']}"
         for name, side in result["sides"].items():
             run = side["runs"][0]
             facts = [f"{1000 * side['step_seconds']:.1f} ms per step"]

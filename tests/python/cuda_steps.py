@@ -1,4 +1,4 @@
-"""Steps that were written for a GPU, in the ways in which scripts do that."""
+"""Loops that were written for a GPU, in the ways in which scripts do that."""
 
 import io
 
@@ -6,6 +6,7 @@ import divco
 import torch
 from torch import nn
 from torch.utils.data import BatchSampler, Dataset, RandomSampler, StackDataset
+from trainers import Trainer
 
 
 class Noise(Dataset):
@@ -16,13 +17,14 @@ class Noise(Dataset):
         return {"x": torch.randn(4)}
 
 
-class Fit(nn.Module):
-    """Trains with an update. Its subclasses override `setup` and `prepare`."""
+class Fit(Trainer):
+    """Its subclasses override `setup` and `prepare`."""
 
     def __init__(self):
         super().__init__()
         self.net = nn.Sequential(nn.Linear(4, 4), nn.Dropout(0.1))
         self.setup()
+        self.adam = torch.optim.Adam(self.net.parameters())
 
     def setup(self):
         pass
@@ -33,35 +35,19 @@ class Fit(nn.Module):
     def load_data(self):
         return Noise()
 
-    def loss(self, batch):
-        return self.net(self.prepare(batch["x"])).square().mean()
-
-    @divco.update("net")
-    def fit(self, batch):
-        return self.loss(batch)
+    def train_step(self, batch):
+        loss = self.net(self.prepare(batch["x"])).square().mean()
+        self.adam.zero_grad()
+        loss.backward()
+        self.adam.step()
+        return loss
 
     def sample(self, batch):
         return {"x": self.net(self.prepare(batch["x"]))}
 
-    def measure(self, batch, sample):
-        return {"error": sample["x"].square().mean(), "tf32": torch.backends.cuda.matmul.fp32_precision == "tf32"}
-
-
-def as_iteration(base):
-    class Iteration(base):
-        def __init__(self):
-            super().__init__()
-            self.adam = torch.optim.Adam(self.net.parameters())
-
-        @divco.iteration
-        def fit(self, batch):
-            self.adam.zero_grad()
-            loss = self.loss(batch)
-            loss.backward()
-            self.adam.step()
-            return loss
-
-    return Iteration
+    def validate(self, batch):
+        error = self.sample(batch)["x"].square().mean()
+        return {"error": error, "tf32": torch.backends.cuda.matmul.fp32_precision == "tf32"}
 
 
 class PlainTensors(Fit):
@@ -101,7 +87,7 @@ class OwnGenerator(Fit):
         return x + torch.randn(4, device=x.device, generator=self.noise)
 
 
-class DefaultDeviceWithoutAfter(Fit):
+class DefaultDevice(Fit):
     def __init__(self):
         self.choose_default()
         super().__init__()
@@ -117,13 +103,10 @@ class DefaultDeviceWithoutAfter(Fit):
     def prepare(self, x):
         return x * self.alphas + torch.randn(4) + self.shadow
 
-
-class DefaultDevice(DefaultDeviceWithoutAfter):
-    replicated = ("shadow",)
-
-    @divco.after("fit")
-    def follow(self, step):
+    def train_step(self, batch):
+        loss = super().train_step(batch)
         self.shadow += torch.rand(4)
+        return loss
 
 
 class NumberedDefault(DefaultDevice):

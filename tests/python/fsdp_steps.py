@@ -1,4 +1,4 @@
-"""Iterations with both versions of FSDP. `train_with_gloo` trains one without divco."""
+"""Loops with both versions of FSDP. `train_with_gloo` trains one without divco."""
 
 import contextlib
 import copy
@@ -8,7 +8,7 @@ import signal
 
 import divco
 import torch
-from shard_steps import ROWS, STEPS, seed_torch
+from shard_steps import ROWS, seed_torch, train_rank
 from torch import distributed, nn
 from torch.distributed import fsdp
 from torch.distributed._composable.replicate_with_fsdp import replicate
@@ -19,6 +19,7 @@ from torch.distributed.fsdp import FullyShardedDataParallel, MixedPrecisionPolic
 from torch.distributed.fsdp.wrap import ModuleWrapPolicy
 from torch.distributed.tensor import DTensor
 from torch.nn import functional as F
+from trainers import Trainer
 
 NETWORKS = ("student", "teacher", "critic", "average")
 
@@ -37,10 +38,8 @@ class Network(nn.Module):
         return self.last(hidden * self.scale.to(hidden.dtype))
 
 
-class Second(nn.Module):
+class Second(Trainer):
     """A student, its average, a frozen teacher and a critic, as in distillation. It leaves its gradients pending."""
-
-    goal = {"error": "minimize"}
 
     def __init__(self, kill=""):
         super().__init__()
@@ -69,8 +68,7 @@ class Second(nn.Module):
         rows = [{"x": torch.arange(3.0).add(row).sin()} for row in range(96)]
         return divco.Data(rows, validation=rows[:ROWS], batch_sampler=torch.arange(96).view(-1, ROWS).tolist())
 
-    @divco.iteration
-    def run(self, batch):
+    def train_step(self, batch):
         with torch.no_grad():
             real = self.teacher(batch["x"])
         fake = self.student(batch["x"])
@@ -110,8 +108,8 @@ class Second(nn.Module):
     def sample(self, batch):
         return {"y": self.average(batch["x"]).float()}
 
-    def measure(self, batch, sample):
-        return {"error": F.mse_loss(sample["y"], self.teacher(batch["x"]).float())}
+    def validate(self, batch):
+        return {"error": F.mse_loss(self.sample(batch)["y"], self.teacher(batch["x"]).float())}
 
 
 class Hybrid(Second):
@@ -144,7 +142,7 @@ class FromMeta(Second):
 
 
 class Shadows(Second):
-    """Its average is an undeclared list of DTensors, and a split layer counts its calls."""
+    """Its average is a list of DTensors, and a split layer counts its calls."""
 
     def prepare(self):
         self.shadows = [weight.detach().clone() for weight in self.student.parameters()]
@@ -166,7 +164,7 @@ class Shadows(Second):
 
 
 class Accumulating:
-    """The critic starts late, adds up its gradients over two iterations, and is last called without a backward pass."""
+    """The critic starts late, adds up its gradients over two steps, and is last called without a backward pass."""
 
     def compute_loss(self, batch, fake, real):
         return F.mse_loss(fake, real)
@@ -305,20 +303,16 @@ def main(is_first=False):
     return divco.Loop(train_step, torch.utils.data.DataLoader(rows, ROWS), sample=sample)
 
 
-def train_with_gloo(create):
+def train_with_gloo(kind):
     """Trains one rank of the default process group with the seed 0. Returns the whole state, and one row's error."""
-    rank = distributed.get_rank()
     seed_torch(0, "construction")
-    step = create()
-    data = step.load_data()
-    batches = data.batch_sampler[rank :: distributed.get_world_size()]
-    for number in range(STEPS):
-        rows = [data.train[row] for row in batches[number]]
-        seed_torch(0, number, "iteration", rank)
-        step.run(torch.utils.data.default_collate(rows) | {"step": number})
+    trainer = kind()
+    train_rank(trainer)
 
-    state = {name: one.full_tensor() if isinstance(one, DTensor) else one for name, one in step.state_dict().items()}
-    row = torch.utils.data.default_collate(data.train[:1])
+    parts = trainer.state_dict()
+    state = {name: one.full_tensor() if isinstance(one, DTensor) else one for name, one in parts.items()}
+    row = trainer.load_data().train[0]["x"][None]
+    trainer.eval()
     with torch.no_grad():
-        error = step.eval().measure(row, Second.sample(step, row))["error"]
+        error = F.mse_loss(trainer.average(row).float(), trainer.teacher(row).float())
     return state, float(error)

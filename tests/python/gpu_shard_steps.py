@@ -1,22 +1,22 @@
-"""Iterations for null GPUs."""
+"""Loops for null GPUs."""
 
 import ctypes
 import importlib
 import os
 import pathlib
 
-import divco
 import torch
 from shard_steps import Single
 from torch import distributed, nn
 from torch.nn.parallel import DistributedDataParallel
+from trainers import Trainer
 
 WIDTH = 128
 MATRIX_BYTES = 4 * WIDTH**2
 
 
 class OnLocalRank(Single):
-    """Only its iteration sends tensors to the GPU with that number."""
+    """Only its step sends tensors to the GPU with that number."""
 
     def prepare(self):
         self.local_rank = int(os.environ["LOCAL_RANK"])
@@ -30,7 +30,7 @@ class OnLocalRank(Single):
         return super().compute_loss(rows.cuda(self.local_rank) + noise)
 
 
-class Counted(nn.Module):
+class Counted(Trainer):
     """It writes down the counters of its GPU. Each of its four matrices fills a bucket."""
 
     def __init__(self, folder, wrapper=None):
@@ -55,9 +55,7 @@ class Counted(nn.Module):
             ctypes.CDLL(None).nullgpu_counters(gpu, text, ctypes.c_size_t(len(text)))
             pathlib.Path(self.folder, f"{moment}.json").write_bytes(text.value)
 
-    @divco.iteration
-    def fit(self, batch):
-        step = int(batch["step"])
+    def train_step(self, batch, step):
         self.write_counters(f"start-{step}")
         rows = batch["x"].clone().requires_grad_()
         rows.register_hook(lambda _: self.write_counters(f"pass-{step}"))

@@ -1,4 +1,4 @@
-"""Steps that kill their own processes at fixed points, for StepKillTests. A file records each kill."""
+"""Loops that kill their own processes at fixed points, for StepKillTests. A file records each kill."""
 
 import os
 import pathlib
@@ -8,7 +8,7 @@ import threading
 import time
 
 import torch
-from four_updates import SIDE, FourUpdates
+from grey_gan import SIDE, Gan
 
 PATIENCE_SECONDS = 120
 
@@ -37,7 +37,7 @@ def wait_until_idle(process):
 
 
 class RandomImages(torch.utils.data.Dataset):
-    """One row has a NaN, so about every third step skips the updates that read its image."""
+    """One row has a NaN, so D skips about every third step."""
 
     def __init__(self, kills):
         self.kills = kills
@@ -53,7 +53,7 @@ class RandomImages(torch.utils.data.Dataset):
         return {"image": image.roll(random.randrange(4), 1) + 0.1 * torch.randn_like(image), "label": row % 4}
 
 
-class Killed(FourUpdates):
+class Killed(Gan):
     """With `kills`, a loader dies after step 2, a child in step 5, and another during an exchange of step 7."""
 
     def __init__(self, kills=False):
@@ -63,11 +63,10 @@ class Killed(FourUpdates):
     def load_data(self):
         return RandomImages(self.kills)
 
-    def g(self, batch):
-        terms = super().g(batch)
+    def train_step(self, batch, step):
         if self.kills:
-            self.strike(int(batch["step"]))
-        return terms
+            self.strike(step)
+        return super().train_step(batch, step)
 
     def strike(self, step):
         if step == 2:
@@ -75,7 +74,7 @@ class Killed(FourUpdates):
         elif step == 5:
             kill_once("killed-child", os.getpid())
         elif step == 7 and not os.path.exists("killed-in-exchange") and not claim("first-in-exchange"):
-            # Once the first child is idle, its server waits in the exchange for this one's gradients.
+            # Once the first child is idle, it waits in a collective for this one's gradients.
             first = int(pathlib.Path("first-in-exchange").read_text())
             if first != os.getpid() and claim("killed-in-exchange"):
                 wait_until_idle(first)
@@ -85,8 +84,8 @@ class Killed(FourUpdates):
 class Hanging(Killed):
     """Never returns from step 3, so it can't see that its socket has closed."""
 
-    def g(self, batch):
-        if batch["step"] == 3:
+    def train_step(self, batch, step):
+        if step == 3:
             claim("hangs")
             threading.Event().wait()
-        return super().g(batch)
+        return super().train_step(batch, step)

@@ -1,13 +1,13 @@
-"""Measures both kinds of memory of a large step on GPUs, for test_host_memory.py and tests/gpu.
+"""Measures both kinds of memory of a large loop on GPUs, for test_host_memory.py and tests/gpu.
 
 Usage: memory_meter.py GPUS FOLDER, such as 0,1,2,3 and an empty folder. It prints a subject and a result in each line.
 """
 
 import contextlib
+import copy
 import ctypes
 import dataclasses
 import functools
-import importlib
 import os
 import pathlib
 import sys
@@ -18,6 +18,7 @@ import torch
 from divco._child.process import forks
 from divco._child.training.exchange.direct_route import Route
 from torch import nn
+from trainers import Trainer
 
 WIDTH = 2048
 LAYERS = 16
@@ -39,56 +40,52 @@ def drop_values():
     change(b"values", b"none")
 
 
-class Layers(nn.Module):
+class LoopWithoutValues(divco.Loop):
     """On a null GPU, it computes no values, so the GPU's memory takes none of the host's."""
-
-    def __init__(self, width=WIDTH):
-        super().__init__()
-        self.width = width
-        self.net = nn.Sequential(*(nn.Linear(width, width, bias=False) for _ in range(LAYERS)))
 
     def to(self, device):
         if hasattr(ctypes.CDLL(None), "nullgpu_set"):
             drop_values()
         return super().to(device)
 
-    def load_data(self):
-        return [{"x": torch.randn(self.width)} for _ in range(16)]
 
+class Large(Trainer):
+    """Trains with Adam. Each shard writes down the most memory that PyTorch has had on its GPU."""
 
-class Large(Layers):
-    @divco.update("net")
-    def fit(self, batch):
-        return self.net(batch["x"]).square()
-
-    def sample(self, batch):
-        pathlib.Path(f"{os.getpid()}.gpu").write_text(str(torch.cuda.max_memory_allocated()))
-        return {"y": self.net(batch["x"])}
-
-    def measure(self, batch, sample):
-        return {"size": sample["y"].abs().mean()}
-
-
-class LargeIteration(Layers):
     def __init__(self, width=WIDTH):
-        super().__init__(width)
-        self.wrap()
-        self.optimizer = torch.optim.Adam(self.parameters(), fused=True)
+        super().__init__()
+        self.width = width
+        self.net = nn.Sequential(*(nn.Linear(width, width, bias=False) for _ in range(LAYERS)))
+        self.optimizer = torch.optim.Adam(self.net.parameters(), fused=True)
 
-    def wrap(self):
-        pass
+    def create_loop(self):
+        rows = [{"x": torch.randn(self.width)} for _ in range(16)]
+        return LoopWithoutValues(self.train_step, rows, validate=self.validate)
 
-    @divco.iteration
-    def fit(self, batch):
+    def train_step(self, batch):
         loss = self.net(batch["x"]).square().mean()
         loss.backward()
         self.optimizer.step()
         self.optimizer.zero_grad()
-        rank = torch.distributed.get_rank()
-        free, total = torch.cuda.mem_get_info()
-        pathlib.Path(f"{rank}.reserved").write_text(str(torch.cuda.max_memory_reserved()))
-        pathlib.Path(f"{rank}.nccl").write_text(str(total - free - torch.cuda.memory_reserved()))
+        pathlib.Path(f"{torch.distributed.get_rank()}.gpu").write_text(str(torch.cuda.max_memory_reserved()))
         return loss
+
+
+class Averaged(Large):
+    """It also moves an average, and validates that."""
+
+    def __init__(self, width=WIDTH):
+        super().__init__(width)
+        self.average = copy.deepcopy(self.net).requires_grad_(False)
+
+    def train_step(self, batch):
+        loss = super().train_step(batch)
+        for average, weight in zip(self.average.parameters(), self.net.parameters()):
+            average.lerp_(weight.detach(), 0.01)
+        return loss
+
+    def validate(self, batch):
+        return {"size": self.average(batch["x"]).abs().mean()}
 
 
 @functools.cache
@@ -96,18 +93,11 @@ def find_scale(width):
     return width**-0.5
 
 
-class ExaminedIteration(LargeIteration):
+class Examined(Large):
     """Its cache makes each shard repeat the audited steps alone, for which it keeps their sums on the host."""
 
-    @divco.iteration
-    def fit(self, batch):
-        return super().fit({"x": batch["x"] * find_scale(self.width)})
-
-
-class SplitIteration(LargeIteration):
-    def wrap(self):
-        for module in [*self.net, self.net]:
-            importlib.import_module("torch.distributed.fsdp").fully_shard(module)
+    def train_step(self, batch):
+        return super().train_step({"x": batch["x"] * find_scale(self.width)})
 
 
 @dataclasses.dataclass
@@ -169,25 +159,29 @@ def watching():
         thread.join()
 
 
-def train(gpus, width=WIDTH, steps=2, module=Large, resources=None, **settings):
-    """Trains with Adam and an EMA, and with a worker on each GPU. Returns the samples of `watching`."""
-    usual = {"batch_size": 2 * len(gpus), "shards": {"data": len(gpus)}, "optimizer": {"ema_decay": 0.99}}
+def train(gpus, kind=Averaged, shards=None, width=WIDTH, steps=4, resources=None):
+    """Trains with a worker on each GPU, and by default with as many shards. Returns the samples of `watching`.
+
+    The GPU is fullest in the fourth step, which is the first without an audit.
+    """
+    shards = shards or len(gpus)
     with watching() as samples:
         divco.run(
-            module=module,
+            kind.main,
             arguments={"width": width},
             steps=steps,
+            batch_size=2 * shards,
+            shards={"data": shards},
             devices=f"cuda:{','.join(map(str, gpus))}",
             resources={"workers": len(gpus), "dataloader_workers": 1} | (resources or {}),
             progress=False,
-            **usual | settings,
         )
     return samples
 
 
-def train_shards(gpus, shards, module=ExaminedIteration):
-    """Trains an iteration with Adam. The GPU is fullest in the fourth step, which is the first without an audit."""
-    return train(gpus, steps=4, module=module, batch_size=2 * shards, shards={"data": shards}, optimizer={})
+def read_gpu_peaks():
+    """Returns the bytes of each shard in the last training."""
+    return [int(file.read_text()) for file in pathlib.Path().glob("*.gpu")]
 
 
 def find_peak(samples):
@@ -197,7 +191,7 @@ def find_peak(samples):
 def main(gpus):
     fixed = find_peak(train(gpus, width=8))
     host = find_peak(train(gpus))
-    gpu = max(int(file.read_text()) for file in pathlib.Path().glob("*.gpu"))
+    gpu = max(read_gpu_peaks())
     print(f"workers, weights\t{len(gpus)}, {WEIGHTS:,} with Adam and an EMA")
     print(f"host memory\t{(host - fixed) / WEIGHTS:.1f} bytes for each weight, and {fixed >> 20} MiB for any model")
     print(f"GPU memory\t{gpu / WEIGHTS:.1f} bytes for each weight on each GPU; the state and a gradient have 20")

@@ -4,6 +4,7 @@ Usage: nccl_ranks.py GPUS, such as 0,1,2. It prints a line of JSON: the fault of
 """
 
 import json
+import mmap
 import multiprocessing
 import os
 import pathlib
@@ -15,6 +16,7 @@ from divco._child.process.device import Device
 from divco._child.training.exchange.direct_route import Route
 
 PATIENCE_SECONDS = 120
+LENGTH = 1_000_003
 
 
 def pair_up(first, count):
@@ -31,7 +33,10 @@ def serve_rank(rank, gpus, connection):
     """Starts each task when the parent asks for it, and answers with its result."""
     os.environ["CUDA_VISIBLE_DEVICES"] = gpus[rank]
     size = len(gpus)
-    vector = torch.ones(1_000_003, device="cuda")
+    file = os.memfd_create("vector")
+    os.ftruncate(file, 4 * LENGTH)
+    vector = torch.frombuffer(mmap.mmap(file, 0), dtype=torch.float32).fill_(1)
+    vector.cuda()  # a real child has opened its GPU before the route
     membership = {
         "rank": rank,
         "hosts": ["127.0.0.1"] * size,
@@ -45,7 +50,7 @@ def serve_rank(rank, gpus, connection):
     route.connect_route(invitation=connection.recv())
     connection.send(route.poll_route(seconds=PATIENCE_SECONDS))
     connection.recv()
-    route.add_up([vector])
+    route.prove_route(file=file, length=LENGTH)
     task = route.poll_route(seconds=PATIENCE_SECONDS)
     connection.send(task | {"is_right": bool((vector == size).all()), "gpu_bytes": measure_outside_pytorch()})
     connection.recv()

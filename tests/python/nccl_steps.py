@@ -1,4 +1,4 @@
-"""An update and an iteration with loaders, for test_nccl.py."""
+"""A loop with loaders, for test_nccl.py."""
 
 import contextlib
 import importlib
@@ -35,40 +35,20 @@ def die_while_connecting():
     library.join = join_and_die
 
 
-class Base(torch.nn.Module):
+def main(victim="nobody"):
     """`victim` is the process that gets killed: a child while NCCL connects, or the command in the second step."""
+    if victim == "child":
+        die_while_connecting()
+    net = torch.nn.Linear(8, 8)
+    optimizer = torch.optim.Adam(net.parameters())
 
-    def __init__(self, victim="nobody"):
-        super().__init__()
-        self.victim = victim
-        self.net = torch.nn.Linear(8, 8)
-        if victim == "child":
-            die_while_connecting()
-
-    def load_data(self):
-        return [{"x": torch.randn(8)} for _ in range(16)]
-
-    def compute_loss(self, batch):
-        if self.victim == "command" and batch["step"] == 1 and claim("killed"):
+    def train_step(batch, step):
+        if victim == "command" and step == 1 and claim("killed"):
             os.kill(find_server(), signal.SIGKILL)
-        return self.net(batch["x"]).square().mean()
-
-
-class Updates(Base):
-    @divco.update("net")
-    def fit(self, batch):
-        return self.compute_loss(batch)
-
-
-class Iterates(Base):
-    def __init__(self, victim="nobody"):
-        super().__init__(victim)
-        self.optimizer = torch.optim.Adam(self.parameters())
-
-    @divco.iteration
-    def fit(self, batch):
-        self.optimizer.zero_grad()
-        loss = self.compute_loss(batch)
+        loss = net(batch["x"]).square().mean()
+        optimizer.zero_grad()
         loss.backward()
-        self.optimizer.step()
+        optimizer.step()
         return loss
+
+    return divco.Loop(train_step, [{"x": torch.randn(8)} for _ in range(16)])

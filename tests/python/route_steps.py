@@ -1,4 +1,4 @@
-"""A step that breaks the direct route between its all-to-all and its all-gather, for DirectRouteTests."""
+"""Loops for the direct route. `Struck` breaks it between its all-to-all and its all-gather."""
 
 import collections
 import contextlib
@@ -8,10 +8,10 @@ import pathlib
 import signal
 import threading
 
-import divco
 import torch
-from four_updates import FourUpdates
+from grey_gan import Gan
 from killed_steps import PATIENCE_SECONDS, claim
+from trainers import Trainer
 
 STRUCK_EXCHANGE = 8
 
@@ -50,13 +50,13 @@ def join_route_threads():
             assert not thread.is_alive()
 
 
-class Struck(FourUpdates):
+class Struck(Gan):
     """The fault `proof` strikes every child in every proof. The fault `exchange` strikes the last rank, once.
 
     With `leaves_route`, the second step fails unless all threads of the route end.
     """
 
-    goal = sample = measure = None  # they would take most of the time
+    sample = validate = None  # they would take most of the time
 
     def __init__(self, proof="none", exchange="none", leaves_route=False):
         super().__init__()
@@ -79,13 +79,13 @@ class Struck(FourUpdates):
 
         module.Route._swapping = swap_and_strike
 
-    def g(self, batch):
-        if self.leaves_route and batch["step"] == 1:
+    def train_step(self, batch, step):
+        if self.leaves_route and step == 1:
             join_route_threads()
-        return super().g(batch)
+        return super().train_step(batch, step)
 
 
-class Iteration(torch.nn.Module):
+class Normalized(Trainer):
     """One backward pass has the collectives of SyncBatchNorm and of the gradients' mean. The buffers travel too."""
 
     def __init__(self):
@@ -94,8 +94,7 @@ class Iteration(torch.nn.Module):
         self.G = torch.nn.Conv2d(2, 1, 3, padding=1)
         self.optimizer = torch.optim.Adam(self.parameters())
 
-    @divco.iteration
-    def g(self, batch):
+    def train_step(self, batch):
         loss = (self.G(self.E(batch["image"])) - batch["image"]).square().mean()
         self.optimizer.zero_grad()
         loss.backward()
@@ -103,7 +102,7 @@ class Iteration(torch.nn.Module):
         return loss
 
 
-class Split(Iteration):
+class Split(Normalized):
     """Each version of FSDP splits one of its networks. The second one gathers and sums in bf16."""
 
     def __init__(self):

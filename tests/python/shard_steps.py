@@ -1,4 +1,4 @@
-"""Iterations for several shards. `train_with_ddp` trains one without divco."""
+"""Loops for several shards. `train_with_ddp` trains one without divco."""
 
 import collections
 import contextlib
@@ -18,17 +18,17 @@ from torch.distributed import ReduceOp, init_process_group
 from torch.nn import functional as F
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.checkpoint import checkpoint
+from trainers import Trainer
 
 STEPS = 6
 ROWS = 4
 
 
-class Gan(nn.Module):
+class Gan(Trainer):
     """D steps first, as in DCGAN. G has statistics, and is clipped and averaged. Each shard has its own pool."""
 
     wrapped_by_reference = ("G", "D")
     has_unused_weights = False
-    per_shard = ("pool",)
 
     def __init__(self):
         super().__init__()
@@ -60,8 +60,7 @@ class Gan(nn.Module):
         for average, weight in zip(self.average.parameters(), self.G.parameters()):
             average.data.lerp_(weight.data, 0.1)
 
-    @divco.iteration
-    def run(self, batch):
+    def train_step(self, batch):
         fake = self.G(torch.randn_like(batch["x"]))
         self.pool = [*self.pool[-1:], fake.detach()]
         self.train_d(batch)
@@ -122,12 +121,12 @@ class Static(Gan):
 
 
 class Accumulates(Gan):
-    """D's gradients stay in their shards for two iterations, also across a checkpoint."""
+    """D's gradients stay in their shards for two steps, also across a checkpoint."""
 
     def no_sync(self):
         return self.D.no_sync() if hasattr(self.D, "no_sync") else divco.no_sync()
 
-    def run(self, batch):
+    def train_step(self, batch):
         is_due = batch["step"] % 3 == 2
         with contextlib.nullcontext() if is_due else self.no_sync():
             loss = self.judge(batch["x"], batch)
@@ -142,7 +141,7 @@ class SumsByHand(Gan):
     wrapped_by_reference = ()
 
     @divco.no_sync()
-    def run(self, batch):
+    def train_step(self, batch):
         self.d.zero_grad()
         loss = self.judge(batch["x"], batch)
         loss.backward()
@@ -266,7 +265,7 @@ class Normalized(Gan):
     def load_data(self):
         return super().load_data().train
 
-    def run(self, batch):
+    def train_step(self, batch):
         self.d.zero_grad()
         loss = self.judge(batch["x"].double(), batch)
         loss.backward()
@@ -373,7 +372,7 @@ class Reseeded(Gan):
         self.D.reset_parameters()
 
 
-class Single(nn.Module):
+class Single(Trainer):
     """One network with one optimizer."""
 
     wrapped_by_reference = ("G",)
@@ -395,8 +394,7 @@ class Single(nn.Module):
     def backward(self, loss):
         loss.backward()
 
-    @divco.iteration
-    def run(self, batch):
+    def train_step(self, batch):
         self.optimizer.zero_grad()
         loss = self.compute_loss(batch["x"])
         self.backward(loss)
@@ -435,7 +433,7 @@ class CodebookTwice(Codebook):
 
 
 class CodebookWithoutGradients(Codebook):
-    """DDP doesn't broadcast after a pass without gradients, not even in the next iteration."""
+    """DDP doesn't broadcast after a pass without gradients, not even in the next step."""
 
     def compute_loss(self, rows):
         with torch.no_grad():
@@ -447,7 +445,7 @@ class CodebookWithoutGradients(Codebook):
 
 
 class CodebookAccumulates(Codebook):
-    def run(self, batch):
+    def train_step(self, batch):
         no_sync = getattr(self.G, "no_sync", divco.no_sync)
         with no_sync() if batch["step"] % 2 == 0 else contextlib.nullcontext():
             self.compute_loss(batch["x"]).backward()
@@ -504,13 +502,13 @@ class ForgetsHead(Single):
 
 
 class OwnHead(ForgetsHead):
-    per_shard = ("head",)
+    separate = ("head",)
 
 
 class OwnScale(Single):
     """It has no wrapper. One weight and one buffer belong to each shard from the start."""
 
-    per_shard = ("scale", "last")
+    separate = ("self.scale", "self.last")
 
     def prepare(self):
         self.scale = nn.Parameter(torch.tensor(distributed.get_rank() + 1.0))
@@ -526,10 +524,10 @@ class LocalSgd(Single):
     """The shards only average their weights in every third step."""
 
     wrapped_by_reference = ()
-    per_shard = ("G",)
+    separate = ("G",)
 
-    def run(self, batch):
-        super().run(batch)
+    def train_step(self, batch):
+        super().train_step(batch)
         for weight in self.G.parameters() if batch["step"] % 3 == 2 else []:
             distributed.all_reduce(weight.data.div_(distributed.get_world_size()))
 
@@ -549,16 +547,16 @@ class BypassesWrapper(Single):
 
 
 class AveragesInFirst(Single):
-    """Only rank 0 moves the average."""
+    """Only rank 0 moves the average. Another network is declared as each shard's own already."""
 
-    per_shard = ("calls",)
+    separate = ("head",)
 
     def prepare(self):
-        self.calls = 0
+        self.head = nn.Linear(3, 3)
         self.average = copy.deepcopy(self.G).requires_grad_(False)
 
-    def run(self, batch):
-        super().run(batch)
+    def train_step(self, batch):
+        super().train_step(batch)
         if distributed.get_rank() == 0:
             self.average.weight.lerp_(self.G.weight.detach(), 0.1)
 
@@ -596,10 +594,10 @@ class Drifts(AssignsGradients):
         super().__init__()
         self.file = file
 
-    def run(self, batch):
+    def train_step(self, batch):
         with open(self.file, "a") as calls:
             calls.write(f"{int(batch['step'])}\n")
-        return super().run(batch)
+        return super().train_step(batch)
 
 
 class Saves(Codebook):
@@ -609,8 +607,8 @@ class Saves(Codebook):
         super().__init__()
         self.file = file
 
-    def run(self, batch):
-        loss = super().run(batch)
+    def train_step(self, batch):
+        loss = super().train_step(batch)
         if distributed.get_rank() == 0 and range(STEPS)[int(batch["step"])] == STEPS - 1:
             torch.save(self.state_dict(), self.file)
         return loss
@@ -622,21 +620,26 @@ def seed_torch(*address):
     torch.manual_seed(int.from_bytes(digest, "little"))
 
 
-def train_with_ddp(create):
-    """Trains one rank of the default process group with the seed 0 and DDP's defaults. Returns its state."""
+def train_rank(trainer):
+    """Trains one rank of the default process group on the batches of its shard, with the seed 0."""
     rank = distributed.get_rank()
-    seed_torch(0, "construction")
-    step = create()
-    for name in step.wrapped_by_reference:
-        wrapper = DistributedDataParallel(getattr(step, name), find_unused_parameters=step.has_unused_weights)
-        setattr(step, name, wrapper)
-
-    data = step.load_data()
+    data = trainer.load_data()
     batches = data.batch_sampler[rank :: distributed.get_world_size()]
     for number in range(STEPS):
         rows = [data.train[row] for row in batches[number]]
         seed_torch(0, number, "iteration", rank)
-        step.run(torch.utils.data.default_collate(rows) | {"step": number})
-    for name in step.wrapped_by_reference:
-        setattr(step, name, getattr(step, name).module)
-    return step.state_dict()
+        trainer.train_step(torch.utils.data.default_collate(rows) | {"step": number})
+
+
+def train_with_ddp(kind):
+    """Trains one rank with DDP's defaults, and returns its state."""
+    seed_torch(0, "construction")
+    trainer = kind()
+    for name in trainer.wrapped_by_reference:
+        wrapper = DistributedDataParallel(getattr(trainer, name), find_unused_parameters=trainer.has_unused_weights)
+        setattr(trainer, name, wrapper)
+
+    train_rank(trainer)
+    for name in trainer.wrapped_by_reference:
+        setattr(trainer, name, getattr(trainer, name).module)
+    return trainer.state_dict()

@@ -2,21 +2,20 @@
 
 import collections
 import contextlib
+import copy
 import ctypes
 import json
 import math
-from unittest import mock
 
-import divco
 import iteration_steps
 import pytest
 import torch
-from divco._child.training import optimizers
 from divco._child.training.exchange import direct_route
+from forked_shards import Shard, run_shards
 from ordinary_steps import Base
+from plain_training import train_plainly
 from stand_in import Trial, send
-from test_child import assert_as_in_pytorch
-from test_route import connecting, finish
+from test_route import add_up, connecting
 from torch import nn, optim
 from torch.nn import functional as F
 from torch.profiler import profile
@@ -34,42 +33,44 @@ def create_network(matrices):
 
 
 class Wide(Base):
-    """Has clipping, an average, a skipped step, a second update, and frozen weights inside and outside a network."""
-
-    optimizers = {"G": {"max_grad_norm": 0.01, "ema_decay": 0.9}}
+    """Has clipping, an average, a skipped step, and frozen weights inside and outside its network."""
 
     def setup(self):
         self.G = create_network(3)
         self.G[1].requires_grad_(False)
-        self.D = nn.Linear(4, 1)
+        self.average = copy.deepcopy(self.G).requires_grad_(False)
         self.base = create_network(16).requires_grad_(False)
+
+    def create_optimizer(self):
+        return optim.AdamW(self.G.parameters(), fused=True)
 
     def loss(self, x, y, batch):
         factor = math.nan if batch["step"] == SKIPPED_STEP else 1
-        return factor * self.D(self.G(x) + self.base(x)).square()
+        return factor * (self.G(x) + self.base(x)).square().mean()
 
-    @divco.update("D")
-    def d(self, batch):
-        return self.D(self.G(batch["x"])).square()
-
-
-class OwnAdam(Wide):
-    def create_optimizers(self):
-        return optim.AdamW(self.G.parameters(), fused=True)
-
-
-class WithAfter(Wide):
-    @divco.after("g")
     def follow(self, step):
+        torch._foreach_lerp_(list(self.average.parameters()), list(self.G.parameters()), 0.1)
+
+    def train_step(self, batch):
+        loss = self.loss(batch["x"], batch["y"], batch)
+        loss.backward()
+        nn.utils.clip_grad_norm_(self.G.parameters(), 0.01)
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        with torch.no_grad():
+            self.follow(batch["step"])
+        return loss
+
+
+class ChangesFrozen(Wide):
+    def follow(self, step):
+        super().follow(step)
         if step == 3:
             self.base[1].weight.data.mul_(0.5)
 
 
 class WithState(Wide):
-    """Has a full pool for each shard, and reads a replicated matrix."""
-
-    per_shard = ("pool",)
-    replicated = ("teacher",)
+    """Has a full pool, and reads a matrix in a list."""
 
     def setup(self):
         super().setup()
@@ -77,92 +78,65 @@ class WithState(Wide):
         self.teacher = [torch.ones(WIDTH, WIDTH)]
 
     def loss(self, x, y, batch):
+        self.teacher[0] = self.teacher[0].to(x.device)
         self.pool.extend((x @ self.teacher[0][:8])[: 1 if self.pool else 4])
         return super().loss(x, y, batch)
 
 
-class InBf16(Wide):
-    def setup(self):
-        super().setup()
-        self.G.bfloat16()
-
-
-class ClippedTwice(Base):
-    """Unlike Adam, SGD shows the length of its gradient."""
-
-    optimizers = {"G": {"max_grad_norm": 0.02}}
-
-    def setup(self):
-        self.H = nn.Linear(4, 4)
-
-    def create_optimizers(self):
-        return optim.SGD(self.parameters(), lr=1)
-
-    @divco.update("G", "H", max_grad_norm=0.1)
-    def g(self, batch):
-        return F.mse_loss(self.H(self.G(batch["x"])), batch["y"])
-
-
-def compute(trial, update, shares=False):
-    batches = {shard: trial.find_batch(shard) for shard in (0, 1)}
-    fields = {"step": trial.step, "nodes": [[0, 1]], "batches": batches, "later": [], "shares": shares}
-    send(trial.worker.training.compute, update=update, **fields)
-
-
-def apply(trial, shares=False):
-    rates = {"G": 1e-3, "D": 1e-3}
-    send(trial.worker.training.apply, unreached=[], rates=rates, decays=trial.list_decays(), shares=shares, changes=[])
-    trial.step += 1
+def count_matrices(work):
+    """Returns the number of large tensors that a function allocates."""
+    with profile(profile_memory=True) as profiled:
+        work()
+    return sum(event.self_cpu_memory_usage > MATRIX_BYTES // 10 for event in profiled.events())
 
 
 class TestOnCpu:
-    @pytest.mark.parametrize("case", [Wide, OwnAdam])
-    def test_clipping_an_optimizer_and_an_average_allocate_no_matrix(self, case):
-        trial = Trial(case).train(1)
-        compute(trial, "g")
-        with profile(profile_memory=True) as profiled:
-            apply(trial)
-        largest = max(event.cpu_memory_usage for event in profiled.events())
-        assert largest in range(1, MATRIX_BYTES // 10)
+    def test_a_step_allocates_no_more_matrices_than_in_a_plain_loop(self):
+        trial = Trial(Wide.main).train(1)
+        plain = train_plainly(Wide, range(1))
+        batch = {"x": torch.ones(4, 8), "y": None, "step": 1}
+        expected = count_matrices(lambda: plain.train_step(batch))
+        assert count_matrices(lambda: trial.train(2, audits=())) == expected > 0
 
     @pytest.mark.parametrize("shards", [1, 2])
-    @pytest.mark.parametrize("is_summed", [False, True])
-    def test_more_buffers_need_no_more_operators(self, shards, is_summed):
-        def count_operators(layers):
-            class Step(Base):
+    def test_more_buffers_need_no_more_operators(self, shards):
+        def count_operators(seat, layers):
+            class Normalized(Base):
                 def setup(self):
                     self.norms = nn.ModuleList(nn.BatchNorm1d(4, affine=False) for _ in range(layers))
-                    self.summed = list(dict(self.named_buffers())) if is_summed else []
 
-            trial = Trial(Step, shards).train(1)
+            trial = Shard(seat, Normalized.main) if shards > 1 else Trial(Normalized.main)
+            trial.train(1, audits=())
             with profile() as profiled:
-                trial.train(2)
+                trial.train(2, audits=())
             return sum(event.cpu_parent is None for event in profiled.events())
 
-        assert count_operators(2) == count_operators(8)
+        few = run_shards(shards, lambda seat: count_operators(seat, layers=2))
+        assert run_shards(shards, lambda seat: count_operators(seat, layers=8)) == few
 
-    def test_a_sum_has_only_the_weights_that_its_update_trains(self):
-        matrices = {update["name"]: round(4 * update["length"] / MATRIX_BYTES) for update in Trial(Wide).updates}
-        assert matrices == {"g": 2, "d": 0}
+    def test_shards_only_add_up_the_gradients_of_trained_weights(self):
+        def count_bytes(seat):
+            calls = []
+            announce = seat.announce
+            seat.announce = lambda call: calls.append(call) or announce(call)
+            trial = Shard(seat, Wide.main)
+            calls.clear()
+            trial.train(1, audits=())
+            return sum(call["bytes"] for call in calls)
 
-    def test_the_known_norms_clip_as_PyTorch_does(self):
-        assert_as_in_pytorch(Trial(ClippedTwice).train(3), ClippedTwice)
-
-    def test_an_average_in_pieces_has_the_same_bits(self):
-        whole = Trial(InBf16, precision="bf16").train(2).hash()
-        with mock.patch.object(optimizers, "_WIDENED_BYTES", MATRIX_BYTES):
-            assert whole == Trial(InBf16, precision="bf16").train(2).hash()
+        assert [round(sent / MATRIX_BYTES) for sent in run_shards(2, count_bytes)] == [2, 2]
 
     def test_an_audit_undoes_the_first_change_of_a_frozen_weight(self):
-        assert Trial(WithAfter).train(5).hash() == Trial(WithAfter).train(5, audits=[1, 3, 4]).hash()
+        unaudited = Trial(ChangesFrozen.main).train(5, audits=())
+        assert unaudited.hash() == Trial(ChangesFrozen.main).train(5, audits=[1, 3, 4]).hash()
 
     def test_the_checksum_of_a_state_survives_loading_and_shows_one_flipped_bit(self):
-        trial = Trial(Wide).train(2)
+        trial = Trial(Wide.main).train(2)
         expected = send(trial.worker.state.inspect_state)
-        other = Trial(Wide).load(2, trial.save())
+        other = Trial(Wide.main).load(2, trial.read_state())
         assert send(other.worker.state.inspect_state) == expected
-        for file, name in [(0, "G.2.weight"), (0, "G.2.weight.average"), (1, "G.2.weight.exp_avg")]:
-            checkpoint = trial.save()
+        for file, name in [(0, "G.2.weight"), (0, "average.2.weight"), (1, "G.2.weight.exp_avg")]:
+            checkpoint = trial.read_state()
             checkpoint[file][name].view(torch.int32)[7, 9] ^= 1
             assert send(other.load(2, checkpoint).worker.state.inspect_state) != expected
 
@@ -198,104 +172,51 @@ class TestOnGpu:
             worker.device.wait()  # an upload may still read the worker's shared memory
             worker.device.stop()
 
-    def start(self, create):
-        trial = Trial(create, device="cuda")
+    def start(self, kind):
+        trial = Trial(kind.main, device="cuda")
         self.workers.append(trial.worker)
         return trial.train(1)
 
-    def assert_ordinary_steps(self, create, waits):
-        trial = self.start(create)
+    def count_step(self, trial):
+        """Leaves out the wait for the step's record, which the stand-in reads at once."""
+        with counting() as counts:
+            trial.train(trial.step + 1, audits=())
+        counts["waits"] -= 1
+        return counts
+
+    @pytest.mark.parametrize("kind", [Wide, WithState])
+    def test_clipping_averages_pools_and_skips_need_no_wait_and_no_copy(self, kind):
+        trial = self.start(kind)
         for _ in range(2):
-            with counting() as computed:
-                compute(trial, "g")
-            with counting() as applied:
-                apply(trial)
-            both = computed + applied
-            assert waits == both["waits"]
-            assert both["up"] + both["down"] < 1024
-            assert applied["extra"] < MATRIX_BYTES / 10
-        records = send(trial.worker.training.read_records)
-        assert [record["has_bad_gradient"] for record in records] == [False, True]
-
-    def test_clipping_averages_and_skips_need_no_wait_and_no_copy(self):
-        self.assert_ordinary_steps(Wide, waits=0)
-
-    def test_nor_does_an_own_fused_Adam(self):
-        self.assert_ordinary_steps(OwnAdam, waits=0)
-
-    def test_nor_do_a_full_pool_and_replicated_tensors(self):
-        self.assert_ordinary_steps(WithState, waits=0)
-
-    def test_a_pool_that_two_workers_exchange_has_the_bits_of_one_worker(self, monkeypatch):
-        monkeypatch.setattr("divco._child.patches.deterministic_operators.register", mock.Mock())  # once per process
-        pair = Trial(WithState, workers=2, device="cuda")
-        self.workers += [child.worker for child in pair.children]
-        assert pair.train(4).hash() == self.start(WithState).train(4).hash()
+            counts = self.count_step(trial)
+            assert counts["waits"] == 0
+            assert counts["up"] + counts["down"] < 1024
+        assert [record["optimizer_steps"][0]["is_skipped"] for record in trial.records] == [False, False, True]
 
     @pytest.mark.parametrize(
         ("fused", "is_scaled", "waits"), [(True, False, 0), (True, True, 0), (False, False, 1), (False, True, 1)]
     )
-    def test_an_iteration_waits_only_for_an_optimizer_that_is_not_fused(self, fused, is_scaled, waits):
-        class Iteration(iteration_steps.Scaled):
+    def test_a_step_waits_only_for_an_optimizer_that_is_not_fused(self, fused, is_scaled, waits):
+        class Scaled(iteration_steps.Scaled):
             def create_optimizer(self, lr):
                 self.scaler = torch.amp.GradScaler(enabled=is_scaled)
                 return optim.Adam(self.G.parameters(), lr, fused=fused)
 
-        trial = Trial(Iteration, shards=1, device="cuda")
-        self.workers.append(trial.worker)
-        trial.train(2, audits=[1])
-        training = trial.worker.training
-        batches = {"0": trial.find_batch(0)}
-        with counting() as counts:
-            send(training.compute, step=2, update="run", nodes=[0], batches=batches, later=[], shares=False)
-            send(training.apply, unreached=[], rates={}, decays={}, shares=False, changes=[])
-        assert counts["waits"] == waits
-        [record] = send(training.read_records)
-        assert record["optimizer_steps"] == [{"networks": ["G"], "is_skipped": False, "has_overflowed": False}]
-
-    def test_a_method_after_an_update_costs_one_wait(self):
-        self.assert_ordinary_steps(WithAfter, waits=1)
-
-    def test_an_update_exchanges_only_the_weights_that_it_trains(self):
-        trial = self.start(Wide)
-        for update, matrices in [("g", 2), ("d", 0)]:
-            with counting() as counts:
-                compute(trial, update, shares=True)
-                apply(trial, shares=True)
-            assert matrices == pytest.approx(counts["down"] / MATRIX_BYTES, abs=0.1)
-            assert matrices == pytest.approx(counts["up"] / MATRIX_BYTES, abs=0.1)
-
-    def test_the_direct_route_sends_no_gradient_through_the_host(self):
-        trial = self.start(Wide)
-        training = trial.worker.training
-        others = torch.zeros(trial.updates[0]["length"], device="cuda")
-        with connecting("cuda", [1, 1], [0, 1]) as routes:
-            training.route, peer = routes
-            with counting() as computed:
-                compute(trial, "g", shares=True)
-            with counting() as exchanged:
-                send(training.exchange)
-                peer.add_up([others])
-                finish(routes)
-            with counting() as applied:
-                apply(trial, shares=True)
-
-        assert computed["up"] + computed["down"] < 1024  # the rows and the losses
-        assert exchanged["up"] + exchanged["down"] + applied["up"] + applied["down"] == 0
-        assert [computed["waits"], exchanged["waits"] / len(routes), applied["waits"]] == [1, 1, 0]
+        trial = self.start(Scaled).train(2)
+        assert self.count_step(trial)["waits"] == waits
+        [outcome] = trial.records[-1]["optimizer_steps"]
+        assert outcome == {"networks": ["G"], "is_skipped": False, "has_overflowed": False}
 
     @pytest.mark.parametrize("pieces", [1, 10])
-    def test_an_exchange_needs_one_wait_no_copy_and_two_buffers_for_any_length(self, pieces, monkeypatch):
+    def test_an_exchange_needs_no_wait_no_copy_and_two_buffers_for_any_length(self, pieces, monkeypatch):
         monkeypatch.setattr(direct_route, "_RECEIVED", WIDTH * WIDTH)
         ranks = 4
         sums = torch.zeros(ranks, pieces * WIDTH * WIDTH, device="cuda")
         active = torch.cuda.memory_stats()["active_bytes.all.current"]
-        with connecting("cuda", [1] * ranks, [[0, 1], [2, 3]]) as routes, counting() as counts:
-            for route, own in zip(routes, sums):
-                route.add_up([own])
-            finish(routes)
+        with connecting("cuda", ranks, [[0, 1], [2, 3]]) as routes, counting() as counts:
+            add_up(routes, sums)
 
-        assert (counts["waits"], counts["copies"]) == (ranks, 0)
+        assert (counts["waits"], counts["copies"]) == (0, 0)
         assert counts["kernels"] == ranks * pieces * (2 + ranks - 1)  # the collectives and the additions
         assert counts["peer_bytes"] == 2 * (ranks - 1) * sums[0].nbytes  # as in a ring
 
@@ -303,7 +224,7 @@ class TestOnGpu:
         assert torch.cuda.memory_stats()["active_bytes.all.peak"] - active <= ranks * 2 * MATRIX_BYTES
 
     def test_an_audit_copies_no_frozen_weights(self):
-        trial = self.start(WithAfter)
+        trial = self.start(ChangesFrozen)
         with counting() as counts:
             trial.audit()
 

@@ -14,11 +14,12 @@ import cuda_steps
 import divco
 import pytest
 import torch
-from cuda_steps import Fit, as_iteration
+from cuda_steps import Fit
 from divco._bundle import bundle, packing
 from divco._core import placement, switches
 from divco._core.errors import StepError
 from observed_project import read_bundle
+from plain_training import find_trainer
 from stand_in import Trial
 from torch.backends import cuda, cudnn
 
@@ -45,25 +46,27 @@ SCRIPT = """
 import json, os, pathlib, divco, torch
 from torch import nn
 
-class Step(nn.Module):
-    def __init__(self):
-        super().__init__()
-        os.environ.update(CUDA_DEVICE_ORDER="PCI_BUS_ID", CUDA_VISIBLE_DEVICES="0")
-        torch.backends.cudnn.allow_tf32 = False
-        torch.cuda.set_device(5)
-        self.net = nn.DataParallel(nn.Conv2d(3, 3, 1).cuda(), [5])
-        self.alphas = torch.linspace(0, 1, 8)
-    def load_data(self):
-        return divco.Data(torch.rand(16, 3, 8, 8) * 2 - 1, validation=torch.rand(16, 3, 8, 8) * 2 - 1)
-    @divco.update("net")
-    def fit(self, batch):
+def main():
+    os.environ.update(CUDA_DEVICE_ORDER="PCI_BUS_ID", CUDA_VISIBLE_DEVICES="0")
+    torch.backends.cudnn.allow_tf32 = False
+    torch.cuda.set_device(5)
+    net = nn.DataParallel(nn.Conv2d(3, 3, 1).cuda(), [5])
+    optimizer = torch.optim.Adam(net.parameters())
+    alphas = torch.linspace(0, 1, 8)
+    images = torch.rand(32, 3, 8, 8) * 2 - 1
+    def train_step(batch):
         torch.cuda.synchronize(5)
         torch.cuda.max_memory_allocated("cuda:5")
-        return self.sample(batch)["image"].square()
-    def sample(self, batch):
-        return {"image": self.net(batch * self.alphas + torch.randn(8)).tanh()}
-    def measure(self, batch, sample):
+        loss = sample(batch)["image"].square().mean()
+        optimizer.zero_grad()
+        loss.backward()
+        optimizer.step()
+        return loss
+    def sample(batch):
+        return {"image": net(batch * alphas + torch.randn(8)).tanh()}
+    def validate(batch):
         return {"tf32": torch.get_float32_matmul_precision() == "high"}
+    return divco.Loop(train_step, images[:16], validate=validate, validation_data=images[16:], sample=sample)
 
 def list_contexts():
     lines = [line for file in pathlib.Path("log").iterdir() for line in file.read_text().splitlines()]
@@ -74,8 +77,8 @@ if __name__ == "__main__":
     torch.set_default_device("cuda")
     torch.set_float32_matmul_precision("high")
     common = {"steps": 3, "batch_size": 4, "shards": {"data": 2}, "progress": False}
-    best = divco.run(module=Step, devices="cuda:1,2", resources={"workers": 2}, **common).best
-    alone = divco.run(module="script.py:Step", devices="cuda:3", results="alone", **common).best
+    best = divco.run(main, devices="cuda:1,2", resources={"workers": 2}, **common).best
+    alone = divco.run("script.py:main", devices="cuda:3", results="alone", **common).best
     assert best.metrics["tf32"] == alone.metrics["tf32"] == 1
     assert best.weights_sha256 == alone.weights_sha256
 
@@ -89,9 +92,9 @@ if __name__ == "__main__":
 """
 
 
-def pack(step, data=None):
+def pack(main, data=None):
     """Returns a bundle that uses the modules of this process, and gives that the switches of a new child."""
-    source = bundle.load(io.BytesIO(read_bundle(packing.pack(packing.Request(step, data)))))
+    source = bundle.load(io.BytesIO(read_bundle(packing.pack(packing.Request(main, data)))))
     source._is_installed = True
     switches.write(switches.DEFAULTS)
     return source
@@ -101,12 +104,12 @@ def read_identity(source):
     return json.loads(source._archive.read(bundle.DESCRIPTION))["identity"]
 
 
-def assert_resumes(create, shards, device):
+def assert_resumes(create, device):
     with switches.preserve():
-        first = Trial(create, shards, device=device).train(1, audits=[0])
+        first = Trial(create, device=device).train(1, audits=[0])
         checkpoint = first.save()
         expected = first.train(2, audits=[1]).hash(), first.measure()
-    second = Trial(create, shards, workers=shards, device=device).load(1, checkpoint).train(2)
+    second = Trial(create, device=device).load(1, checkpoint).train(2)
     assert (second.hash(), second.measure()) == expected
 
 
@@ -128,7 +131,7 @@ class TestSwitches:
         torch.set_float32_matmul_precision("high")
         torch.set_default_dtype(torch.float64)
         cudnn.benchmark = True
-        trial = Trial(pack(Fit), precision="tf32").train(1, audits=[0])
+        trial = Trial(pack(Fit.main), precision="tf32").train(1, audits=[0])
         kept, overruled = trial.probed["summary"][-2:]
         assert "cuda.matmul.fp32_precision=tf32" in kept
         assert "cudnn.benchmark" in overruled
@@ -136,33 +139,33 @@ class TestSwitches:
         assert trial.worker.step.module.net[0].weight.dtype == torch.float64
 
     def test_only_their_effect_belongs_to_the_identity(self):
-        plain = read_identity(pack(Fit))
+        plain = read_identity(pack(Fit.main))
         cuda.matmul.allow_tf32 = True
-        assert read_identity(pack(Fit)) != plain
+        assert read_identity(pack(Fit.main)) != plain
         torch.set_float32_matmul_precision("highest")
-        assert read_identity(pack(Fit)) == plain
+        assert read_identity(pack(Fit.main)) == plain
 
-    def test_a_constructor_of_a_script_may_set_one(self):
+    def test_the_main_of_a_script_may_set_one(self):
         class Step(Fit):
             def setup(self):
                 torch.backends.cuda.matmul.allow_tf32 = cudnn.allow_tf32
 
-        assert Trial(pack(Step), precision="tf32").measure()["tf32"]
+        assert Trial(pack(Step.main), precision="tf32").measure()["tf32"]
 
     def test_float32_overrules_an_inherited_precision(self):
         torch.backends.fp32_precision = "tf32"
-        trial = Trial(pack(Fit), precision="float32")
+        trial = Trial(pack(Fit.main), precision="float32")
         assert cudnn.conv.fp32_precision == cuda.matmul.fp32_precision == "ieee"
         assert "precision: float32" in trial.probed["summary"][-1]
 
-    def test_an_update_may_not_change_one(self):
+    def test_a_step_may_not_change_one(self):
         class Step(Fit):
             def prepare(self, x):
                 cuda.enable_flash_sdp(False)
                 return x
 
         with pytest.raises(StepError, match="enable_flash_sdp from True to False"):
-            Trial(Step)
+            Trial(Step.main)
 
     def test_the_import_of_a_file_leaves_the_caller_alone(self, monkeypatch):
         monkeypatch.setattr(packing, "_STARTED", float("inf"))
@@ -172,23 +175,23 @@ class TestSwitches:
             "torch.manual_seed(5)\ntorch.set_default_device('cuda')\nTABLE = torch.ones(4)\n"
         )
         before = switches.read(), dict(os.environ), torch.initial_seed()
-        packing.pack(packing.Request(f"{file}:Fit", [1]))
+        packing.pack(packing.Request(f"{file}:Fit.main", [1]))
         assert (switches.read(), dict(os.environ), torch.initial_seed()) == before
         assert "greedy" not in sys.modules
 
 
 class TestWithoutGpu:
-    @pytest.mark.parametrize("step", cuda_steps.ON_ANY_DEVICE)
-    def test_the_cpu_stands_in_and_says_so(self, step, unchecked_rows):
-        assert "worker's CPU" in Trial(step).train(1).probed["summary"][-1]
+    @pytest.mark.parametrize("kind", cuda_steps.ON_ANY_DEVICE)
+    def test_the_cpu_stands_in_and_says_so(self, kind, unchecked_rows):
+        assert "worker's CPU" in Trial(kind.main).train(1).probed["summary"][-1]
 
     def test_it_also_stands_in_for_the_default_device_of_the_script(self, unchecked_rows):
-        step = Fit()
+        trainer = Fit()
         torch.set_default_device("cuda")
-        assert "worker's CPU" in Trial(pack(step)).train(1).probed["summary"][-1]
+        assert "worker's CPU" in Trial(pack(trainer.create_loop)).train(1).probed["summary"][-1]
 
-    def test_other_steps_train_without_a_mode(self, unchecked_rows):
-        Trial(Fit)
+    def test_other_loops_train_without_a_mode(self, unchecked_rows):
+        Trial(Fit.main)
         assert not torch.overrides._get_current_function_mode_stack()
 
     @pytest.mark.parametrize("line", ["os.environ[name] = '0'", "os.putenv(name, '0')", "os.environ.clear()"])
@@ -225,21 +228,18 @@ class TestOnGpu:
         """Only one worker of a process can replace them."""
         monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)
 
-    @pytest.mark.parametrize("step", cuda_steps.ON_ANY_DEVICE + cuda_steps.ONLY_ON_GPUS)
-    def test_a_class_trains(self, step):
-        assert_resumes(step, 1, "cuda")
+    @pytest.mark.parametrize("kind", cuda_steps.ON_ANY_DEVICE + cuda_steps.ONLY_ON_GPUS)
+    def test_a_loop_trains_and_resumes(self, kind):
+        assert_resumes(kind.main, "cuda")
 
-    def test_an_iteration_trains_with_a_default_device(self, unchecked_rows):
-        assert_resumes(as_iteration(cuda_steps.DefaultDeviceWithoutAfter), 1, "cuda")
-
-    @pytest.mark.parametrize("step", [cuda_steps.PlainTensors, cuda_steps.NamedByString, cuda_steps.OwnGenerator])
+    @pytest.mark.parametrize("kind", [cuda_steps.PlainTensors, cuda_steps.NamedByString, cuda_steps.OwnGenerator])
     @pytest.mark.parametrize("device", ["cuda", "cpu"])
-    def test_an_instance_trains_on_after_a_plain_loop(self, step, device, unchecked_rows):
-        instance = as_iteration(step)()
-        rows = torch.ones(16, 4, device=instance.net[0].weight.device)
-        instance.fit({"x": rows})
-        source = pack(instance, torch.utils.data.StackDataset(x=rows))
-        assert_resumes(source, 1, device)
+    def test_objects_from_outside_main_train_on_after_a_plain_loop(self, kind, device, unchecked_rows):
+        trainer = kind()
+        rows = torch.ones(16, 4, device=trainer.net[0].weight.device)
+        trainer.train_step({"x": rows})
+        source = pack(trainer.create_loop, torch.utils.data.StackDataset(x=rows))
+        assert_resumes(source, device)
         assert source.data[0]["x"].is_cpu
 
     def test_data_parallel_on_several_gpus_is_sent_to_shards(self):
@@ -247,26 +247,27 @@ class TestOnGpu:
             torch.nn.DataParallel(torch.nn.Linear(1, 1), [0, 1])
 
     @pytest.mark.parametrize("device", ["cuda", "cpu"])
-    def test_an_instance_leaves_the_gpus_of_its_data_parallel_behind(self, device):
-        instance = Fit().cuda()
-        instance.net = torch.nn.DataParallel(instance.net)
-        trial = Trial(pack(instance), device=device).train(1)
+    def test_a_packed_network_leaves_the_gpus_of_its_data_parallel_behind(self, device):
+        trainer = Fit().cuda()
+        trainer.net = torch.nn.DataParallel(trainer.net)
+        trial = Trial(pack(trainer.create_loop), device=device).train(1)
         assert trial.worker.step.module.net.device_ids == ([0] if device == "cuda" else [])
 
     def test_a_tensor_that_has_moved_is_packed_again(self):
-        step = Fit()
-        step.alphas = torch.ones(4)
-        moved = copy.deepcopy(step)
-        moved.alphas = step.alphas.cuda()
-        assert [pack(one).create({}, "cuda").alphas.is_cuda for one in (step, moved)] == [False, True]
+        trainer = Fit()
+        trainer.alphas = torch.ones(4)
+        moved = copy.deepcopy(trainer)
+        moved.alphas = trainer.alphas.cuda()
+        loops = [pack(one.create_loop).create({}, "cuda") for one in (trainer, moved)]
+        assert [loop.self.alphas.is_cuda for loop in loops] == [False, True]
 
     def test_the_seed_chooses_the_weights_but_not_the_data(self):
         class Step(cuda_steps.PlainTensors, cuda_steps.RowsOnGpu):
             pass
 
-        first, same, other = (Trial(Step, device="cuda", seed=seed) for seed in (1, 1, 2))
+        first, same, other = (Trial(Step.main, device="cuda", seed=seed) for seed in (1, 1, 2))
         assert first.hash() == same.hash()
-        assert not first.worker.step.module.alphas.equal(other.worker.step.module.alphas)
+        assert not find_trainer(first).alphas.equal(find_trainer(other).alphas)
         assert first.children[0].opened["rows"] == other.children[0].opened["rows"]
 
     def test_compiled_code_is_redirected_too(self, unchecked_rows):
@@ -275,7 +276,7 @@ class TestOnGpu:
             def prepare(self, x):
                 return x.to(self.device) + torch.ones(4, device=self.device)
 
-        assert_resumes(Step, 1, "cuda")
+        assert_resumes(Step.main, "cuda")
 
     def test_a_script_trains_on_its_leased_gpus_and_takes_none_itself(self):
         os.mkdir("log")

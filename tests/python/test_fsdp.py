@@ -1,4 +1,4 @@
-"""Tests iterations with FSDP: their variants in forks, and each path through the real program once."""
+"""Tests loops with FSDP: their variants in forks, and each path through the real program once."""
 
 import functools
 import os
@@ -7,7 +7,6 @@ import pathlib
 import divco
 import fsdp_steps as steps
 import pytest
-import stand_in
 import torch
 from assertions import assert_equal, assert_mentions
 from divco._child.patches.without_fsdp import keeping_whole
@@ -42,15 +41,15 @@ def select_weights(state):
     return {key.replace("._checkpoint_wrapped_module", ""): one for key, one in state.items() if "scale" not in key}
 
 
-def train_to(step, create, shards=2):
+def train_to(step, kind, shards=2):
     """Returns the checkpoint of a step."""
-    return run_shards(shards, lambda seat: save(Shard(seat, create).train(step)))[0]
+    return run_shards(shards, lambda seat: save(Shard(seat, kind.main).train(step)))[0]
 
 
 @pytest.mark.usefixtures("in_forks")
 class TestVariants:
     @pytest.mark.parametrize(
-        ("create", "shards"),
+        ("kind", "shards"),
         [
             (steps.Shadows, 2),
             slow(steps.Flat, 2),
@@ -68,9 +67,9 @@ class TestVariants:
             slow(steps.FirstHybrid, 4),
         ],
     )
-    def test_checkpoints_and_samples_have_the_bits_of_gloo_and_new_shards_continue_exactly(self, create, shards):
+    def test_checkpoints_and_samples_have_the_bits_of_gloo_and_new_shards_continue_exactly(self, kind, shards):
         def train_whole(seat):
-            trial = Shard(seat, create).train(4, audits=[0, 1, 2])
+            trial = Shard(seat, kind.main).train(4, audits=[0, 1, 2])
             middle = save(trial)
             if middle:
                 trial.measure(middle)
@@ -79,11 +78,11 @@ class TestVariants:
             return middle, last, last and trial.measure(last)["error"]
 
         middle, last, error = run_shards(shards, train_whole)[0]
-        expected, expected_error = run_with_gloo(shards, lambda: steps.train_with_gloo(create))[0]
+        expected, expected_error = run_with_gloo(shards, lambda: steps.train_with_gloo(kind))[0]
         assert_equal(select_weights(last[0]), select_weights(expected))
         assert error == expected_error
 
-        resumed = run_shards(shards, lambda seat: save(Shard(seat, create).load(4, middle).train(STEPS)))[0]
+        resumed = run_shards(shards, lambda seat: save(Shard(seat, kind.main).load(4, middle).train(STEPS)))[0]
         assert_equal(resumed, last)
 
     @pytest.mark.slow
@@ -101,7 +100,7 @@ class TestVariants:
 
     def test_the_options_for_gpus_work_on_a_cpu(self):
         def work(seat):
-            trial = Shard(seat, steps.ForGpus)
+            trial = Shard(seat, steps.ForGpus.main)
             if checkpoint := trial.save_all():
                 trial.measure(checkpoint)
             return checkpoint
@@ -115,8 +114,8 @@ class TestVariants:
                 return (fake.abs() * (distributed.get_rank() != 1)).sqrt().mean()
 
         def work(seat):
-            trial = Shard(seat, Spoiled)
-            place = {"step": 0, "next_step": 0, "update": "run", "shard": seat.shard}
+            trial = Shard(seat, Spoiled.main)
+            place = {"step": 0, "next_step": 0, "update": "train_step", "shard": seat.shard}
             return send(trial.worker.checks.examine, **place, batch=trial.find_batch(seat.shard), redraw=0, seconds=600)
 
         innocent, guilty = run_shards(2, work)
@@ -124,9 +123,9 @@ class TestVariants:
         assert guilty["finite_calls"] < innocent["finite_calls"]
         assert_mentions(guilty["fault"]["origin"]["event"], "SqrtBackward0", "division by 0")
 
-    @pytest.mark.parametrize("create", [steps.First, slow(steps.Second)])
-    def test_all_shards_skip_a_step_and_report_the_whole_norm(self, create):
-        class Spoiled(create):
+    @pytest.mark.parametrize("kind", [steps.First, slow(steps.Second)])
+    def test_all_shards_skip_a_step_and_report_the_whole_norm(self, kind):
+        class Spoiled(kind):
             def clip(self):
                 norm = super().clip()
                 if self.is_spoiled and distributed.get_rank() == 1:
@@ -137,7 +136,7 @@ class TestVariants:
                 self.is_spoiled = int(batch["step"]) == 1
                 return super().compute_loss(batch, fake, real)
 
-        for records in run_shards(2, lambda seat: Shard(seat, Spoiled).train(2).records):
+        for records in run_shards(2, lambda seat: Shard(seat, Spoiled.main).train(2).records):
             assert [record["optimizer_steps"][0]["is_skipped"] for record in records] == [False, True]
             assert records[0]["norms"]["student"] == pytest.approx(0.1, rel=1e-4)
 
@@ -145,11 +144,11 @@ class TestVariants:
 @pytest.mark.usefixtures("in_forks", "no_room_for_frozen")
 class TestFrozenWeights:
     @pytest.mark.parametrize(
-        ("create", "is_stored"), [(steps.Second, False), slow(steps.Flat, False), slow(steps.FromMeta, True)]
+        ("kind", "is_stored"), [(steps.Second, False), slow(steps.Flat, False), slow(steps.FromMeta, True)]
     )
-    def test_a_checkpoint_only_has_those_that_no_constructor_gives(self, create, is_stored):
+    def test_a_checkpoint_only_has_those_that_no_constructor_gives(self, kind, is_stored):
         def work(seat):
-            trial = Shard(seat, create).train(2)
+            trial = Shard(seat, kind.main).train(2)
             middle = trial.save_all()
             last = trial.train(3).save_all()
             return middle, last, last and trial.measure(last)
@@ -160,7 +159,7 @@ class TestFrozenWeights:
         assert [name for name in middle[1] if "teacher" in name] == []
 
         def resume(seat):
-            trial = Shard(seat, create).load(2, middle).train(3)
+            trial = Shard(seat, kind.main).load(2, middle).train(3)
             checkpoint = trial.save_all()
             return checkpoint, checkpoint and trial.measure(checkpoint)
 
@@ -179,60 +178,9 @@ class TestFrozenWeights:
 
         def work(seat):
             with pytest.raises(ChangedError, match="teacher.first.weight"):
-                Shard(seat, Changed).load(1, checkpoint)
+                Shard(seat, Changed.main).load(1, checkpoint)
 
         run_shards(2, work)
-
-
-def start(seat, create, checkpoint, step):
-    """Returns a trial that takes all tensors of a checkpoint, as the server would choose them."""
-    trial = Shard(seat, create)
-    state = trial.worker.state
-    with stand_in.create_files(2) as files:
-        weights, optimizer = map(stand_in.write_file, files, checkpoint)
-        listed = send(state.list_tensors, optimizer_file=files[1], entries=optimizer)
-        assert {one["name"]: one["shape"] for one in listed} == {one["name"]: one["shape"] for one in weights}
-        assert False not in [one["matches_checksum"] for one in listed]
-        send(
-            state.start_from,
-            weights_file=files[0],
-            optimizer_file=files[1],
-            entries={"weights": weights, "optimizer": optimizer},
-            starts={},
-            step=step,
-            taken={"rows": dict.fromkeys(checkpoint[0]), "new": [], "is_fork": True},
-        )
-    trial.step = step
-    return trial
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("in_forks")
-class TestStartFrom:
-    @pytest.mark.parametrize("create", [steps.Shadows, steps.FirstAccumulates, steps.Flat])
-    def test_a_fork_has_the_bits_of_its_source(self, create):
-        source = train_to(2, create)
-        forked = run_shards(2, lambda seat: save(start(seat, create, source, 2).train(4)))[0]
-        assert_equal(forked[0], train_to(4, create)[0])
-
-    @pytest.mark.parametrize(
-        ("old", "new", "shards"),
-        [(steps.Second, steps.Second, 3), (steps.Second, steps.Whole, 1), (steps.Whole, steps.Second, 2)],
-    )
-    def test_the_second_fsdp_takes_and_gives_the_whole_state(self, old, new, shards):
-        def select(checkpoint):
-            weights, optimizer = checkpoint
-            return weights | {name: optimizer[name] for name in optimizer if name.startswith(("student", "+iteration"))}
-
-        source = train_to(2, old)
-        started = run_shards(shards, lambda seat: save(start(seat, new, source, 2)))[0]
-        assert "student.first.weight.exp_avg" in select(source)
-        assert_equal(select(started), select(source))
-
-    def test_the_first_fsdp_refuses_other_parts(self):
-        source = train_to(2, steps.First)
-        with pytest.raises(AssertionError, match="start_from: FullyShardedDataParallel splits student.*shards.data"):
-            run_shards(3, lambda seat: start(seat, steps.First, source, 2))
 
 
 class LeavesUnreduced(steps.Second):
@@ -281,21 +229,21 @@ class SeedsEachCopy(steps.Hybrid):
 @pytest.mark.usefixtures("in_forks")
 class TestRefusals:
     @pytest.mark.parametrize(
-        ("create", "words"),
+        ("kind", "words"),
         [
-            (LeavesUnreduced, ["self.critic", "set_requires_gradient_sync(True)"]),
-            slow(LeavesUnsynced, ["self.critic", "no_sync"]),
-            slow(CountsOnWrapper, ["calls", "self.average", "attribute module"]),
+            (LeavesUnreduced, ["critic", "set_requires_gradient_sync(True)"]),
+            slow(LeavesUnsynced, ["critic", "no_sync"]),
+            slow(CountsOnWrapper, ["calls", "average", "attribute module"]),
             slow(SplitsColumns, ["extra.weight", "shard_placement_fn"]),
-            slow(Offloads, ["self.student", "offload_policy"]),
+            slow(Offloads, ["student", "offload_policy"]),
             slow(NeedsParts, ["FSDP switched off", "to_local", "isinstance"]),
             slow(ForgetsCritic, ["critic.first.weight", "Wrap its network"]),
             slow(SeedsEachCopy, ["student.first", "one seed"]),
         ],
     )
-    def test_the_error_names_the_cause_and_the_fix(self, create, words):
+    def test_the_error_names_the_cause_and_the_fix(self, kind, words):
         def work(seat):
-            trial = Shard(seat, create).train(1)
+            trial = Shard(seat, kind.main).train(1)
             if checkpoint := trial.save_all():
                 trial.measure(checkpoint)
 
@@ -341,16 +289,16 @@ class TestProgram:
         assert not trial.inexact
         assert_equal(read_state(trial)[0], expected)
 
-        loaded = load_sweep(trial).load(at_step=STEPS)
+        loaded = load_sweep(trial).load(at_step=STEPS).self
         assert_equal(dict(loaded.state_dict()), expected)
         assert_equal(loaded.shadows, list(loaded.average.parameters()))
         assert type(loaded.student).__name__ == "Network"
         assert [load_sweep(trial).replay(STEPS, shard=shard).difference for shard in (0, 1)] == [None, None]
 
-    def test_flat_parameters_are_exported_loaded_forked_and_replayed(self, server):
+    def test_flat_parameters_are_exported_loaded_and_replayed(self, server):
         expected, _ = run_with_gloo(2, lambda: steps.train_with_gloo(steps.Flat))[0]
         trial = load_sweep(train(server, steps.Flat))
-        loaded = trial.load(at_step=STEPS)
+        loaded = trial.load(at_step=STEPS).self
         assert_equal(select_weights(loaded.state_dict()), select_weights(expected))
         assert loaded.average(torch.ones(ROWS, 3)).dtype == torch.bfloat16
 
@@ -358,4 +306,3 @@ class TestProgram:
         trial.load_into(student=plain)
         assert_equal(dict(plain.named_parameters()), select_weights(loaded.student.state_dict()))
         assert trial.replay(STEPS, shard=1).difference is None
-        assert_equal(read_state(train(server, steps.Flat, start_from=f"{trial.id}@4"))[0], read_state(trial)[0])

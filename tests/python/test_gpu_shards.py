@@ -1,4 +1,4 @@
-"""Tests iterations with several shards on null GPUs. GpuRouteTests compares their hashes on up to eight."""
+"""Tests loops with several shards on null GPUs. GpuRouteTests compares their hashes on up to eight."""
 
 import json
 import re
@@ -33,9 +33,9 @@ def no_problems(shared_folder):
     assert re.findall('"kind":"(?:refused|no_values|race)".*', log) == []
 
 
-def train_directly(server, step, **settings):
+def train_directly(server, kind, **settings):
     """After a fault of the route, a trial would continue over gRPC with the same bits."""
-    trial = train(server, step, route="direct", **settings)
+    trial = train(server, kind, route="direct", **settings)
     assert "direct route" not in trial.warning
     return trial
 
@@ -66,13 +66,13 @@ class TestShards:
         sharded = train_directly(server, steps.Normalized)
         torch.testing.assert_close(read_state(sharded)[0], read_state(whole)[0])
 
-    @pytest.mark.parametrize("step", [steps.Recomputes, steps.Collects, steps.CodebookTwice])
-    def test_the_direct_route_changes_no_bit(self, step, server):
-        assert_equal(read_state(train_directly(server, step)), read_state(train(server, step, workers=1)))
+    @pytest.mark.parametrize("kind", [steps.Recomputes, steps.Collects, steps.CodebookTwice])
+    def test_the_direct_route_changes_no_bit(self, kind, server):
+        assert_equal(read_state(train_directly(server, kind)), read_state(train(server, kind, workers=1)))
 
-    @pytest.mark.parametrize("step", [fsdp_steps.Shadows, fsdp_steps.Flat])
-    def test_fsdp_has_the_same_bits_on_the_direct_route(self, step, server):
-        assert_equal(read_state(train_directly(server, step)), read_state(train(server, step, workers=1)))
+    @pytest.mark.parametrize("kind", [fsdp_steps.Shadows, fsdp_steps.Flat])
+    def test_fsdp_has_the_same_bits_on_the_direct_route(self, kind, server):
+        assert_equal(read_state(train_directly(server, kind)), read_state(train(server, kind, workers=1)))
 
     def test_local_rank_names_the_gpu_of_each_shard(self, server):
         direct = train_directly(server, OnLocalRank)

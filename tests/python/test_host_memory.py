@@ -4,7 +4,6 @@ import collections
 import os
 from unittest import mock
 
-import divco
 import iteration_steps
 import memory_meter
 import pytest
@@ -16,7 +15,7 @@ from divco._core import tensors
 from divco._core.errors import LostStateError, StepError
 from shard_steps import Gan
 from stand_in import Trial, begin_sampling, send
-from test_budgets import MATRIX_BYTES, Wide, WithAfter, WithState, counting
+from test_budgets import MATRIX_BYTES, ChangesFrozen, Wide, WithState, counting
 from torch import nn
 
 pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
@@ -30,12 +29,10 @@ def lend_originals(trial):
 
 
 class TestLentCopy:
-    @pytest.mark.parametrize(
-        ("case", "shards"), [(Wide, 1), (WithAfter, 2), (WithState, 2), (Gan, 1), (iteration_steps.Scaled, 1)]
-    )
-    def test_audits_with_the_copy_of_another_worker_give_the_same_proofs_and_weights(self, case, shards):
-        other = Trial(case, shards)
-        trial = Trial(case, shards)
+    @pytest.mark.parametrize("kind", [Wide, ChangesFrozen, WithState, Gan, iteration_steps.Scaled])
+    def test_audits_with_the_copy_of_another_worker_give_the_same_proofs_and_weights(self, kind):
+        other = Trial(kind.main)
+        trial = Trial(kind.main)
         lend_originals(trial)
         for step in (0, 3):
             with trial.train(step).lending(other.train(step).save()):
@@ -47,34 +44,31 @@ class TestLentCopy:
         class Counting(Gan):
             calls = None
 
-            @divco.iteration
-            def run(self, batch):
+            def train_step(self, batch):
                 self.calls = self.calls or collections.UserList()
                 self.calls.append(1)
-                return super().run({**batch, "x": batch["x"] * len(self.calls)})
+                return super().train_step({**batch, "x": batch["x"] * len(self.calls)})
 
-        trial = Trial(Counting, shards=1).train(1)
-        with trial.lending(trial.save()), pytest.raises(StepError, match="self.calls"):
+        trial = Trial(Counting.main).train(1, audits=())
+        with trial.lending(trial.read_state()), pytest.raises(StepError, match="self.calls"):
             trial.audit()
 
-    @pytest.mark.parametrize(
-        ("file", "name"), [(0, "G.2.weight"), (0, "G.2.weight.average"), (1, "G.2.weight.exp_avg")]
-    )
+    @pytest.mark.parametrize(("file", "name"), [(0, "G.2.weight"), (0, "average.2.weight"), (1, "G.2.weight.exp_avg")])
     def test_a_damaged_copy_is_noticed(self, file, name):
-        trial = Trial(Wide).train(1)
+        trial = Trial(Wide.main).train(1)
         damaged = trial.save()
         damaged[file][name].view(torch.int32)[7, 9] ^= 1
         with trial.lending(damaged), pytest.raises(LostStateError):
             trial.prove()
 
-    def test_samples_get_the_live_averages_and_may_write_to_the_weights(self):
-        trial = Trial(Wide).train(2)
+    def test_samples_get_the_live_weights_and_may_write_to_the_weights(self):
+        trial = Trial(Wide.main).train(2)
         before = trial.hash()
         saved = trial.save()
         weight = trial.worker.step.parameters["G.2.weight"]
         with trial.lending(saved) as (file, entries), mock.patch.object(tensors, "read", side_effect=AssertionError):
             begin_sampling(trial.worker, file, None, {"weights": entries, "optimizer": []}, step=2)
-            assert weight.equal(saved[0]["G.2.weight.average"])
+            assert weight.equal(saved[0]["G.2.weight"])
             weight.data.zero_()
             send(trial.worker.end_sampling)
         assert trial.hash() == before
@@ -84,15 +78,15 @@ class TestLentCopy:
             def sample(self, batch):
                 return self.G(batch["x"])
 
-        trial = Trial(Sampled)
+        trial = Trial(Sampled.main)
         start = trial.save()
         expected = trial.measure()
         with trial.train(2).lending(trial.save()):
             assert trial.measure(start) == expected
 
     def test_loaded_files_only_count_as_the_state_if_all_their_bits_are_equal(self):
-        saved = Trial(Wide).train(1).save()
-        state = Trial(Wide).load(1, saved).worker.state
+        saved = Trial(Wide.main).train(1).save()
+        state = Trial(Wide.main).load(1, saved).worker.state
         send(state.list_state)
         for expected in (True, False):
             with stand_in.create_files(2) as files:
@@ -102,8 +96,8 @@ class TestLentCopy:
             saved[1]["G.2.weight.exp_avg"].view(torch.int32)[7, 9] ^= 1
 
     def test_only_frozen_weights_that_may_change_need_a_copy(self):
-        assert "base.1.weight" in lend_originals(Trial(WithAfter))
-        assert lend_originals(Trial(Wide)) == []
+        assert "base.1.weight" in lend_originals(Trial(ChangesFrozen.main))
+        assert lend_originals(Trial(Wide.main)) == []
 
 
 class TestPieces:
@@ -146,7 +140,7 @@ def test_a_loader_frees_the_weights_that_its_data_cannot_reach():
 @pytest.mark.null_gpu
 class TestOnGpu:
     def test_an_audit_with_a_lent_copy_downloads_only_checksums(self):
-        trial = Trial(Wide, device="cuda").train(1)
+        trial = Trial(Wide.main, device="cuda").train(1)
         try:
             with counting() as alone:
                 trial.prove()
@@ -160,7 +154,7 @@ class TestOnGpu:
 
     @pytest.mark.parametrize(("workers", "ends"), [(4, [2, 3]), (8, [2])])
     def test_a_trial_and_its_resume_need_at_most_32_bytes_for_each_weight(self, workers, ends):
-        fixed = memory_meter.find_peak(memory_meter.train(range(workers), width=8))
+        fixed = memory_meter.find_peak(memory_meter.train(range(workers), width=8, steps=2))
         for steps in ends:
             samples = memory_meter.train(range(workers), steps=steps)
             assert 12 < (memory_meter.find_peak(samples) - fixed) / memory_meter.WEIGHTS <= 32

@@ -56,7 +56,7 @@ class TestGroups:
         assert [(task["fault"], task.get("is_right")) for task in report["tasks"]] == [(None, True)] * 8
 
     @pytest.mark.parametrize(
-        ("gpus", "variables", "planned_mib"),
+        ("gpus", "variables", "most_mib"),
         [
             (2, {}, 145),
             (8, {}, 481),
@@ -65,11 +65,10 @@ class TestGroups:
             (2, {"NCCL_BUFFSIZE": str(8 * MIB)}, 289),
         ],
     )
-    def test_gpus_with_nvlink_need_what_plan_predicts(self, gpus, variables, planned_mib):
-        """StepMemoryTests has the same figures."""
+    def test_gpus_with_nvlink_need_the_documented_memory(self, gpus, variables, most_mib):
         report = connect(range(gpus), variables)
         assert all(task["is_right"] for task in report["tasks"])
-        assert 0.85 * planned_mib < max(task["gpu_bytes"] for task in report["tasks"]) / MIB <= planned_mib
+        assert 0.85 * most_mib < max(task["gpu_bytes"] for task in report["tasks"]) / MIB <= most_mib
 
     @pytest.mark.parametrize(
         ("gpus", "variables", "words"),
@@ -100,10 +99,10 @@ def test_the_report_on_a_machine_names_a_small_shared_memory(shared_mib):
     assert ("--shm-size 1g" in result.stdout) == (shared_mib == DOCKER_MIB)
 
 
-def train(step, shared_mib, victim="nobody"):
+def train(shared_mib, victim="nobody"):
     """Trains on two GPUs without peer access. Returns the command's result, and the number of the route's proofs."""
     trial = {
-        "module": f"{HERE}/nccl_steps.py:{step}",
+        "module": f"{HERE}/nccl_steps.py:main",
         "arguments": {"victim": victim},
         "steps": 3,
         "batch_size": 4,
@@ -117,33 +116,27 @@ def train(step, shared_mib, victim="nobody"):
     return result, log.count("proved the direct route")
 
 
-each_step = pytest.mark.parametrize("step", ["Updates", "Iterates"])
-
-
 class TestRunsLeaveNoFiles:
-    @each_step
-    def test_on_the_direct_route(self, step):
-        result, proofs = train(step, shared_mib=1024)
+    def test_on_the_direct_route(self):
+        result, proofs = train(shared_mib=1024)
         assert (result.returncode, proofs > 0) == (0, True)
         assert "gRPC" not in result.stdout
 
     def test_in_docker_which_gets_its_fix_before_nccl_starts(self):
-        result, proofs = train("Updates", DOCKER_MIB)
+        result, proofs = train(DOCKER_MIB)
         assert (result.returncode, proofs) == (0, 0)
         assert_mentions(result.stdout, "gRPC", "its start", "/dev/shm has 64 MiB", "--shm-size 1g", "sizeLimit: 1Gi")
 
     def test_if_nccl_fills_the_shared_memory(self):
-        result, proofs = train("Iterates", shared_mib=80)
+        result, proofs = train(shared_mib=80)
         assert (result.returncode, proofs) == (0, 0)
         assert_mentions(result.stdout, "gRPC", "No space left", "/dev/shm has 80 MiB", "--shm-size 1g")
 
-    @each_step
-    def test_if_a_child_is_killed_while_nccl_connects(self, step):
-        result, _ = train(step, shared_mib=1024, victim="child")
+    def test_if_a_child_is_killed_while_nccl_connects(self):
+        result, _ = train(shared_mib=1024, victim="child")
         assert result.returncode == 0
         assert_mentions(result.stdout, "gRPC", "killed")
 
-    @each_step
-    def test_if_the_command_is_killed(self, step):
-        result, _ = train(step, shared_mib=1024, victim="command")
+    def test_if_the_command_is_killed(self):
+        result, _ = train(shared_mib=1024, victim="command")
         assert result.returncode == 128 + signal.SIGKILL

@@ -16,10 +16,7 @@ pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
 
 PATIENCE_SECONDS = 300
 BUILT_IN = {"trial": {"model": {"width": 2}, "negatives": 2, "batch_size": 4}}
-STEP = {
-    "goal": "loss_g",
-    "trial": {"module": f"{pathlib.Path(__file__).parent}/four_updates.py:FourUpdates", "batch_size": 4},
-}
+LOOP = {"trial": {"module": f"{pathlib.Path(__file__).parent}/grey_gan.py:Gan.main", "batch_size": 4}}
 
 
 def call(*arguments, **variables):
@@ -93,8 +90,8 @@ class TestBuiltInTask:
         assert_mentions(end.stdout + end.stderr, "ran out of memory", "NVML", "batch_size")
 
 
-class TestStep:
-    way = STEP
+class TestLoop:
+    way = LOOP
 
     def test_it_trains_without_pinned_memory_and_nvml(self, usual_hash):
         machine = quirks.install(quirks.NO_PINNED_MEMORY, quirks.NO_NVML)

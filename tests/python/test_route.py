@@ -1,7 +1,9 @@
 """Tests the direct route with all ranks in this process. DirectRouteTests has real servers and kills."""
 
+import concurrent.futures
 import contextlib
 import ctypes
+import mmap
 import os
 import pathlib
 import socket
@@ -16,6 +18,7 @@ from divco._child.process.device import Device
 from divco._child.training.exchange import direct_route, route_libraries
 from divco._core.messages import RouteMembership
 from route_steps import join_route_threads
+from stand_in import create_files
 
 PATIENCE_SECONDS = 120
 DEVICES = ["cpu", pytest.param("cuda", marks=[pytest.mark.long, pytest.mark.null_gpu])]
@@ -35,17 +38,17 @@ def list_listeners():
     return addresses
 
 
-def describe_member(rank, counts, order):
-    hosts = ["127.0.0.1"] * len(counts)
+def describe_member(rank, ranks, order):
+    hosts = ["127.0.0.1"] * ranks
     return RouteMembership(
-        rank=rank, hosts=hosts, may_leave_machine=False, counts=counts, order=order, seconds=PATIENCE_SECONDS
+        rank=rank, hosts=hosts, may_leave_machine=False, counts=[1] * ranks, order=order, seconds=PATIENCE_SECONDS
     )
 
 
 @contextlib.contextmanager
-def connecting(device, counts, order):
+def connecting(device, ranks, order):
     os.environ["NCCL_MULTI_RANK_GPU_ENABLE"] = "1"
-    routes = [direct_route.Route(Device(device), describe_member(rank, counts, order)) for rank in range(len(counts))]
+    routes = [direct_route.Route(Device(device), describe_member(rank, ranks, order)) for rank in range(ranks)]
     try:
         invitation = finish(routes)["invitation"]
         for route in routes:
@@ -64,35 +67,47 @@ def finish(routes):
     return tasks[0]
 
 
+def add_up(routes, vectors):
+    """Replaces the vector of each rank with the total. Each rank needs a thread, because it waits for the others."""
+    with concurrent.futures.ThreadPoolExecutor(len(routes)) as threads:
+        list(threads.map(lambda route, own: route.queue_sum([own]), routes, vectors))
+
+
+def start_proof(route, length=1000):
+    """Starts to add up a vector of ones, and returns that vector."""
+    with create_files(1) as [file]:
+        os.ftruncate(file, 4 * length)
+        vector = torch.frombuffer(mmap.mmap(file, 0), dtype=torch.float32).fill_(1)
+        route.prove_route(file=file, length=length)
+    return vector
+
+
 @pytest.mark.parametrize("device", DEVICES)
 class TestRoutes:
     def test_all_ranks_get_the_bits_of_the_given_order_for_any_length(self, device, monkeypatch, capfd):
         monkeypatch.setattr(direct_route, "_RECEIVED", 2000)
-        with connecting(device, [2, 3, 1], [[0, [1, 2]], [3, [4, 5]]]) as routes:
+        with connecting(device, 4, [[0, [1, 2]], 3]) as routes:
             for length in (1, 65, 192, 1000, 3001):
-                sums = torch.randn(6, length, generator=torch.Generator().manual_seed(length))
+                sums = torch.randn(4, length, generator=torch.Generator().manual_seed(length))
                 sums[:, 0] = -0.0
-                a, b, c, d, e, f = sums.to(device)
-                expected = (a + (b + c)) + (d + (e + f))
-                for route, own in zip(routes, ([a, b], [c, d, e], [f])):
-                    route.add_up(own)
-                finish(routes)
-                for total in (a, c, f):
+                a, b, c, d = vectors = sums.to(device).unbind()
+                expected = (a + (b + c)) + d
+                add_up(routes, vectors)
+                for total in vectors:
                     assert torch.equal(total.view(torch.int32), expected.view(torch.int32)), length
         assert "null GPU" not in capfd.readouterr().err
 
     def test_a_late_peer_changes_nothing_after_the_route_is_closed(self, device):
-        own = torch.ones(1000, device=device)
-        with connecting(device, [1, 1], [0, 1]) as (early, late):
-            early.add_up([own])
+        with connecting(device, 2, [0, 1]) as (early, late):
+            own = start_proof(early)
             assert not early.poll_route(seconds=0)["is_done"]
             early.close()
-            late.add_up([torch.ones(1000, device=device)])
+            start_proof(late)
             assert early.poll_route(seconds=PATIENCE_SECONDS)["is_done"]
         assert own.tolist() == [1] * 1000
 
     def test_the_group_is_private_and_listens_only_on_the_loopback_address(self, device):
-        with connecting(device, [1, 1], [0, 1]):
+        with connecting(device, 2, [0, 1]):
             assert not torch.distributed.is_initialized()
             assert {host for host, _ in list_listeners()} == {"127.0.0.1"}
 
@@ -101,7 +116,7 @@ def test_a_fault_is_known_even_if_its_abort_hangs(monkeypatch):
     aborts, may_end = threading.Event(), threading.Event()
     monkeypatch.setattr(route_libraries.Gloo, "invite", lambda _: 1 / 0)
     monkeypatch.setattr(route_libraries.Gloo, "abort", lambda _: (aborts.set(), may_end.wait(PATIENCE_SECONDS)))
-    route = direct_route.Route(Device("cpu"), describe_member(0, [1, 1], [0, 1]))
+    route = direct_route.Route(Device("cpu"), describe_member(0, 2, [0, 1]))
     assert aborts.wait(PATIENCE_SECONDS)
     task = route.poll_route(seconds=0)
     may_end.set()
@@ -120,7 +135,7 @@ def test_the_Unix_socket_of_NCCL_refuses_everybody_once_it_is_sealed(start):
         stranger.connect(name)
         stranger.send(b"before")
         for _ in range(2):
-            route_libraries.Nccl(describe_member(0, [1, 1], [0, 1])).seal()
+            route_libraries.Nccl(describe_member(0, 2, [0, 1])).seal()
         with pytest.raises(PermissionError):
             stranger.send(b"after")
     assert not os.path.exists(name)
@@ -134,19 +149,17 @@ class TestNccl:
             torch.cuda.empty_cache()
             return torch.cuda.memory_allocated(), torch.cuda.mem_get_info()
 
-        own = torch.ones(1 << 20, device="cuda")
         before = measure()
-        with connecting("cuda", [1, 1], [0, 1]) as (waiting, _):
-            waiting.add_up([own])
+        with connecting("cuda", 2, [0, 1]) as (waiting, _):
+            start_proof(waiting, length=1 << 20)
             assert not waiting.poll_route(seconds=0.1)["is_done"]
             waiting.close()
-            own.zero_()
         assert measure() == before
         assert "null GPU" not in capfd.readouterr().err
 
     def test_the_environment_cannot_open_what_the_route_closes(self):
         os.environ.update(NCCL_COMM_ID="127.0.0.1:1234", NCCL_CUMEM_ENABLE="1", NCCL_SOCKET_IFNAME="eth0")
-        with connecting("cuda", [1, 1], [0, 1]):
+        with connecting("cuda", 2, [0, 1]):
             assert "NCCL_COMM_ID" not in os.environ
             assert (os.environ["NCCL_CUMEM_ENABLE"], os.environ["NCCL_SOCKET_IFNAME"]) == ("0", "=lo")
 

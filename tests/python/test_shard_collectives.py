@@ -1,4 +1,4 @@
-"""Compares each collective of an iteration's process group with real gloo.
+"""Compares each collective of a loop's process group with real gloo.
 
 A case runs in every rank, and returns what that rank has afterwards. Its numbers are small and whole, so the order of a
 sum doesn't matter.

@@ -1,4 +1,4 @@
-"""Tests iterations with several shards in forks, without the program. test_shards.py has the program's paths."""
+"""Tests loops with several shards in forks, without the program. test_shards.py has the program's paths."""
 
 import copy
 import functools
@@ -22,8 +22,8 @@ from divco._core import torchrun
 from divco._core.errors import StepError
 from forked_shards import Shard, run_shards, run_with_gloo
 from observed_project import read_bundle
+from plain_training import find_trainer
 from shard_steps import ROWS, STEPS
-from stand_in import Trial
 from torch import distributed, nn
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
@@ -68,19 +68,19 @@ def no_generators_in_modules(monkeypatch):
     monkeypatch.setattr("divco._child.training.seeds._search_modules", list)
 
 
-def train(create, shards, audits=()):
+def train(kind, shards, audits=()):
     """Returns the weights and buffers of each shard."""
 
     def work(seat):
-        trial = Shard(seat, create).train(STEPS, audits).compare()
+        trial = Shard(seat, kind.main).train(STEPS, audits).compare()
         assert trial.warning is None
-        return trial.worker.step.module.state_dict()
+        return find_trainer(trial).state_dict()
 
     return run_shards(shards, work)
 
 
-def train_with_ddp(create, ranks):
-    return run_with_gloo(ranks, lambda: steps.train_with_ddp(create))
+def train_with_ddp(kind, ranks):
+    return run_with_gloo(ranks, lambda: steps.train_with_ddp(kind))
 
 
 def drop_statistics(state):
@@ -88,18 +88,18 @@ def drop_statistics(state):
 
 
 class TestTwoShards:
-    @pytest.mark.parametrize("create", VARIANTS)
-    def test_they_have_the_bits_of_ddp_through_audits(self, create):
-        first, second = train(create, 2, AUDITS)
-        expected_first, expected_second = train_with_ddp(create, 2)
+    @pytest.mark.parametrize("kind", VARIANTS)
+    def test_they_have_the_bits_of_ddp_through_audits(self, kind):
+        first, second = train(kind, 2, AUDITS)
+        expected_first, expected_second = train_with_ddp(kind, 2)
         assert_equal(first, expected_first)
         assert_equal(drop_statistics(second), drop_statistics(expected_second))  # DDP sends it those of rank 0
 
 
 class TestThreeShards:
-    @pytest.mark.parametrize("create", [steps.Reseeded, steps.SyncsLater, steps.Branched])
-    def test_they_only_add_in_another_order_than_ddp(self, create):
-        for found, expected in zip(train(create, 3), train_with_ddp(create, 3), strict=True):
+    @pytest.mark.parametrize("kind", [steps.Reseeded, steps.SyncsLater, steps.Branched])
+    def test_they_only_add_in_another_order_than_ddp(self, kind):
+        for found, expected in zip(train(kind, 3), train_with_ddp(kind, 3), strict=True):
             torch.testing.assert_close(drop_statistics(found), drop_statistics(expected))
 
 
@@ -131,7 +131,7 @@ class TestAudits:
                 loss.backward()
 
         def count_calls(seat):
-            trial = Shard(seat, Counting).train(1)
+            trial = Shard(seat, Counting.main).train(1)
             trial.prove()
             os.remove(f"calls-{seat.shard}")
             trial.train(2, audits=[1])
@@ -142,11 +142,11 @@ class TestAudits:
     @pytest.mark.parametrize("start_anew", [lambda _: 1 / 0, lambda _: distributed.all_reduce(torch.ones(1)) or 1 / 0])
     def test_a_shard_that_leaves_the_others_in_a_rehearsal_is_named_and_nothing_trains(self, start_anew):
         def work(seat):
-            trial = Shard(seat, type("Leaves", (Remembers,), {"start_anew": start_anew})).train(1)
-            before = copy.deepcopy(trial.worker.step.module.state_dict())
+            trial = Shard(seat, type("Leaves", (Remembers,), {"start_anew": start_anew}).main).train(1)
+            before = copy.deepcopy(find_trainer(trial).state_dict())
             result = trial.rehearse(functools.partial(trial.worker.checks.audit, may_train=True))
             assert result["records"] is None
-            assert_equal(trial.worker.step.module.state_dict(), before)
+            assert_equal(find_trainer(trial).state_dict(), before)
             return result["failure"]
 
         first, second = run_shards(2, work)
@@ -154,14 +154,14 @@ class TestAudits:
         assert_mentions(second, "self.memory")
 
 
-def list_collectives(create):
+def list_collectives(kind):
     """Returns the names of the collectives in the first real step, except for those of its backward passes."""
 
     def work(seat):
         names = []
         announce = seat.announce
         seat.announce = lambda call: names.append(call["name"]) or announce(call)
-        trial = Shard(seat, create)
+        trial = Shard(seat, kind.main)
         names.clear()
         trial.train(1)
         return [name for name in names if not name.startswith("backward")]
@@ -170,9 +170,9 @@ def list_collectives(create):
 
 
 class TestBuffers:
-    @pytest.mark.parametrize("create", CODEBOOKS)
-    def test_each_forward_pass_sees_those_that_ddp_would_give_it(self, create):
-        assert_equal(train(create, 2, AUDITS)[0], train_with_ddp(create, 2)[0])
+    @pytest.mark.parametrize("kind", CODEBOOKS)
+    def test_each_forward_pass_sees_those_that_ddp_would_give_it(self, kind):
+        assert_equal(train(kind, 2, AUDITS)[0], train_with_ddp(kind, 2)[0])
 
     def test_batch_norms_need_one_collective_and_a_step_without_buffers_none(self):
         class Twice(steps.CodebookTwice):
@@ -199,11 +199,11 @@ class TestBuffers:
         assert_equal(*train(Saving, 2))
 
 
-def find_drift(create):
+def find_drift(kind):
     """Returns the error that all shards get after their first step."""
 
     def work(seat):
-        trial = Shard(seat, create).train(1)
+        trial = Shard(seat, kind.main).train(1)
         with pytest.raises(StepError) as error:
             trial.compare()
         return str(error.value)
@@ -214,26 +214,29 @@ def find_drift(create):
 
 class TestDrift:
     @pytest.mark.parametrize(
-        ("create", "words"),
+        ("kind", "words"),
         [
             (steps.AssignsGradients, ["G.weight", "autograd.grad", '`per_shard = ("G",)`']),
             (steps.BypassesWrapper, ["G.module.weight", "bypasses", '`per_shard = ("G.module",)`']),
             (steps.ForgetsHead, ["head.0.weight", "Wrap its network", '`per_shard = ("head",)`']),
-            (steps.AveragesInFirst, ["average.weight", "No optimizer", '`per_shard = ("calls", "average")`']),
-            (steps.WritesToCache, ["center", '`replicated = ("center",)`']),
-            (steps.WritesToConstant, ["table", '`replicated = ("table",)`']),
+            (steps.AveragesInFirst, ["average.weight", "No optimizer", '`per_shard = ("head", "average")`']),
         ],
     )
-    def test_the_error_names_the_tensor_the_cause_and_a_line_that_works(self, create, words):
-        message = find_drift(create)
+    def test_the_error_names_the_tensor_the_cause_and_a_line_that_works(self, kind, words):
+        message = find_drift(kind)
         assert_mentions(message, *words)
 
         declared = {}
         exec(re.search("`(.*)`", message)[1], {}, declared)
-        train(type("Declared", (create,), declared), 2, audits=[1])
+        train(type("Declared", (kind,), {"separate": declared["per_shard"]}), 2, audits=[1])
+
+    @pytest.mark.parametrize(("kind", "name"), [(steps.WritesToCache, "center"), (steps.WritesToConstant, "table")])
+    def test_a_buffer_that_is_not_broadcast_is_named_and_may_be_declared(self, kind, name):
+        assert_mentions(find_drift(kind), f"self.{name}", "per_shard")
+        train(type("Declared", (kind,), {"separate": (f"self.{name}",)}), 2, audits=[1])
 
     def test_a_declared_average_leaves_the_network_that_it_holds_to_all_shards(self):
-        first, second = train(type("Declared", (steps.AverageHoldsNetwork,), {"per_shard": ("average",)}), 2)
+        first, second = train(type("Declared", (steps.AverageHoldsNetwork,), {"separate": ("average",)}), 2)
         assert first["G.weight"].equal(second["G.weight"])
         assert not first["average.weight"].equal(second["average.weight"])
 
@@ -247,15 +250,15 @@ class TestDrift:
 
     def test_a_nan_in_one_shard_is_left_to_its_own_explanation(self):
         def work(seat):
-            trial = Shard(seat, steps.Single)
-            trial.worker.step.module.G.bias.data.div_(seat.shard)
+            trial = Shard(seat, steps.Single.main)
+            find_trainer(trial).G.bias.data.div_(seat.shard)
             return trial.worker.state.inspect_state()["non_finite"]
 
         assert run_shards(2, work) == [["G.bias"], []]
 
 
 SCRIPT = """
-import os, divco, torch, shard_steps, test_accumulation
+import os, divco, torch, shard_steps
 from torch import distributed
 SEEN = dict(os.environ), int(os.environ.get("WORLD_SIZE", -1))
 if "RANK" in os.environ:
@@ -263,15 +266,9 @@ if "RANK" in os.environ:
     distributed.init_process_group("nccl")
     RANK = distributed.get_rank()
 
-class Iterates(shard_steps.Single):
+class Launched(shard_steps.Single):
     def compute_loss(self, rows):
         return super().compute_loss(rows.cuda(RANK))
-
-class Updates(test_accumulation.Returns):
-    pass
-
-def create_updates():
-    return Updates()
 """
 
 
@@ -298,7 +295,7 @@ class TestTorchrun:
 
     @pytest.mark.parametrize("shards", [1, 2])
     def test_the_import_sees_its_variables_and_may_create_the_group(self, shards, pack):
-        source = pack("Iterates")
+        source = pack("Launched.main")
 
         def work(seat):
             trial = Shard(seat, source).train(1)
@@ -317,28 +314,21 @@ class TestTorchrun:
         assert {name for name in names - torchrun.NAMES if "NCCL" not in name} == set()
         assert "ROLE_RANK" in names
 
-    @pytest.mark.parametrize("name", ["Updates", "create_updates"])
-    def test_updates_see_none_of_that(self, name, pack):
-        Trial(pack(name), shards=2)
-        assert sys.modules["launched"].SEEN[1] == -1
-        assert not distributed.is_initialized()
-        assert torchrun.NAMES.isdisjoint(os.environ)
-
     def test_a_script_that_has_read_its_rank_too_early_gets_a_warning(self):
         file = pathlib.Path("early.py").absolute()
-        lines = ["import os", "RANK = os.getenv('RANK', 0)", "def create():", "    return RANK or Single()"]
+        lines = ["import os", "RANK = os.getenv('RANK', 0)", "def create():", "    return RANK or Single.main()"]
         file.write_text("\n".join(lines))
         script = {"__name__": "__main__", "Single": steps.Single}
         exec(compile(file.read_text(), file, "exec"), script)
-        source = bundle.load(io.BytesIO(read_bundle(packing.pack(packing.Request(script["create"])))))
+        source = bundle.load(io.BytesIO(read_bundle(packing.pack(packing.Request(script["kind"])))))
         source._is_installed = True
         found, _ = run_shards(2, lambda seat: Shard(seat, source) and user_warnings.take())
-        assert_mentions(found, f"{file}:2", "__init__")
+        assert_mentions(found, f"{file}:2")
 
 
 class TestCheckpoints:
     @pytest.mark.parametrize(
-        ("create", "shards"),
+        ("kind", "shards"),
         [
             (steps.Gan, 2),
             (steps.ForTorchrun, 3),
@@ -350,20 +340,20 @@ class TestCheckpoints:
             (steps.CodebookWithoutGradients, 2),
         ],
     )
-    def test_each_shard_continues_exactly_in_a_new_process(self, create, shards):
+    def test_each_shard_continues_exactly_in_a_new_process(self, kind, shards):
         def train_whole(seat):
-            trial = Shard(seat, create).train(4)
+            trial = Shard(seat, kind.main).train(4)
             checkpoint = trial.save_all()
             return checkpoint, trial.train(STEPS).hash()
 
         checkpoints, expected = zip(*run_shards(shards, train_whole))
-        found = run_shards(shards, lambda seat: Shard(seat, create).load(4, checkpoints[0]).train(STEPS).hash())
+        found = run_shards(shards, lambda seat: Shard(seat, kind.main).load(4, checkpoints[0]).train(STEPS).hash())
         assert found == list(expected)
 
     def test_a_checkpoint_stores_once_what_the_shards_share(self):
-        (_, optimizer), _ = run_shards(2, lambda seat: Shard(seat, steps.OwnScale).train(2).save_all())
+        (_, optimizer), _ = run_shards(2, lambda seat: Shard(seat, steps.OwnScale.main).train(2).save_all())
         own = [name for name in optimizer if name.startswith("+shard1.weights.")]
-        assert sorted(own) == ["+shard1.weights.last", "+shard1.weights.scale"]
+        assert sorted(own) == ["+shard1.weights.self.last", "+shard1.weights.self.scale"]
 
 
 def draw():
@@ -371,20 +361,16 @@ def draw():
 
 
 class Draws(steps.Gan):
-    per_shard = ("pool", "drawn")
-
     def prepare(self):
         self.drawn = []
 
-    def run(self, batch):
+    def train_step(self, batch):
         self.drawn = [*self.drawn, draw()]
-        return super().run(batch)
+        return super().train_step(batch)
 
 
 class Chooses(steps.Single):
     """It has each kind of generator with one seed for all ranks, and then with a seed for each."""
-
-    per_shard = ("drawn",)
 
     def prepare(self):
         self.drawn = []
@@ -394,9 +380,9 @@ class Chooses(steps.Single):
             for create in (random.Random, numpy.random.default_rng, numpy.random.RandomState, seed_generator)
         ]
 
-    def run(self, batch):
+    def train_step(self, batch):
         self.drawn = [*self.drawn, list(map(draw_from, self.generators))]
-        return super().run(batch)
+        return super().train_step(batch)
 
 
 def seed_generator(seed):
@@ -410,20 +396,20 @@ def draw_from(generator):
 
 class TestSeeds:
     def test_each_shard_and_step_has_its_own_numbers_which_manual_seed_repeats(self):
-        drawn = run_shards(3, lambda seat: Shard(seat, Draws).train(2).worker.step.module.drawn)
+        drawn = run_shards(3, lambda seat: find_trainer(Shard(seat, Draws.main).train(2)).drawn)
         assert len(numpy.unique(drawn)) == numpy.size(drawn) == 18
 
         for shard, step in numpy.ndindex(3, 2):
             divco.manual_seed(0, step, shard)
             assert draw() == drawn[shard][step]
 
-    def test_generators_that_the_constructor_leaves_equal_stay_equal_also_in_a_new_process(self):
+    def test_generators_that_main_leaves_equal_stay_equal_also_in_a_new_process(self):
         def train_whole(seat):
-            trial = Shard(seat, Chooses).train(1)
-            return trial.save_all(), trial.train(2, audits=[1]).worker.step.module.drawn
+            trial = Shard(seat, Chooses.main).train(1)
+            return trial.save_all(), find_trainer(trial.train(2, audits=[1])).drawn
 
         def resume(seat):
-            return Shard(seat, Chooses).load(1, checkpoints[0]).train(2).worker.step.module.drawn
+            return find_trainer(Shard(seat, Chooses.main).load(1, checkpoints[0]).train(2)).drawn
 
         checkpoints, drawn = zip(*run_shards(2, train_whole))
         first, second = numpy.array(drawn)
@@ -446,7 +432,7 @@ class TestSyncBatchNorm:
             optimizer.step()
 
         def work(seat):
-            return Shard(seat, steps.Normalized).train(STEPS).worker.step.module.D.module.state_dict()
+            return find_trainer(Shard(seat, steps.Normalized.main).train(STEPS)).D.module.state_dict()
 
         for found in run_shards(shards, work):
             torch.testing.assert_close(found, layers.state_dict())

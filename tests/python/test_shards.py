@@ -1,4 +1,4 @@
-"""Tests iterations with several shards through the real program. Their variants are in test_shard_variants.py."""
+"""Tests loops with several shards through the real program. Their variants are in test_shard_variants.py."""
 
 import inspect
 import os
@@ -15,7 +15,7 @@ from safetensors.torch import load_file
 from shard_steps import ROWS, STEPS
 
 
-def train(server, step, shards=2, workers=2, route="grpc", **settings):
+def train(server, kind, shards=2, workers=2, route="grpc", **settings):
     name = f"shards-{uuid.uuid4().hex[:8]}"
     layout = {
         "batch_size": ROWS * shards,
@@ -23,7 +23,7 @@ def train(server, step, shards=2, workers=2, route="grpc", **settings):
         "resources": {"workers": workers, "route": route},
     }
     usual = {"steps": STEPS, "seed": 0, "checkpoint": {"every": 4}}
-    return divco.run(module=step, name=name, server=server, **usual | layout | settings)[0]
+    return divco.run(kind.main, name=name, server=server, **usual | layout | settings)[0]
 
 
 def read_state(trial, step=STEPS):
@@ -40,10 +40,10 @@ def find_line(text):
 
 @pytest.mark.slow
 class TestShards:
-    @pytest.mark.parametrize("step", [steps.Gan, steps.ForTorchrun, pytest.param(steps.Static, marks=pytest.mark.long)])
-    def test_two_shards_have_the_bits_of_ddp(self, step, server):
-        expected, _ = run_with_gloo(2, lambda: steps.train_with_ddp(step))
-        assert_equal(read_state(train(server, step))[0], expected)
+    @pytest.mark.parametrize("kind", [steps.Gan, steps.ForTorchrun, pytest.param(steps.Static, marks=pytest.mark.long)])
+    def test_two_shards_have_the_bits_of_ddp(self, kind, server):
+        expected, _ = run_with_gloo(2, lambda: steps.train_with_ddp(kind))
+        assert_equal(read_state(train(server, kind))[0], expected)
 
     def test_a_second_worker_and_a_kill_change_no_bit(self, server):
         arguments = {"file": os.path.abspath("kill")}
@@ -55,9 +55,9 @@ class TestShards:
         assert not os.path.exists("kill")
 
     @pytest.mark.long
-    @pytest.mark.parametrize("step", [steps.ForTorchrun, steps.Branched, steps.Recomputes])
-    def test_the_direct_route_changes_no_bit(self, step, server):
-        assert_equal(read_state(train(server, step, route="direct")), read_state(train(server, step, workers=1)))
+    @pytest.mark.parametrize("kind", [steps.ForTorchrun, steps.Branched, steps.Recomputes])
+    def test_the_direct_route_changes_no_bit(self, kind, server):
+        assert_equal(read_state(train(server, kind, route="direct")), read_state(train(server, kind, workers=1)))
 
     @pytest.mark.long
     def test_a_checkpoint_that_lacks_named_state_makes_the_trial_inexact(self, server):
@@ -69,16 +69,10 @@ class TestShards:
         train(server, steps.Large, steps=1)
 
     @pytest.mark.long
-    @pytest.mark.parametrize("step", [steps.Accumulates, steps.ForTorchrun])
-    def test_a_fork_continues_each_shard(self, step, server):
-        whole = train(server, step)
-        assert_equal(read_state(train(server, step, start_from=f"{whole.id}@4"))[0], read_state(whole)[0])
-
-    @pytest.mark.long
     def test_any_step_can_be_loaded_and_any_shard_replayed(self, server):
         expected, _ = read_state(train(server, steps.ForTorchrun, steps=5), step=5)
         trial = divco.Sweep(pathlib.Path("results", train(server, steps.ForTorchrun).id).parent)[0]
-        assert_equal(dict(trial.load(at_step=5).state_dict()), expected)
+        assert_equal(dict(trial.load(at_step=5).self.state_dict()), expected)
         assert [trial.replay(5, shard=shard).difference for shard in (0, 1)] == [None, None]
         assert not torch.distributed.is_initialized()
 
@@ -88,9 +82,9 @@ class TestShards:
         [
             ("barrier", f"shard 0 calls backward.*shard_steps.py.*shard 1 .*{find_line('distributed.barrier()')}"),
             ("send", f"shard 1.*{find_line('distributed.send(loss, 0)')} uses send"),
-            ("drift", 'different values of D.bias.*per_shard = ."pool", "'),
+            ("drift", "different values of D.bias.*per_shard"),
             ("zero", "shard 1.*uses ZeroRedundancyOptimizer"),
-            ("counter", "shard 1.*self.calls.*__init__"),
+            ("counter", "shard 1.*self.calls"),
         ],
         ids=lambda text: text[:8],
     )

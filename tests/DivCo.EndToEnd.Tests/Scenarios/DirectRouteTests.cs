@@ -3,13 +3,13 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Real servers train the step of tests/python/route_steps.py on the direct route. Each trial must end with the hashes of one worker.</summary>
+/// <summary>Real servers train the loop of tests/python/route_steps.py on the direct route. Each trial must end with the hashes of one worker.</summary>
 public sealed class DirectRouteTests : IAsyncDisposable
 {
     private const string Direct = "workers: 2, route: direct";
 
-    /// <summary>The hashes of a single worker. The tests of a class run one at a time.</summary>
-    private static Hashes? _alone;
+    /// <summary>The hashes of a single worker, by the number of shards. The tests of a class run one at a time.</summary>
+    private static readonly Dictionary<int, Hashes> _alone = [];
 
     private readonly Scenario _scenario = new();
 
@@ -35,8 +35,11 @@ public sealed class DirectRouteTests : IAsyncDisposable
     [Trait("speed", "long")]
     public async Task A_proof_that_always_fails_leads_to_gRPC()
     {
-        await Serve("only", devices: 2, node: null, "--stall-minutes", "0.75");
-        Assert.Mentions((await Train(Direct, "proof: bits")).Warning, "over gRPC", "proof", "other bits");
+        await Serve("only", devices: 3, node: null, "--stall-minutes", "0.75");
+
+        // The order of a sum only matters with three parts.
+        var reordered = await Train("workers: 3, route: direct", "proof: bits", shards: 3);
+        Assert.Mentions(reordered.Warning, "over gRPC", "proof", "other bits");
         Assert.Mentions((await Train(Direct, "proof: kill")).Warning, "over gRPC", "killed");
         Assert.Mentions((await Train(Direct, "proof: stall")).Warning, "over gRPC", "proof", "15 s");
         Assert.Mentions((await Train(Direct, "proof: freeze")).Warning, "over gRPC", "answer", "15 s");
@@ -45,12 +48,14 @@ public sealed class DirectRouteTests : IAsyncDisposable
 
     [Fact]
     [Trait("speed", "long")]
-    public async Task A_child_that_is_killed_or_frozen_in_an_exchange_leads_to_gRPC()
+    public async Task A_child_that_is_killed_in_an_exchange_keeps_the_route_and_a_frozen_one_leads_to_gRPC()
     {
         await Serve("only", devices: 2, node: null, "--stall-minutes", "0.75");
-        Assert.Mentions((await Train(Direct, "exchange: kill")).Warning, "over gRPC", "killed");
-        Assert.Mentions((await Train(Direct, "exchange: freeze")).Warning, "over gRPC", "answer", "15 s");
-        Assert.Equal(4, Proofs);
+        Assert.DoesNotContain("gRPC", (await Train(Direct, "exchange: kill")).Warning, StringComparison.Ordinal);
+        Assert.Equal(2 + 2, Proofs);
+
+        Assert.Mentions((await Train(Direct, "exchange: freeze")).Warning, "over gRPC");
+        Assert.Equal(2 + 2 + 2, Proofs);
     }
 
     [Theory]
@@ -59,12 +64,13 @@ public sealed class DirectRouteTests : IAsyncDisposable
     [InlineData("freeze_server")]
     public async Task After_a_server_is_lost_in_an_exchange_the_others_prove_a_new_group(string fault)
     {
-        await Serve("north", devices: 2);
+        await Serve("north", devices: 1);
         await Serve("south", devices: 1);
-        var trial = await Train("workers: [2, 3], route: direct", $"exchange: {fault}");
+        await Serve("west", devices: 1);
+        var trial = await Train(Direct, $"exchange: {fault}");
         Assert.DoesNotContain("gRPC", trial.Warning, StringComparison.Ordinal);
         Assert.True(File.Exists(Path.Combine(_scenario.Folder, $"struck-{fault}")));
-        Assert.InRange(Proofs, 3 + 2, int.MaxValue);
+        Assert.InRange(Proofs, 2 + 2, int.MaxValue);
     }
 
     [Fact]
@@ -93,18 +99,22 @@ public sealed class DirectRouteTests : IAsyncDisposable
     }
 
     /// <summary>Trains a trial, and compares its hashes with those of a single worker.</summary>
-    private async Task<Trial> Train(string resources, string arguments = "")
+    private async Task<Trial> Train(string resources, string arguments = "", int shards = 2)
     {
-        var expected = _alone ??= Hashes.From(await Run("workers: 1", arguments: ""));
-        var sweep = await Run(resources, arguments);
+        if (!_alone.TryGetValue(shards, out var expected))
+        {
+            expected = Hashes.From(await Run("workers: 1", arguments: "", shards));
+            _alone[shards] = expected;
+        }
+
+        var sweep = await Run(resources, arguments, shards);
         var trial = sweep.Status.Trials.Single();
         TestContext.Current.TestOutputHelper!.WriteLine($"{arguments}: {trial.Warning}");
         Assert.Equal(expected, Hashes.From(sweep));
         return trial;
     }
 
-    /// <summary>With seven shards, the ranks have different numbers of sums.</summary>
-    private async Task<Sweep> Run(string resources, string arguments)
+    private async Task<Sweep> Run(string resources, string arguments, int shards)
     {
         var sweep = await _scenario.Submit(
             $$"""
@@ -112,14 +122,13 @@ public sealed class DirectRouteTests : IAsyncDisposable
             kind: Sweep
             metadata: {name: own}
             spec:
-              goal: loss_g
               resources: { {{resources}} }
               trial:
-                module: {{Installation.Repository}}/tests/python/route_steps.py:Struck
+                module: {{Installation.Repository}}/tests/python/route_steps.py:Struck.main
                 arguments: { {{arguments}} }
                 dataset: {name: modes}
-                batch_size: 14
-                shards: {data: 7}
+                batch_size: {{2 * shards}}
+                shards: {data: {{shards}} }
                 steps: 6
             """
         );

@@ -24,7 +24,7 @@ public sealed class GpuScriptTests
     [InlineData("fsdp", "2: [0-9a-f]{16}")]
     [InlineData("memory", "(?s)host memory . [0-9.]+ bytes.*GPU memory . [0-9.]+ bytes")]
     [InlineData("ddp", "times DDP; [0-9.]+ times deterministic DDP; [0-9a-f]{16}(?s:.*)exact: false . [0-9.]+ ms")]
-    public async Task A_part_for_a_step_in_Python_passes_and_fills_the_table(string part, string result)
+    public async Task A_part_for_a_loop_in_Python_passes_and_fills_the_table(string part, string result)
     {
         Assert.SkipWhen(NullGpus.Python is null, "needs PyTorch for CUDA; see tests/null-gpu/README.md");
         await using var scenario = CreateScenario();

@@ -56,7 +56,7 @@ public sealed class ShardMoveTests : IAsyncDisposable
             spec:
               resources: { {{resources}} }
               trial:
-                module: {{Installation.Repository}}/tests/python/shard_steps.py:Braked
+                module: {{Installation.Repository}}/tests/python/shard_steps.py:Braked.main
                 arguments: {folder: {{_scenario.Folder}} }
                 dataset: {name: python}
                 batch_size: 16
