@@ -51,7 +51,7 @@ def draw(random):
 
 
 def find_failure(program, history):
-    """Returns None if each shard ends with the weights and buffers of the plain script, and without a warning."""
+    """Returns None if each shard ends with the weights of the plain script, and without a warning."""
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "program.py")
         file.write_text(program.write())
@@ -83,7 +83,7 @@ def _train_reference(file, shards):
 
     def train(rank):
         main = functools.partial(programs.import_main(file), has_ddp=shards > 1)
-        return _hash_weights(plain_loop.train(main, STEPS, shards, rank))
+        return _hash_weights(plain_loop.train(main, STEPS, shards, rank), rank)
 
     if shards == 1:
         return forked_shards.run_shards(1, lambda _: train(0))
@@ -131,8 +131,9 @@ def _train_stage(file, start, checkpoint, events, audits, seat):
             trial.measure(checkpoint)
 
     trial.train(STEPS, audits)
-    return Stage(trial.warning, weights=_hash_weights(trial.worker.step.module))
+    return Stage(trial.warning, weights=_hash_weights(trial.worker.step.module, seat.shard))
 
 
-def _hash_weights(loop):
-    return tensors.checksum_each(loop.model.state_dict())
+def _hash_weights(loop, shard):
+    """Includes the buffers of shard 0. Other shards get them at the end of a step, and DDP's ranks in the next one."""
+    return tensors.checksum_each(loop.model.state_dict() if shard == 0 else dict(loop.model.named_parameters()))

@@ -301,7 +301,7 @@ def create_parts(case):
 
 
 def main(case):
-    """Gives a case a few held-out examples, and metrics that a plain call can repeat, because they have their own seed."""
+    """Gives a case a few held-out examples, and metrics that have their own seed, so that a plain call repeats them."""
     parts = create_parts(case)
     sample = parts.sample
     own_validate = parts.validate if case in STATEFUL else None  # an example's metric needs many images

@@ -173,11 +173,11 @@ AVERAGES = {
             old.data = 0.7 * old.data + 0.3 * new.data""",
     ),
     "averaged_model": Part(
-        "ema = swa_utils.AveragedModel(build()).eval()",
+        "ema = swa_utils.AveragedModel(build()[:2]).eval()",
         "shift += 0.1 * ema(x).detach()",
         """
         if step >= 2:
-            ema.update_parameters(model)""",
+            ema.update_parameters(model[:2])""",
     ),
     "lazy": Part(
         "shadow = {}",
@@ -332,6 +332,7 @@ EXTRAS = {
     ),
 }
 
+# A checkpoint creates no object of the user's classes, so none of these replaces one, not even a named tuple.
 VALUES = {
     "int": Value("0", "VALUE += 1"),
     "float": Value("float('inf')", "VALUE = min(VALUE, 9.0) * 0.9", "min(VALUE, 10)"),
@@ -365,7 +366,7 @@ VALUES = {
             del VALUE[next(iter(VALUE))]""",
         "sum(VALUE.values()) / 10",
     ),
-    "named_tuple": Value("Pair(0, 1)", "VALUE = Pair(VALUE.b, VALUE.a + VALUE.b)", "VALUE.a / 10"),
+    "pair": Value("(0, 1)", "VALUE = (VALUE[1], sum(VALUE))", "VALUE[0] / 10"),
     "enum": Value("Phase.A", "VALUE = Phase((VALUE.value + 1) % 3)", "VALUE.value"),
     "numpy_scalar": Value("numpy.float32(1)", "VALUE *= numpy.float32(1.1)", "VALUE / 3"),
     "array": Value("numpy.zeros(3)", "VALUE += step", "VALUE.sum() / 10"),

@@ -23,7 +23,6 @@ from torch.nn.utils import parametrizations, prune
 from torch.optim import swa_utils
 from torch.optim.lr_scheduler import *
 
-Pair = collections.namedtuple("Pair", "a b")
 Phase = enum.Enum("Phase", "A B C", start=0)
 
 @dataclasses.dataclass

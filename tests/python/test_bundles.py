@@ -179,9 +179,8 @@ import json, os, sys, divco, torch, settings
 from divco._bundle.packing import Request, pack
 
 def main():
-    def fit(batch):
-        return settings.activate(settings.SCALE * settings.OPTIONS.rates["G"] * settings.Sizes.width)
-    return divco.Loop(fit)
+    factor = settings.activate(settings.SCALE * settings.OPTIONS.rates["G"] * settings.Sizes.width)
+    return divco.Loop(lambda batch: factor * batch)
 
 def halve(x):
     return x / 2

@@ -76,7 +76,7 @@ def assert_laws(create_trial, measure, last):
     return whole
 
 
-@pytest.mark.usefixtures("unchecked_rows")
+@pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
 class TestStandIn:
     @pytest.mark.parametrize("case", [mark(case) for case in CASES])
     def test_every_loop_can_be_measured_and_continued(self, case):

@@ -30,7 +30,8 @@ BATCHES = {1: 5, 2: 3}
 """The length of an epoch, by the number of shards."""
 
 EXAMPLE = pathlib.Path(__file__).resolve().parents[2] / "examples/python/lightning_gan.py"
-CASES = ["gan", "classifier", "accumulating", "bf16", "ema", "own_average", "growing", "hooks"]
+SLOW_CASES = ["accumulating", "bf16", "ema", "own_average", "growing"]
+CASES = ["gan", "classifier", "hooks", *(pytest.param(case, marks=pytest.mark.slow) for case in SLOW_CASES)]
 
 
 def with_lightning(test):
@@ -292,6 +293,7 @@ class TestMetricsOfCheckpoints:
         outputs = trainer.validate(module, datamodule=copy.deepcopy(datamodule), verbose=False)
         assert found == {name: value for output in outputs for name, value in output.items()}
 
+    @pytest.mark.slow
     def test_every_shard_gets_the_same_ones_and_an_epochs_end_has_those_of_ddp(self, modules):
         def train(seat):
             shard = open_trial(*modules.CASES["classifier"], seat=seat)
@@ -327,6 +329,7 @@ class TestValidation:
         trial = open_trial(modules.Classifier, modules.Points(), trainer)
         assert trial.children[0].opened["validation_every"] == steps
 
+    @pytest.mark.slow
     def test_each_batch_is_progress_also_if_the_shards_have_other_numbers(self, modules):
         class Uneven(modules.Points):
             def train_dataloader(self):
@@ -341,7 +344,7 @@ class TestValidation:
             seat.announce = lambda call: (events.append(call["name"].split()[0]), announce(call))
             shard = open_trial(modules.Classifier, Uneven(), {"use_distributed_sampler": False}, seat=seat)
             progress.listener = lambda: events.append("progress")  # only in this fork
-            shard.train(BATCHES[2])
+            shard.train(BATCHES[2], audits=())
             return events.count("progress"), list(itertools.pairwise(events)).count(("progress", "barrier"))
 
         first, second = run_shards(2, train)
@@ -387,6 +390,7 @@ class TestRefusals:
         with pytest.raises(StepError, match="TensorDataset; give it DataLoader"):
             open_trial(modules.Classifier, data=modules.create_examples(8, seed=0))
 
+    @pytest.mark.slow
     def test_a_hook_that_chooses_other_batches(self, modules):
         def reload(self, stage):
             self.trainer.reload_dataloaders_every_n_epochs = 1

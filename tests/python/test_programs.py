@@ -30,9 +30,7 @@ def warm_up():
 
 
 @pytest.fixture(autouse=True)
-def fast_forks(preserved_process, unchecked_rows, monkeypatch):
-    """The search of all libraries for their generators would take a third of the time."""
-    monkeypatch.setattr("divco._child.training.seeds._search_modules", list)
+def warmed_up(preserved_process, unchecked_rows, no_generators_of_libraries):
     warm_up()
 
 
