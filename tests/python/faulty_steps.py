@@ -1,4 +1,4 @@
-"""Steps with planted faults. A comment marks the line that an explanation must name."""
+"""Loops with planted faults. A comment marks the line that an explanation must name."""
 
 import copy
 import inspect
@@ -9,6 +9,7 @@ import torch
 from torch import nn, optim
 from torch.nn import functional as F
 from torch.utils.checkpoint import checkpoint
+from trainers import Trainer
 
 BAD_ROW = 13
 LAST_STEP = 12
@@ -30,13 +31,17 @@ class Clips(torch.utils.data.Dataset):
         return {"x": x, "path": f"clip{row}.wav"}
 
 
-class Base(nn.Module):
+class Base(Trainer):
     bad_value = 0.0
 
     def __init__(self):
         super().__init__()
         self.G = nn.Sequential(nn.Linear(8, 8), nn.Linear(8, 8))
         self.register_buffer("level", torch.zeros(()))
+        self.optimizer = self.create_optimizer()
+
+    def create_optimizer(self):
+        return optim.Adam(self.G.parameters(), 2e-4)
 
     def load_data(self):
         return Clips(self.bad_value)
@@ -44,9 +49,13 @@ class Base(nn.Module):
     def term(self, x, batch):
         return self.G(x).square()
 
-    @divco.update("G")
-    def g(self, batch):
-        return {"plain": self.G(torch.ones_like(batch["x"])).square(), "odd": self.term(batch["x"], batch)}
+    def train_step(self, batch):
+        plain = self.G(torch.ones_like(batch["x"])).square().mean()
+        odd = self.term(batch["x"], batch).mean()
+        (plain + odd).backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        return {"plain": plain, "odd": odd}
 
 
 class BlankImage(Base):
@@ -55,17 +64,19 @@ class BlankImage(Base):
         return self.G(standard).square()
 
 
-class BlankFile(nn.Module):
-    """Trains on a folder."""
+def train_on_folder():
+    G = nn.Conv2d(3, 3, 1)
+    optimizer = optim.Adam(G.parameters())
 
-    def __init__(self):
-        super().__init__()
-        self.G = nn.Conv2d(3, 3, 1)
-
-    @divco.update("G")
-    def g(self, batch):
+    def train_step(batch):
         centred = batch["image"] - batch["image"].mean((1, 2, 3), keepdim=True)
-        return self.G(centred / centred.std((1, 2, 3), keepdim=True)).square()  # fault
+        loss = G(centred / centred.std((1, 2, 3), keepdim=True)).square().mean()  # fault
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
+
+    return divco.Loop(train_step)
 
 
 class SilentClip(Base):
@@ -84,13 +95,12 @@ class HalfOverflow(Base):
     bad_value = 300.0
 
     def term(self, x, batch):
-        power = F.linear(x, x)  # fault
-        return self.G(power.diagonal()[:, None].expand(-1, 8) / 1000).float().square()
+        with torch.autocast("cpu", torch.float16):
+            power = F.linear(x, x)  # fault
+        return self.G(power.float().diagonal()[:, None].expand(-1, 8) / 1000).square()
 
 
 class BufferOnly(Base):
-    summed = ("level",)
-
     def term(self, x, batch):
         self.level = self.level.lerp(x.sum(1).log().mean(), 0.1)  # fault
         return self.G(x).square()
@@ -169,31 +179,27 @@ class OwnFunction(Base):
         return self.Scale.apply(self.G(x), x).square()
 
 
-class OwnBackward(Base):
-    @divco.update("G")
-    def g(self, batch):
-        lengths = (self.G(batch["x"]) * batch["x"]).square().sum(1).sqrt()  # fault
-        lengths.mean().backward()
-
-
 class HighRate(Base):
     bad_value = None
 
-    def create_optimizers(self):
+    def create_optimizer(self):
         return optim.SGD(self.G.parameters(), lr=1e25)
 
     def term(self, x, batch):
         return self.G(x).square()  # fault
 
-    @divco.update("G")
-    def g(self, batch):
-        return self.term(batch["x"], batch)
+    def train_step(self, batch):
+        loss = self.term(batch["x"], batch).mean()
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        return loss
 
 
-class HighOwnRate(Base):
+class OverflowingRate(Base):
     bad_value = None
 
-    def create_optimizers(self):
+    def create_optimizer(self):
         return optim.SGD(self.G.parameters(), lr=1e38)
 
     def term(self, x, batch):
@@ -207,9 +213,11 @@ class SpoiledTeacher(Base):
         super().__init__()
         self.teacher = copy.deepcopy(self.G[0]).requires_grad_(False)
 
-    @divco.after("g")
-    def follow(self, step):
-        self.teacher.weight += (self.G[0].weight - self.teacher.weight) / (6 - step)  # fault
+    def train_step(self, batch):
+        losses = super().train_step(batch)
+        with torch.no_grad():
+            self.teacher.weight += (self.G[0].weight - self.teacher.weight) / (6 - batch["step"])  # fault
+        return losses
 
 
 class DroppedWords(Base):
@@ -239,4 +247,4 @@ def find_line(case):
 
 def create(fault):
     """Returns a case by its name, for a sweep over all of them."""
-    return globals()[fault]()
+    return globals()[fault].main()

@@ -1,11 +1,10 @@
-"""Steps whose weights would depend on the number of workers. `named` has the words that must be in the refusal."""
+"""Loops with state outside their networks. Those with `named` are refused with those words; the others are saved."""
 
 import collections
 import functools
 import itertools
 import random
 
-import divco
 import numpy as np
 import torch
 from ordinary_steps import Base, Rows
@@ -14,8 +13,6 @@ from torch import nn
 
 class AverageInAttribute(Base):
     """A running mean in a plain tensor, as in LeCam's regulariser or a policy gradient's baseline."""
-
-    named = "self.anchor"
 
     def setup(self):
         self.anchor = torch.zeros(())
@@ -29,8 +26,6 @@ class AverageInAttribute(Base):
 class CounterInAttribute(Base):
     """A warm-up of a term over 10,000 steps, counted in a plain tensor."""
 
-    named = "self.count"
-
     def setup(self):
         self.count = torch.zeros(())
 
@@ -42,8 +37,6 @@ class CounterInAttribute(Base):
 
 class ScaleFromFirstBatch(Base):
     """Like scale_by_std in latent diffusion."""
-
-    named = "self.is_ready"
 
     def setup(self):
         self.is_ready = False
@@ -59,8 +52,6 @@ class ScaleFromFirstBatch(Base):
 class AnchorAtFirstCall(Base):
     """A penalty on the distance from the pretrained weights."""
 
-    named = "self.start"
-
     start = None
 
     def loss(self, x, y, batch):
@@ -73,11 +64,9 @@ class AnchorAtFirstCall(Base):
 class SchedulerAsAnnealer(Base):
     """A library's object counts the steps."""
 
-    named = "self."
-
     def setup(self):
-        self.dial = torch.optim.SGD([torch.zeros(1)], lr=1.0)
-        self.scheduler = torch.optim.lr_scheduler.StepLR(self.dial, 5, 0.1)
+        self.dial = torch.optim.SGD([torch.zeros(1, requires_grad=True)], lr=1.0)
+        self.scheduler = torch.optim.lr_scheduler.StepLR(self.dial, 3, 0.1)
 
     def loss(self, x, y, batch):
         self.scheduler.step()
@@ -85,8 +74,6 @@ class SchedulerAsAnnealer(Base):
 
 
 class AnnealedFloat(Base):
-    named = "self.temperature"
-
     def setup(self):
         self.temperature = 1.0
 
@@ -97,8 +84,6 @@ class AnnealedFloat(Base):
 
 class BranchOnMeanOfLog(Base):
     """Like skipping a discriminator while its recent accuracy is high."""
-
-    named = "self.recent"
 
     def setup(self):
         self.recent = []
@@ -135,8 +120,6 @@ class Entropy(Base):
 
 
 class FirstBatchScale(Base):
-    named = "self.scale"
-
     scale = None
 
     def loss(self, x, y, batch):
@@ -162,8 +145,6 @@ class RandomCache(Base):
 class DrawsAfterCache(Base):
     """A cache of a constant, which uses up random numbers when it's filled."""
 
-    named = "self.fixed"
-
     fixed = None
 
     def loss(self, x, y, batch):
@@ -172,17 +153,15 @@ class DrawsAfterCache(Base):
 
 
 class LateCounter(Base):
-    named = "self.calls"
-
     calls = 0
 
     def loss(self, x, y, batch):
         self.calls += 1
-        return super().loss(x, y, batch) * (2 if self.calls > 14 else 1)
+        return super().loss(x, y, batch) * (2 if self.calls > 6 else 1)
 
 
 class LateObject(Base):
-    """Counts in an object that __init__ hasn't created."""
+    """Counts in an object that the setup hasn't created."""
 
     named = "self.calls"
 
@@ -195,8 +174,6 @@ class LateObject(Base):
 
 
 class LooseMean(Base):
-    named = "self.mean"
-
     def setup(self):
         self.mean = torch.zeros(8)
 
@@ -205,31 +182,12 @@ class LooseMean(Base):
 
 
 class Pool(Base):
-    named = "self.pool"
-
     def setup(self):
         self.pool = []
 
     def loss(self, x, y, batch):
         self.pool.append(x)
         return super().loss(random.choice(self.pool) if len(self.pool) > 6 else x, y, batch)
-
-
-class ClearedAfterEachUpdate(Base):
-    """Between two steps, the state is that of a new child. But it passes from one shard of a worker to the next."""
-
-    named = "self.seen"
-
-    def setup(self):
-        self.seen = []
-
-    def loss(self, x, y, batch):
-        self.seen.append(x)
-        return super().loss(x, y, batch) * len(self.seen)
-
-    @divco.after("g")
-    def clear(self, step):
-        self.seen.clear()
 
 
 class LazyModule(Base):
@@ -240,8 +198,6 @@ class LazyModule(Base):
 
 
 class NormalisesWeights(Base):
-    named = "G.0.weight"
-
     def loss(self, x, y, batch):
         with torch.no_grad():
             self.G[0].weight.copy_(nn.functional.normalize(self.G[0].weight))
@@ -249,8 +205,6 @@ class NormalisesWeights(Base):
 
 
 class InitialisesFromData(Base):
-    named = "G.0.weight"
-
     def setup(self):
         self.register_buffer("ready", torch.tensor(0, dtype=torch.uint8))
 
@@ -276,15 +230,15 @@ class CachingDataset(Base):
 
     def load_data(self):
         class Cached(Rows):
-            __getitem__ = functools.cache(Rows.__getitem__)
+            @functools.cache  # noqa: B019
+            def __getitem__(self, row):
+                return super().__getitem__(row) | {"x": torch.randn(8)}
 
         return Cached()
 
 
 class RareBranch(Base):
     """The state only matters in step 5, which has no audit."""
-
-    named = "self.last"
 
     last = 1.0
 
@@ -294,11 +248,6 @@ class RareBranch(Base):
         return super().loss(x * factor, y, batch)
 
 
-RARE_CASES = [BranchOnMeanOfLog, RareBranch]
-"""Their state matters only in some steps, and the usual audits miss those."""
-
-CASES = [case for case in Base.__subclasses__() if hasattr(case, "named") and case not in RARE_CASES]
-
-NOT_DATA = [LazyGenerator, LateObject]
-DATA_CASES = [case for case in CASES if case.named.startswith("self.") and case not in NOT_DATA]
-"""Checkpoints hold their state, unless several shards of an update change it."""
+CASES = [case for case in Base.__subclasses__() if case.__module__ == __name__]
+REFUSED_CASES = [case for case in CASES if hasattr(case, "named")]
+SAVED_CASES = [case for case in CASES if case not in REFUSED_CASES]

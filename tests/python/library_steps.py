@@ -1,9 +1,9 @@
-"""Steps with tiny models of the real libraries, written as their own guides do."""
+"""Loops with tiny models of the real libraries, written as their own guides do."""
 
-import divco
 import torch
 from torch import nn
 from torch.nn import functional as F
+from trainers import Trainer
 
 WORDS = 50
 
@@ -36,27 +36,27 @@ class Photos(torch.utils.data.Dataset):
         return {"image": self.transform(self.to_image(pixels)), "label": row % 2}
 
 
-class Classifier(nn.Module):
+class Classifier(Trainer):
     def __init__(self):
         super().__init__()
         self.network = nn.Sequential(nn.Conv2d(3, 4, 3, bias=False), nn.BatchNorm2d(4), nn.Flatten(), nn.Linear(144, 2))
+        self.optimizer = torch.optim.SGD(self.parameters(), 0.05, momentum=0.9, nesterov=True)
+        self.scheduler = torch.optim.lr_scheduler.MultiStepLR(self.optimizer, [3])
 
     def load_data(self):
         return Photos()
 
-    def create_optimizers(self):
-        sgd = torch.optim.SGD(self.parameters(), 0.05, momentum=0.9, nesterov=True)
-        return sgd, torch.optim.lr_scheduler.MultiStepLR(sgd, [3])
-
-    @divco.update("network")
-    def fit(self, batch):
+    def train_step(self, batch):
         logits = self.network(batch["image"])
-        return {"CE": F.cross_entropy(logits, batch["label"]), "accuracy": logits.argmax(1) == batch["label"]}
+        loss = F.cross_entropy(logits, batch["label"])
+        loss.backward()
+        self.optimizer.step()
+        self.scheduler.step()
+        self.optimizer.zero_grad()
+        return {"CE": loss, "accuracy": logits.argmax(1) == batch["label"]}
 
 
-class Diffusion(nn.Module):
-    optimizers = {"unet": {"type": "adamw", "lr": 1e-3, "beta1": 0.9, "epsilon": 1e-5, "ema_decay": 0.99}}
-
+class Diffusion(Trainer):
     def __init__(self):
         import diffusers
 
@@ -71,18 +71,26 @@ class Diffusion(nn.Module):
             dropout=0.1,
         )
         self.scheduler = diffusers.DDPMScheduler(100)
+        self.optimizer = torch.optim.AdamW(self.parameters(), 1e-3)
+        self.ema = diffusers.EMAModel(self.unet.parameters(), decay=0.99)
 
     def load_data(self):
         return Photos()
 
-    @divco.update("unet", max_grad_norm=1.0)
-    def fit(self, batch):
+    def train_step(self, batch):
         images = batch["image"]
         noise = torch.randn_like(images)
         times = torch.randint(100, [len(images)], device=images.device)
-        return F.mse_loss(self.unet(self.scheduler.add_noise(images, noise, times), times).sample, noise)
+        loss = F.mse_loss(self.unet(self.scheduler.add_noise(images, noise, times), times).sample, noise)
+        loss.backward()
+        nn.utils.clip_grad_norm_(self.parameters(), 1.0)
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        self.ema.step(self.unet.parameters())
+        return loss
 
     def sample(self, batch):
+        self.ema.copy_to(self.unet.parameters())  # divco undoes that afterwards
         images = torch.randn_like(batch["image"])
         self.scheduler.set_timesteps(2)
         for time in self.scheduler.timesteps:
@@ -98,7 +106,7 @@ class Sentences(torch.utils.data.Dataset):
         return {"tokens": (torch.arange(8) * (row + 1) + torch.randint(WORDS, ())) % WORDS}
 
 
-class Lora(nn.Module):
+class Lora(Trainer):
     """An adapter in float32 on a frozen Llama in bf16, with checkpointing."""
 
     def __init__(self):
@@ -111,16 +119,17 @@ class Lora(nn.Module):
         base.bfloat16().gradient_checkpointing_enable({"use_reentrant": False})
         adapter = peft.LoraConfig(r=2, lora_dropout=0.1, target_modules=["q_proj", "v_proj"])
         self.model = peft.get_peft_model(base, adapter)
+        self.optimizer = torch.optim.AdamW([weight for weight in self.parameters() if weight.requires_grad], 1e-2)
+        self.scheduler = transformers.get_cosine_schedule_with_warmup(self.optimizer, 1, 10)
 
     def load_data(self):
         return Sentences()
 
-    def create_optimizers(self):
-        import transformers
-
-        adamw = torch.optim.AdamW([weight for weight in self.parameters() if weight.requires_grad], 1e-2)
-        return transformers.get_cosine_schedule_with_warmup(adamw, 1, 10)
-
-    @divco.update("model", max_grad_norm=1.0)
-    def fit(self, batch):
-        return self.model(input_ids=batch["tokens"], labels=batch["tokens"]).loss
+    def train_step(self, batch):
+        loss = self.model(input_ids=batch["tokens"], labels=batch["tokens"]).loss
+        loss.backward()
+        nn.utils.clip_grad_norm_(self.parameters(), 1.0)
+        self.optimizer.step()
+        self.scheduler.step()
+        self.optimizer.zero_grad()
+        return loss

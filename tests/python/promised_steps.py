@@ -1,8 +1,8 @@
 """The loop of test_promise.py. Files in the working folder make it fail, and change what it computes."""
 
+import collections
 import ctypes
 import os
-import random
 import threading
 
 import divco
@@ -60,7 +60,8 @@ class Fit(Trainer):
         return {"Error/L2": loss}
 
     def misbehave(self):
-        print("variables:", *sorted(name for name in os.environ if name.endswith(("TOKEN", "RANK"))))
+        print("variables:", *sorted(name for name in os.environ if name.endswith("TOKEN")))
+        print(f"RANK={os.environ['RANK']}")
         if os.path.exists("raise"):
             raise OSError("the disk is gone")
         if is_first("crash"):
@@ -69,7 +70,12 @@ class Fit(Trainer):
             threading.Event().wait()
 
 
-class Unseeded(Fit):
-    def __init__(self):
-        super().__init__()
-        self.G[0].bias.data.fill_(random.Random().random())
+class Counting(Fit):
+    """Counts in an object that no checkpoint can create."""
+
+    calls = None
+
+    def train_step(self, batch, step):
+        self.calls = self.calls or collections.UserList()
+        self.calls.append(step)
+        return super().train_step(batch | {"wave": batch["wave"] * len(self.calls)}, step)

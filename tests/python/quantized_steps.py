@@ -4,7 +4,6 @@ import functools
 import os
 import signal
 
-import divco
 import torch
 from iteration_steps import Data
 from promised_steps import is_first
@@ -152,30 +151,23 @@ class Lora(Data):
         super().__init__()
         with torch.random.fork_rng([]):
             torch.default_generator.manual_seed(1)  # as if the base came from a file
-            layer, self.kind = create_parts(library, base, optimizer)
-        self.G = Adapted(layer)
-        self.lr = lr
-
-    def create_optimizers(self):
-        self.optimizer = self.kind(self.G.parameters(), lr=self.lr)
+            layer, kind = create_parts(library, base, optimizer)
+        self.G = self.create_network(layer)
+        self.optimizer = self.create_optimizer(kind, lr)
         self.scheduler = torch.optim.lr_scheduler.ExponentialLR(self.optimizer, 0.9)
-        return self.optimizer, self.scheduler
+
+    def create_network(self, layer):
+        return Adapted(layer)
+
+    def create_optimizer(self, kind, lr):
+        return kind(self.G.parameters(), lr=lr)
 
     def compute_loss(self, batch):
         if batch["step"] == 5 and is_first("kill"):
             os.kill(os.getpid(), signal.SIGKILL)
         return F.mse_loss(self.G(batch["x"]), batch["y"])
 
-
-class WithUpdate(Lora):
-    @divco.update("G")
-    def run(self, batch):
-        return self.compute_loss(batch)
-
-
-class WithIteration(Lora):
-    @divco.iteration
-    def run(self, batch):
+    def train_step(self, batch):
         self.optimizer.zero_grad()
         loss = self.compute_loss(batch)
         loss.backward()
@@ -184,10 +176,12 @@ class WithIteration(Lora):
         return loss
 
 
-class Merging(WithUpdate):
+class Merging(Lora):
     """Moves its adapter into the base once, as ReLoRA does."""
 
-    @divco.after("run")
-    def merge(self, step):
-        if step == 2:
-            self.G.base.weight.write(self.G.base.weight.read() + self.G.up.weight @ self.G.down.weight)
+    def train_step(self, batch):
+        loss = super().train_step(batch)
+        if batch["step"] == 2:
+            with torch.no_grad():
+                self.G.base.weight.write(self.G.base.weight.read() + self.G.up.weight @ self.G.down.weight)
+        return loss

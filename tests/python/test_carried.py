@@ -1,4 +1,4 @@
-"""Tests the undeclared state of steps with updates. What several shards change gets the line that saves it."""
+"""Tests the logs, caches and averages that a loop carries from step to step, and what a validation sees of them."""
 
 import copy
 import itertools
@@ -10,79 +10,72 @@ import divco
 import pytest
 import torch
 from assertions import assert_mentions
-from composed_steps import Meter, find_line, paste
 from divco._core.errors import StepError
 from hidden_steps import LateObject
 from ordinary_steps import Base
+from plain_training import find_trainer
 from stand_in import Trial
 from torch import nn
 
 pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
 
-AUDITS = (0, 1, 2, 4)
 SEEN = []
 
 
+class Meter:
+    def __init__(self):
+        self.total = 0.0
+        self.count = 0
+
+    def add(self, value):
+        self.total += value
+        self.count += 1
+
+
 class Quiet(Base):
-    """Cases override `note`, whose result is only logged, and `move`."""
+    """Cases override `note`, whose result is only logged, and `follow`."""
 
     def note(self, x, step):
         pass
 
-    def move(self, step):
-        pass
-
-    def loss(self, x, y, batch):
-        return {"fit": super().loss(x, y, batch), "note": self.note(x, int(batch["step"]))}
-
-    @divco.after("g")
-    def follow(self, step):
-        self.move(int(step))
+    def train_step(self, batch):
+        note = self.note(batch["x"], int(batch["step"]))
+        return {"fit": super().train_step(batch), "note": note}
 
 
 class OwnAverage(Quiet):
-    goal = {"error": "minimize"}
-
     def setup(self):
         self.ema = types.SimpleNamespace(network=copy.deepcopy(self.G).requires_grad_(False), count=0)
 
-    def move(self, step):
+    def follow(self, step):
         self.ema.count += 1
         for old, new in zip(self.ema.network.parameters(), self.G.parameters()):
             old.data.lerp_(new, 0.5)
 
-    def measure(self, batch, sample):
+    def validate(self, batch):
         return {"error": (self.ema.network(batch["x"]) - batch["y"]).square()}
 
 
 class EpochEnd(Quiet):
-    optimizers = {}
     present_rate = 0.2
     period = 4
 
-    def create_optimizers(self):
-        self.sgd = torch.optim.SGD(self.G.parameters(), 0.2)
-        return self.sgd
+    def create_optimizer(self):
+        return torch.optim.SGD(self.G.parameters(), 0.2)
 
-    def move(self, step):
+    def follow(self, step):
         if (step + 1) % self.period == 0:
             self.present_rate /= 2
-            self.sgd.param_groups[0]["lr"] = self.present_rate
+            self.optimizer.param_groups[0]["lr"] = self.present_rate
 
 
-class FlagOfAnUpdate(Quiet):
-    line = 'per_shard = ("is_warm",)'
-
+class Flag(Quiet):
     def note(self, x, step):
         if step == 3:
             self.is_warm = True
 
 
 class InsideATrainer(Quiet):
-    line = 'per_shard = ("other", "model.meter")'
-    per_shard = ("other",)
-    other = 0
-
     def setup(self):
         self.model = types.SimpleNamespace(network=self.G, meter=Meter(), steps=0)
 
@@ -90,34 +83,30 @@ class InsideATrainer(Quiet):
         self.model.input = x
         self.model.meter.add(x.mean().item())
 
-    def move(self, step):
+    def follow(self, step):
         self.model.steps += 1
 
 
 class LogOfAnEpoch(Quiet):
-    line = 'per_shard = ("log",)'
-
     def setup(self):
         self.log = {}
 
     def note(self, x, step):
         self.log[step] = x.mean()
 
-    def move(self, step):
+    def follow(self, step):
         if step == 3:
             self.log.clear()
 
 
 class PrintsItsMean(Quiet):
-    line = 'per_shard = ("losses",)'
-
     def setup(self):
         self.losses = []
 
     def note(self, x, step):
         self.losses.append(x.mean())
 
-    def move(self, step):
+    def follow(self, step):
         if step % 2 == 0:
             print(torch.stack(self.losses).mean())
             self.losses = []
@@ -128,32 +117,30 @@ class FadeIn(Quiet):
 
     alpha = 0.0
 
-    def move(self, step):
-        self.alpha = step / 10
+    def follow(self, step):
+        self.alpha = int(step) / 10
         self.unread = step
 
     def sample(self, batch):
-        return self.alpha * self.G(batch["x"])
+        return {"y": self.alpha * self.G(batch["x"])}
 
 
 class Threshold(Quiet):
-    """Its change doesn't show in the result of most rows."""
-
     threshold = 50.0
     unread = None
 
     def note(self, x, step):
         self.threshold = self.unread = 60 + x.mean().item()
 
-    def measure(self, batch, sample):
-        return (batch["x"] > self.threshold).float()
+    def validate(self, batch):
+        return {"excess": batch["x"] - self.threshold}
 
 
 class AverageOnAWeight(Quiet):
     def setup(self):
         self.G[0].bias.average = torch.zeros(16)
 
-    def move(self, step):
+    def follow(self, step):
         self.G[0].bias.average.lerp_(self.G[0].bias, 0.5)
 
 
@@ -161,7 +148,7 @@ class Queue(Quiet):
     def setup(self):
         self.queue = queue.Queue()
 
-    def move(self, step):
+    def follow(self, step):
         self.queue.put(step)
 
 
@@ -180,23 +167,20 @@ class SetsItsMode(Quiet):
         return x + self.table
 
     def sample(self, batch):
-        return self.G(self.shift(batch["x"]))
+        return {"y": self.G(self.shift(batch["x"]))}
 
 
 class SwapsInEval(OwnAverage):
-    replicated = ("ema",)
-
     def train(self, mode=True):
         for own, average in zip(self.G.parameters(), self.ema.network.parameters()):
             own.data, average.data = average.data, own.data
         return super().train(mode)
 
-    def measure(self, batch, sample):
+    def validate(self, batch):
         return {"error": self.G[0].bias.sum()}
 
 
 class LogsThePreviousValue(Quiet):
-    line = 'per_shard = ("mean",)'
     mean = 0.0
 
     def note(self, x, step):
@@ -226,8 +210,8 @@ class Clock(Quiet):
         self.started = time.perf_counter()
         return self.started % 1
 
-    def measure(self, batch, sample):
-        return time.perf_counter()
+    def validate(self, batch):
+        return {"time": time.perf_counter()}
 
 
 class LazyScratch(Quiet):
@@ -236,11 +220,8 @@ class LazyScratch(Quiet):
 
     def note(self, x, step):
         self.logs["g"] = x.mean()
-
-    @divco.update("G", every=3)
-    def penalize(self, batch):
-        self.penalty = self.logs["penalty"] = self.G(batch["x"]).square()
-        return self.penalty
+        if step % 3 == 0:
+            self.penalty = self.logs["penalty"] = self.G(x).square()
 
 
 class Teacher(OwnAverage):
@@ -260,8 +241,8 @@ class CopiedTeacher(Teacher):
         return copy.deepcopy(super().get_extra_state())
 
 
-def train(create, **settings):
-    trial = Trial(create, **settings).train(5, AUDITS)
+def train(kind):
+    trial = Trial(kind.main).train(5)
     trial.measure()
     return trial
 
@@ -272,36 +253,40 @@ def huge_tensors(monkeypatch):
 
 
 class TestWarnings:
-    @pytest.mark.parametrize("case", [case for case in Quiet.__subclasses__() if hasattr(case, "line")])
-    def test_the_printed_line_silences_the_warning(self, case):
-        warning = train(case).warning
-        assert find_line(warning) == case.line
-        assert train(paste(case, warning)).warning is None
-        assert train(case, shards=1).warning is None
-
-    @pytest.mark.parametrize("case", [OwnAverage, EpochEnd, FadeIn, AverageOnAWeight])
-    def test_what_a_method_after_an_update_changes_needs_no_line(self, case):
+    @pytest.mark.parametrize(
+        "case",
+        [
+            *(OwnAverage, EpochEnd, FadeIn, AverageOnAWeight, Threshold, Teacher, SetsItsMode),
+            *(Flag, InsideATrainer, LogOfAnEpoch, PrintsItsMean, LogsThePreviousValue),
+        ],
+    )
+    def test_data_are_saved_and_get_none(self, case):
         whole = train(case)
         assert whole.warning is None
-        continued = Trial(case, workers=2).load(5, whole.save())
+        continued = Trial(case.main).load(5, whole.save())
         assert continued.measure() == whole.measure()
         assert continued.train(8).hash() == whole.train(8).hash()
+        assert continued.records == whole.records[5:]
 
-    @pytest.mark.parametrize("case", [CacheByShape, GrowingTable, Clock, LazyScratch, SetsItsMode, Teacher])
-    @pytest.mark.parametrize("shards", [1, 2])
-    def test_scratch_values_caches_and_saved_state_get_none(self, case, shards):
-        assert train(case, shards=shards).warning is None
+    @pytest.mark.parametrize("case", [CacheByShape, GrowingTable, Clock, LazyScratch])
+    def test_scratch_values_and_caches_get_none(self, case):
+        assert train(case).warning is None
 
     def test_the_first_audit_after_a_change_names_it(self):
-        trial = Trial(FlagOfAnUpdate).train(4, AUDITS)
+        class Step(Quiet):
+            def note(self, x, step):
+                if step == 3:
+                    self.meter = Meter()
+
+        trial = Trial(Step.main).train(4)
         assert trial.warning is None
         trial.audit()
-        assert "self.is_warm" in trial.warning
+        assert "self.meter" in trial.warning
 
     def test_a_queue_for_threads_is_named(self):
         assert "self.queue" in train(Queue).warning
 
-    def test_globals_closures_and_iterators_get_advice_instead_of_a_line(self):
+    def test_globals_and_closures_are_saved_but_an_iterator_gets_advice(self):
         calls = 0
 
         class Step(Quiet):
@@ -311,127 +296,90 @@ class TestWarnings:
             def note(self, x, step):
                 nonlocal calls
                 calls += 1
-                SEEN.append(next(self.counter))
+                SEEN.append(step)
+                next(self.counter)
 
         warning = train(Step).warning
-        assert_mentions(warning, "test_carried.SEEN", "To save calls", "attribute", "self.counter", "numbers")
-        assert find_line(warning) is None
+        assert_mentions(warning, "self.counter", "numbers")
+        assert "SEEN" not in warning
+        assert "calls" not in warning
 
-    def test_times_and_replaced_modules_get_advice_instead_of_a_line(self):
+    def test_times_and_replaced_modules_get_advice(self):
         class Step(Quiet):
             def setup(self):
                 self.criterion = nn.MSELoss()
                 self.times = []
 
-            def move(self, step):
+            def follow(self, step):
                 self.times.append(time.perf_counter())
                 if step == 2:
                     self.criterion = nn.L1Loss()
 
-        warning = train(Step).warning
-        assert_mentions(warning, "save self.criterion", "__init__", "save self.times", "repeat")
-        assert find_line(warning) is None
-        with pytest.raises(StepError, match="declared self.times"):
-            train(type("Step", (Step,), {"replicated": ("times",)}))
+        assert_mentions(train(Step).warning, "self.criterion", "create all its modules", "self.times", "repeat")
 
-    def test_a_changed_weight_of_a_term_is_refused(self):
+    def test_a_time_in_the_extra_state_is_refused(self):
         class Step(Quiet):
-            def setup(self):
-                self.loss_weights = {"fit": 1.0}
+            def get_extra_state(self):
+                return time.perf_counter()
 
-            def move(self, step):
-                self.loss_weights["fit"] /= 2
+            def set_extra_state(self, state):
+                pass
 
-        with pytest.raises(StepError, match="fit.*loss_weights"):
+        with pytest.raises(StepError, match="time"):
             train(Step)
 
-    def test_an_instance_that_declares_state_gets_a_line_for_its_constructor(self):
-        class Step(FlagOfAnUpdate):
-            def setup(self):
-                self.other = 0
-                self.per_shard = ["other"]
-
-        assert find_line(train(Step).warning) == 'self.per_shard = ("other", "is_warm")'
-
-    def test_a_value_of_the_last_shard_must_not_reach_the_weights(self):
+    def test_a_missing_logged_object_shows_its_error(self):
         class Step(Quiet):
             def note(self, x, step):
-                self.mean = x.mean()
-
-            def move(self, step):
-                self.G[0].bias.add_(self.mean)
-
-        with pytest.raises(StepError, match="step 1.*self.mean.*per_shard"):
-            train(Step)
-
-    def test_a_missing_logged_value_shows_its_error_and_blames_no_weights(self):
-        class Step(Quiet):
-            def note(self, x, step):
-                self.loss_g = self.G(x).mean()
-                self.loss_cycle = x.mean()
-
-            @divco.update("G")
-            def d(self, batch):
-                return {"d": self.G(batch["x"]).square(), "logged": float(self.loss_g + self.loss_cycle)}
+                if step == 0:
+                    self.meter = Meter()
+                self.meter.add(1)
 
         with pytest.raises(StepError) as raised:
             train(Step)
-        message = str(raised.value)
-        assert_mentions(message, "update d", "AttributeError", "'loss_g'", "test_carried.py")
-        assert "weights" not in message.splitlines()[0]
-        assert train(paste(Step, message)).warning is None
+        assert_mentions(raised.value, "step 1", "self.meter", "AttributeError", "test_carried.py")
 
 
 class TestMeasuring:
-    def test_eval_comes_once_and_after_the_declared_state(self):
-        trial = Trial(SwapsInEval).train(3)
-        average = trial.worker.step.module.ema.network[0].bias.sum().item()
-        assert trial.measure() == Trial(SwapsInEval).measure(trial.save()) == {"error": average}
-
-    @pytest.mark.parametrize("is_exact", [True, False])
-    def test_a_metric_that_reads_what_several_shards_change_is_refused_with_the_line(self, is_exact):
-        with pytest.raises(StepError) as raised:
-            Trial(Threshold, is_exact=is_exact).train(3).measure()
-        assert find_line(str(raised.value)) == 'per_shard = ("threshold",)'
-        assert train(paste(Threshold, str(raised.value))).warning is None
+    def test_eval_comes_once_and_after_the_state(self):
+        trial = Trial(SwapsInEval.main).train(3)
+        average = find_trainer(trial).ema.network[0].bias.sum().item()
+        assert trial.measure() == Trial(SwapsInEval.main).measure(trial.save()) == {"error": average}
 
     @pytest.mark.parametrize("case", [Teacher, CopiedTeacher])
     @pytest.mark.parametrize("is_huge", [False, True])
     def test_an_old_checkpoint_has_its_own_teacher_and_leaves_the_present_one(self, case, is_huge, request):
         if is_huge:
             request.getfixturevalue("huge_tensors")
-        trial = Trial(case).train(1)
+        trial = Trial(case.main).train(1)
         checkpoint = trial.save()
         results = trial.measure()
         assert trial.train(3, audits=[2]).measure(checkpoint) == results != trial.measure()
-        assert trial.train(4).hash() == Trial(case).train(4).hash()
+        assert trial.train(4).hash() == Trial(case.main).train(4).hash()
         assert trial.warning is None
 
     @pytest.mark.usefixtures("huge_tensors")
     def test_a_change_that_cannot_be_undone_is_refused(self):
         class Step(Base):
             def setup(self):
-                self.outside = [nn.Linear(1, 1)]
+                self.outside = [torch.zeros(99)]
 
-            def measure(self, batch, sample):
-                return self.outside[0].bias.add_(1)
+            def validate(self, batch):
+                return {"error": self.outside[0].add_(1)}
 
-        with pytest.raises(StepError, match="measure.*self.outside.0.bias"):
-            Trial(Step).measure()
+        with pytest.raises(StepError, match="(measure|validate).*self.outside.0"):
+            Trial(Step.main).measure()
 
     def test_the_checksum_shows_a_changed_optimizer(self):
         class Step(Base):
-            optimizers = {}
+            def create_optimizer(self):
+                return torch.optim.Adagrad(self.parameters())
 
-            def create_optimizers(self):
-                self.adagrad = torch.optim.Adagrad(self.parameters())
-                return self.adagrad
+            def validate(self, batch):
+                return {"error": self.optimizer.state[self.G[0].bias]["sum"].add_(1)}
 
-            def measure(self, batch, sample):
-                return self.adagrad.state[self.G[0].bias]["sum"].add_(1)
-
-        with pytest.raises(StepError, match="measure.*optimizer"):
-            Trial(Step).measure()
+        with pytest.raises(StepError, match="(measure|validate).*optimizer"):
+            Trial(Step.main).measure()
 
 
 class LazyLimit(Quiet):
@@ -448,14 +396,14 @@ class LazyLimit(Quiet):
 @pytest.mark.long
 def test_one_shard_keeps_the_steps_before_a_failed_audit(folder):
     with pytest.raises(RuntimeError, match="step 16.*self.calls"):
-        divco.run(module=LateObject, steps=20, batch_size=8)
+        divco.run(LateObject.main, steps=20, batch_size=8)
     assert [path.name[:11] for path in folder.glob("results/*/trials/0/checkpoints/step-*")] == ["step-000016"]
 
 
 @pytest.mark.long
 def test_a_trial_that_fails_its_last_audit_keeps_its_weights(folder):
     with pytest.raises(RuntimeError) as raised:
-        divco.run(module=LazyLimit, steps=20, batch_size=8, shards={"data": 2}, resources={"workers": 2})
+        divco.run(LazyLimit.main, steps=20, batch_size=8, shards={"data": 2}, resources={"workers": 2})
     assert_mentions(raised.value, "step 19", "self.limit")
     [results] = folder.glob("results/*/trials")
     trial = divco.Sweep(results.parent)[0]

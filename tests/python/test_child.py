@@ -3,108 +3,68 @@
 import divco
 import hidden_steps
 import ordinary_steps
-import plain_loop
 import pytest
 import torch
 from assertions import assert_mentions
-from composed_steps import find_line, paste
 from divco._core.errors import StepError, suggest_fix
+from forked_shards import Shard, run_shards
 from ordinary_steps import Base
-from stand_in import Trial, run_loop
+from plain_training import assert_same, train_plainly
+from stand_in import Trial
 from torch import nn, optim
 from torch.optim import lr_scheduler
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
-AUDITS = (0, 1, 2, 4, 8)
+
+def assert_as_in_pytorch(kind, steps=6):
+    """Compares a trial, and a new one that continues its checkpoint, with a plain loop. Returns the first trial."""
+    whole = Trial(kind.main)
+    checkpoint = whole.train(steps // 2).save()
+    assert whole.train(steps).warning is None
+    continued = Trial(kind.main).load(steps // 2, checkpoint).train(steps, audits=())
+    assert continued.hash() == whole.hash()
+    assert_same(whole, train_plainly(kind, range(steps)))
+    return whole
 
 
-ORDINARY_CASES = [
-    *((case, "float32") for case in ordinary_steps.CASES),
-    *((case, "bf16") for case in ordinary_steps.BF16_CASES),
-]
+def assert_shards_continue(kind, steps=4):
+    """Two new shards continue a checkpoint with the state of those that have written it."""
+
+    def train_whole(seat):
+        trial = Shard(seat, kind.main).train(steps // 2)
+        return trial.save_all(), trial.train(steps).compare().hash(), trial.warning
+
+    def train_on(seat):
+        return Shard(seat, kind.main).load(steps // 2, checkpoints[0]).train(steps, audits=()).hash()
+
+    checkpoints, hashes, warnings = zip(*run_shards(2, train_whole))
+    assert run_shards(2, train_on) == list(hashes)
+    assert warnings == (None, None)
 
 
-def assert_as_in_pytorch(trial, create, limit=1e-4, **settings):
-    loop = run_loop(create, trial.step, trial.shards, **settings)
-    errors = plain_loop.measure_errors(loop, *trial.save())
-    assert all(error < limit for error in errors), errors
-
-
-def assert_one_hash(create, steps=4, **settings):
-    """Compares one worker with two new ones that continue its checkpoint. Returns the first trial."""
-    alone = Trial(create, **settings).train(steps // 2)
-    continued = Trial(create, workers=2, **settings).load(alone.step, alone.save())
-    assert alone.audit() == continued.prove()
-    assert alone.train(steps).hash() == continued.train(steps).hash()
-    return alone
-
-
-def assert_refused(create, *words):
+def assert_refused(kind, *words):
     with pytest.raises(StepError) as raised:
-        Trial(create).train(10, AUDITS)
+        Trial(kind.main).train(17)
     assert_mentions(raised.value, *words)
 
 
-@pytest.mark.parametrize(("case", "precision"), ORDINARY_CASES)
+@pytest.mark.parametrize("case", ordinary_steps.CASES)
 @pytest.mark.usefixtures("unchecked_rows")
 class TestOrdinaryCode:
-    def test_one_shard_trains_as_a_plain_loop(self, case, precision):
-        trial = Trial(case, shards=1, precision=precision).train(6, audits=[0, 2])
-        assert_as_in_pytorch(trial, case, precision=precision)
-        assert trial.warning is None
+    def test_it_trains_as_a_plain_loop_also_across_a_checkpoint(self, case):
+        warnings = assert_as_in_pytorch(case).probed["warnings"]
+        assert len(warnings) == (case is ordinary_steps.ManyTypes)  # it trains weights of 16 bits
 
-    def test_two_new_workers_continue_with_the_hash_of_one(self, case, precision):
-        warning = assert_one_hash(case, precision=precision).warning
-        assert bool(warning) == hasattr(case, "line")
-        if warning:
-            assert find_line(warning) == case.line
-            assert assert_one_hash(paste(case, warning), precision=precision).warning is None
+    @pytest.mark.long
+    def test_two_shards_continue_exactly(self, case):
+        assert_shards_continue(case)
 
 
 class TestOtherNames:
-    @pytest.mark.parametrize("term", ["mse", "late"])
-    def test_the_weight_of_a_term_is_not_ignored_under_another_name(self, term):
-        class Step(Base):
-            weights = {term: 2}
-
-            def loss(self, x, y, batch):
-                return {"late" if batch["step"] > 2 else "mse": super().loss(x, y, batch)}
-
-        assert_refused(Step, term, "did you mean loss_weights")
-
-    def test_an_update_that_applies_its_loss_weights_itself_is_warned(self):
-        class Step(nn.Module):
-            loss_weights = {"mse": 2}
-
-            def __init__(self):
-                super().__init__()
-                self.scale = nn.PReLU()
-
-            def load_data(self):
-                return [{"x": x} for x in torch.randn(64, 4)]
-
-            @divco.update("scale")
-            def fit(self, batch):
-                terms = {"mse": self.scale(batch["x"]).square()}
-                return {name: self.loss_weights[name] * term for name, term in terms.items()}
-
-        [warning] = Trial(Step).probed["warnings"]
-        assert "multiplies mse by them too" in warning
-
-    @pytest.mark.parametrize("own", [torch.ones(3), {"cat": 2.0}])
-    def test_a_step_may_use_the_names_for_something_else(self, own):
-        class Step(Base):
-            def setup(self):
-                self.weights = own
-                self.clip = nn.Linear(2, 2)
-
-        assert_as_in_pytorch(Trial(Step).train(2), Step)
-
     @pytest.mark.parametrize(
         ("function", "keyword", "meant"),
         [
-            (divco.update, "clip", "max_grad_norm"),
             (divco.Data, "held_out", "validation"),
             (divco.Data, "loaders", "divco.run"),
             (divco.Trial.load, "step", "at_step"),
@@ -117,159 +77,38 @@ class TestOtherNames:
             function(**{keyword: 1})
 
     def test_a_number_is_no_module(self):
-        with pytest.raises(TypeError, match="module: expected a torch.nn.Module"):
-            divco.run(module=100)
+        with pytest.raises(TypeError, match="module: expected"):
+            divco.run(100)
 
 
 class TestHiddenState:
-    @pytest.mark.parametrize("case", hidden_steps.CASES)
-    def test_it_is_refused_by_name(self, case):
+    @pytest.mark.parametrize("case", hidden_steps.REFUSED_CASES)
+    def test_what_no_checkpoint_can_hold_is_refused_by_name(self, case):
         assert_refused(case, case.named)
 
-    @pytest.mark.parametrize("case", [one for one in hidden_steps.CASES if one not in hidden_steps.DATA_CASES])
-    def test_so_it_is_with_one_shard_unless_it_is_data(self, case):
-        with pytest.raises(StepError) as raised:
-            Trial(case, shards=1).train(17, [*AUDITS, 16])
-        assert_mentions(raised.value, case.named)
-
-    @pytest.mark.parametrize("case", hidden_steps.DATA_CASES + hidden_steps.RARE_CASES)
-    def test_one_shard_saves_data(self, case):
-        whole = Trial(case, shards=1).train(5, audits=[1])
-        continued = Trial(case, shards=1).load(5, whole.save())
-        assert continued.train(8).hash() == whole.train(8).hash()
-        assert whole.warning is None
-
-    @pytest.mark.parametrize("case", hidden_steps.RARE_CASES)
-    def test_state_that_matters_only_in_some_steps_is_named_if_one_of_them_has_an_audit(self, case):
-        with pytest.raises(StepError, match=case.named):
-            Trial(case).train(20, audits=range(20))
-
-    def test_an_inexact_trial_may_write_to_its_weights(self):
-        Trial(hidden_steps.NormalisesWeights, is_exact=False).train(2)
+    @pytest.mark.parametrize("case", hidden_steps.SAVED_CASES)
+    @pytest.mark.usefixtures("unchecked_rows")
+    def test_data_are_saved(self, case):
+        assert_as_in_pytorch(case, steps=10)
 
 
 @pytest.mark.usefixtures("unchecked_rows")
-class TestWarnings:
-    def assert_warns(self, create, *words):
-        [warning] = Trial(create).probed["warnings"]
-        assert_mentions(warning, *words)
-
-    def test_a_plain_step_gets_none(self):
-        assert Trial(ordinary_steps.Logs).probed["warnings"] == []
-
-    def test_a_loss_that_freezes_a_part_of_a_trained_network(self):
-        class Step(Base):
-            def __init__(self):
-                super().__init__()
-                self.perceptual = divco.losses.Perceptual(self.G[0])
-
-        self.assert_warns(Step, "perceptual", "G.0", "deepcopy")
-
-    def test_a_schedule_that_ends_before_the_trial(self):
-        class Step(Base):
-            total_steps = 9
-
-            def create_optimizers(self):
-                return lr_scheduler.OneCycleLR(optim.Adam(self.G.parameters()), 0.1, self.total_steps)
-
-        self.assert_warns(Step, "total_steps=9", "total_steps=10")
-        Step.total_steps = 10
-        assert Trial(Step).probed["warnings"] == []
-
+class TestForms:
     def test_a_batch_that_is_unpacked_like_a_tuple(self):
         class Step(Base):
             def loss(self, x, y, batch):
                 x, y = batch
 
         with pytest.raises(ValueError, match="unpack") as raised:
-            Trial(Step)
+            Trial(Step.main)
         assert "dictionary" in suggest_fix(raised.value)
 
-    def test_a_gradient_penalty_on_the_result_of_a_frozen_network(self):
+    def test_a_result_that_is_no_number_is_refused(self):
         class Step(Base):
-            def setup(self):
-                self.maker = nn.Linear(1, 1)
-                self.critic = nn.Linear(1, 1)
+            def train_step(self, batch):
+                return {"loss": super().train_step(batch), "a": "text"}
 
-            @divco.update("critic")
-            def d(self, batch):
-                fake = self.maker(torch.ones(1))
-                return torch.autograd.grad(self.critic(fake), fake, create_graph=True)[0].square()
-
-        with pytest.raises(RuntimeError, match="require grad") as raised:
-            Trial(Step)
-        assert "requires_grad_()" in suggest_fix(raised.value)
-
-    def test_synchronized_batch_norm(self):
-        class Step(Base):
-            def setup(self):
-                self.G.append(nn.SyncBatchNorm(4))
-
-        self.assert_warns(Step, "SyncBatchNorm", "G.3")
-        assert Trial(Step, shards=1).probed["warnings"] == []
-
-    def test_code_that_asks_for_a_process_group(self):
-        class Step(Base):
-            def loss(self, x, y, batch):
-                return super().loss(x, y, batch) * (2 if torch.distributed.is_initialized() else 1)
-
-        self.assert_warns(Step, "process group", "test_child.py:")
-
-    def test_a_constructor_that_asks_for_a_process_group(self):
-        class Step(Base):
-            def setup(self):
-                self.is_synchronized = torch.distributed.is_initialized()
-
-        self.assert_warns(Step, "process group", "test_child.py:")
-        assert Trial(Step, shards=1).probed["warnings"] == []
-
-    def test_a_returned_loss_beside_backward(self):
-        class Step(Base):
-            def loss(self, x, y, batch):
-                self.G(x).abs().mean().backward()
-                return {"main": super().loss(x, y, batch)}
-
-        self.assert_warns(Step, "backward()", "main")
-
-    def test_a_weight_without_a_gradient(self):
-        class Step(Base):
-            def setup(self):
-                self.G.unused = nn.Parameter(torch.ones(1))
-
-        self.assert_warns(Step, "G.unused")
-
-    def test_a_weight_without_a_term(self):
-        class Step(Base):
-            loss_weights = {"mes": 0.1, "l1": 2}
-
-            def loss(self, x, y, batch):
-                return {"mse": super().loss(x, y, batch), "l1": self.G(x).abs()}
-
-        self.assert_warns(Step, "loss_weights has mes, but")
-
-    def test_a_weight_that_an_optimizer_has_but_no_update(self):
-        class Step(Base):
-            def setup(self):
-                self.temperature = nn.Parameter(torch.ones(()))
-                self.base = nn.Parameter(torch.ones(()), requires_grad=False)
-
-            def create_optimizers(self):
-                return torch.optim.SGD(self.parameters(), 0.1)
-
-        self.assert_warns(Step, "an optimizer has temperature, but")
-
-
-@pytest.mark.usefixtures("unchecked_rows")
-class TestForms:
-    def test_a_wrong_form_is_refused(self):
-        def create(**members):
-            return type("Step", (Base,), members)
-
-        assert_refused(create(g=None), "no update")
-        assert_refused(create(loss=lambda *_: {"a": "text"}), "'a'", "str")
-        assert_refused(create(setup=lambda step: step.G.requires_grad_(False)), "'G'", "require gradients")
-        assert_refused(create(summed=("flags",)), "'flags'", "register_buffer")
-        assert_refused(create(create_optimizers=lambda step: optim.LBFGS(step.parameters())), "LBFGS", "closure")
+        assert_refused(Step, "'a'", "str")
 
     def test_a_compiled_discriminator_trains(self):
         class Step(Base):
@@ -277,14 +116,13 @@ class TestForms:
                 self.D = nn.Linear(4, 1)
                 self.judge = torch.compile(lambda y: self.D(y), backend="aot_eager")
 
+            def create_optimizer(self):
+                return optim.Adam(self.parameters())
+
             def loss(self, x, y, batch):
-                return self.judge(self.G(x))
+                return self.judge(self.G(x)).mean() - self.judge(y.requires_grad_()).mean()
 
-            @divco.update("D")
-            def d(self, batch):
-                return self.judge(batch["y"].requires_grad_())
-
-        _, optimizer = Trial(Step).train(2, AUDITS).save()
+        _, optimizer = Trial(Step.main).train(2).save()
         assert "D.weight.exp_avg" in optimizer
 
     def test_batches_are_contiguous_as_those_of_PyTorchs_loader_processes(self):
@@ -295,7 +133,21 @@ class TestForms:
             def loss(self, x, y, batch):
                 return super().loss(x.view(-1, 8), y, batch)
 
-        Trial(Step).train(1)
+        Trial(Step.main).train(1)
+
+    def test_adapters_may_take_turns(self):
+        class Step(Base):
+            """Switches between two adapters, as peft's set_adapter does. The setup leaves one of them frozen."""
+
+            def setup(self):
+                self.G = nn.ModuleList([nn.Linear(8, 4), nn.Linear(8, 4).requires_grad_(False)])
+
+            def loss(self, x, y, batch):
+                self.G.requires_grad_(False)
+                adapter = self.G[int(batch["step"]) % 2].requires_grad_(True)
+                return (adapter(x) - y).square().mean()
+
+        assert_as_in_pytorch(Step)
 
 
 class RoundingAtRandom(optim.Optimizer):
@@ -313,24 +165,28 @@ class RoundingAtRandom(optim.Optimizer):
 
 
 @pytest.mark.usefixtures("unchecked_rows")
-class TestOwnOptimizers:
-    def check(self, create_optimizers):
-        step = type("Step", (Base,), {"optimizers": {}, "create_optimizers": lambda step: create_optimizers(step.G)})
-        assert_as_in_pytorch(assert_one_hash(step, steps=6), step)
-
+class TestOptimizers:
     @pytest.mark.parametrize(
         "kind", [optim.SGD, optim.RMSprop, optim.Adagrad, optim.Adafactor, optim.NAdam, optim.RAdam]
     )
     def test_optimizers_of_pytorch(self, kind):
-        self.check(lambda network: kind(network.parameters(), lr=0.01))
+        class Step(Base):
+            def create_optimizer(self):
+                return kind(self.G.parameters(), lr=0.01)
+
+        assert_as_in_pytorch(Step)
 
     def test_two_optimizers_for_one_network(self):
-        def create(network):
-            matrices = [weight for weight in network.parameters() if weight.dim() == 2]
-            others = [weight for weight in network.parameters() if weight.dim() != 2]
-            return [optim.Muon(matrices), optim.AdamW(others)]
+        class Step(Base):
+            def create_optimizer(self):
+                self.muon = optim.Muon([weight for weight in self.parameters() if weight.dim() == 2])
+                return optim.AdamW([weight for weight in self.parameters() if weight.dim() != 2])
 
-        self.check(create)
+            def follow(self, step):
+                self.muon.step()
+                self.muon.zero_grad()
+
+        assert_as_in_pytorch(Step)
 
     @pytest.mark.parametrize(
         "create",
@@ -347,23 +203,34 @@ class TestOwnOptimizers:
         ],
     )
     def test_schedulers(self, create):
-        self.check(lambda network: create(optim.Adam(network.parameters())))
+        class Step(Base):
+            def __init__(self):
+                super().__init__()
+                self.scheduler = create(self.optimizer)
 
-    def test_the_result_of_Lightnings_configure_optimizers(self):
-        def create(network):
-            adam = optim.Adam(network.parameters())
-            return [adam], [{"scheduler": lr_scheduler.StepLR(adam, 2), "interval": "step", "name": "rate"}]
+            def follow(self, step):
+                self.scheduler.step()
 
-        self.check(create)
+        assert_as_in_pytorch(Step)
+
+    def test_a_plateau_remembers_its_best_loss(self):
+        class Step(Base):
+            def __init__(self):
+                super().__init__()
+                self.scheduler = lr_scheduler.ReduceLROnPlateau(self.optimizer, patience=3)
+
+            def follow(self, step):
+                self.scheduler.step(step)
+
+        rates = [record["rates"]["G"] for record in assert_as_in_pytorch(Step).records]
+        assert rates == pytest.approx([3e-3] * 5 + [3e-4])
 
     def test_float32_state_of_bf16_weights(self):
-        class Step(Base):
-            optimizers = {}
-
+        class Step(ordinary_steps.InBfloat16, Base):
             def setup(self):
                 self.G.bfloat16()
 
-            def create_optimizers(self):
+            def create_optimizer(self):
                 return RoundingAtRandom(self.parameters())
 
-        assert_one_hash(Step, precision="bf16")
+        assert_as_in_pytorch(Step)

@@ -8,20 +8,20 @@ import pytest
 import stand_in
 import torch
 from divco._core.row_names import find_listed_name
+from plain_training import find_trainer
 from stand_in import send
 from torch.utils.data import ConcatDataset, Subset
 
 pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
 
-BAD_STEP, BAD_SHARD = divmod(cases.BAD_ROW // stand_in.ROWS, 2)
+BAD_STEP = cases.BAD_ROW // stand_in.ROWS
 
 
-def examine(trial, step, shard, seconds=60, redraw=0):
-    rows, epoch = stand_in.choose_rows(48, trial.shards, step, shard)
+def examine(trial, step, seconds=60, redraw=0):
+    rows, epoch = stand_in.choose_rows(48, 1, step, 0)
     batch = {"indexes": rows, "draws": [epoch] * len(rows), "epoch": epoch}
-    return send(
-        trial.worker.checks.examine, step=step, update="g", shard=shard, batch=[batch], redraw=redraw, seconds=seconds
-    )
+    fields = {"step": step, "next_step": step, "update": "train_step", "shard": 0, "batch": [batch]}
+    return send(trial.worker.checks.examine, **fields, redraw=redraw, seconds=seconds)
 
 
 class TestExamination:
@@ -38,7 +38,6 @@ class TestExamination:
             (cases.BlankImage, "undefined", "aten.div made a NaN from 0 / 0", False, ["odd"]),
             (cases.SilentClip, "undefined", "logarithm of 0", False, ["odd"]),
             (cases.HalfOverflow, "half_overflow", "fp16", False, ["odd"]),
-            (cases.BufferOnly, "undefined", "aten.log", False, []),
             (cases.GuardedLoss, "undefined", "aten.div", False, []),
             (cases.GuardedRoot, "undefined", "SqrtBackward", True, []),
             (cases.Angle, "undefined", "aten.acos", False, ["odd"]),
@@ -47,78 +46,81 @@ class TestExamination:
             (cases.Checkpointed, "undefined", "aten.div", False, ["odd"]),
             (cases.Compiled, "undefined", "aten.div", False, ["odd"]),
             (cases.OwnFunction, "undefined", "ScaleBackward", True, []),
-            (cases.OwnBackward, "undefined", "SqrtBackward", True, []),
         ],
     )
     def test_a_bad_row_is_traced_to_its_line_and_the_hash_stays(self, case, kind, words, is_backward, terms):
-        precision = "fp16" if case is cases.HalfOverflow else "float32"
-        trial = stand_in.Trial(case, precision=precision).train(BAD_STEP + 1)
+        trial = stand_in.Trial(case.main).train(BAD_STEP + 1)
         for seconds in (None, 60):
-            assert examine(trial, BAD_STEP, 0, seconds) == {"fault": None, "blocker": None, "finite_calls": 0}
-            fault = examine(trial, BAD_STEP, BAD_SHARD, seconds)["fault"]
+            assert examine(trial, BAD_STEP - 1, seconds) == {"fault": None, "blocker": None, "finite_calls": 0}
+            fault = examine(trial, BAD_STEP, seconds)["fault"]
             assert terms == fault["terms"]
-            assert ("buffer level" if case is cases.BufferOnly else "gradient of G") in fault["target"]
+            assert fault["is_gradient"]
+            assert "gradient of G" in fault["target"]
         self.assert_origin(fault, case, kind, words, is_backward)
-        untouched = stand_in.Trial(case, precision=precision)
-        assert untouched.train(4).hash() == trial.train(4, audits=[3]).hash()
+        untouched = stand_in.Trial(case.main)
+        assert untouched.train(5, audits=()).hash() == trial.train(5).hash()
 
     def test_the_root_of_0_names_its_forward_line(self):
-        fault = examine(stand_in.Trial(cases.RootInLastStep), cases.LAST_STEP - 1, 0)["fault"]
+        fault = examine(stand_in.Trial(cases.RootInLastStep.main), cases.LAST_STEP - 1)["fault"]
         self.assert_origin(fault, cases.RootInLastStep, "undefined", "division by 0", is_backward=True)
 
     def test_a_redraw_changes_only_the_random_numbers_of_its_experiment(self):
-        trial = stand_in.Trial(cases.DroppedWords)
-        assert {examine(trial, BAD_STEP, BAD_SHARD, None, redraw)["fault"] is None for redraw in range(9)} == {
+        trial = stand_in.Trial(cases.DroppedWords.main)
+        assert {examine(trial, BAD_STEP, None, redraw)["fault"] is None for redraw in range(9)} == {
             True,
             False,
         }
-        assert trial.train(2).hash() == stand_in.Trial(cases.DroppedWords).train(2).hash()
-        assert examine(stand_in.Trial(cases.RootInLastStep), cases.LAST_STEP - 1, 0, redraw=1)["fault"]
+        assert trial.train(2).hash() == stand_in.Trial(cases.DroppedWords.main).train(2).hash()
+        assert examine(stand_in.Trial(cases.RootInLastStep.main), cases.LAST_STEP - 1, redraw=1)["fault"]
 
     def test_a_value_of_the_constructor_differs_from_one_of_the_training(self):
-        trial = stand_in.Trial(cases.NanInTable).train(2)
-        self.assert_origin(examine(trial, cases.LAST_STEP - 1, 0)["fault"], cases.NanInTable, "initial", "table")
-        trial.worker.training.training.step.module.G[0].bias.data.fill_(torch.nan)
-        assert examine(trial, 2, 0)["fault"]["origin"]["kind"] == "state"
-
-    def test_a_gradient_differs_from_a_buffer(self):
-        assert examine(stand_in.Trial(cases.RootInLastStep), cases.LAST_STEP - 1, 0)["fault"]["is_gradient"]
-        assert not examine(stand_in.Trial(cases.BufferOnly), BAD_STEP, BAD_SHARD)["fault"]["is_gradient"]
+        trial = stand_in.Trial(cases.NanInTable.main).train(2)
+        self.assert_origin(examine(trial, cases.LAST_STEP - 1)["fault"], cases.NanInTable, "initial", "table")
+        find_trainer(trial).G[0].bias.data.fill_(torch.nan)
+        assert examine(trial, 2)["fault"]["origin"]["kind"] == "state"
 
     def test_huge_weights_overflow_in_their_layer(self):
-        fault = examine(stand_in.Trial(cases.HighRate).train(2), 1, 0)["fault"]
+        fault = examine(stand_in.Trial(cases.HighRate.main).train(2), 1)["fault"]
         self.assert_origin(fault, cases.HighRate, "overflow", "float32")
         assert fault["origin"]["places"][-1] == "in the layer G.1 (Linear)"
 
     def test_the_time_limit_ends_a_trace_without_harm(self):
         for is_exact in (True, False):
-            trial = stand_in.Trial(cases.BufferOnly, is_exact=is_exact).train(2)
-            assert "time limit" in examine(trial, BAD_STEP, BAD_SHARD, seconds=-1)["blocker"]
-            untouched = stand_in.Trial(cases.BufferOnly, is_exact=is_exact)
+            trial = stand_in.Trial(cases.SilentClip.main, is_exact=is_exact).train(2)
+            assert "time limit" in examine(trial, BAD_STEP, seconds=-1)["blocker"]
+            untouched = stand_in.Trial(cases.SilentClip.main, is_exact=is_exact)
             assert untouched.train(3).hash() == trial.train(3).hash()
 
+    def watch(self, case, bad_step):
+        trial = stand_in.Trial(case.main)
+        checks = trial.worker.checks
+        send(checks.watch_state)
+        trial.train(bad_step)
+        assert send(checks.read_watched_state)["fault"] is None
+        trial.train(bad_step + 2, audits=())
+        return send(checks.read_watched_state)["fault"]
+
     @pytest.mark.parametrize(
-        ("case", "steps", "is_after"), [(cases.SpoiledTeacher, 7, True), (cases.HighOwnRate, 1, False)]
+        ("case", "step", "target", "words"),
+        [
+            (cases.SpoiledTeacher, 6, "teacher.weight", "division by 0"),
+            (cases.BufferOnly, BAD_STEP, "level", "aten.log"),
+        ],
     )
-    def test_a_watch_finds_the_update_that_spoils_the_state(self, case, steps, is_after):
-        trial = stand_in.Trial(case)
-        [child] = trial.children
-        send(child.worker.checks.watch_state)
-        trial.train(steps - 1)
-        assert send(child.worker.checks.read_watched_state)["fault"] is None
-        trial.train(steps + 1)
-        found = send(child.worker.checks.read_watched_state)
-        assert ("g", is_after) == (found["update"], found["is_after"])
-        if is_after:
-            self.assert_origin(found["fault"], case, "undefined", "division by 0")
-        else:
-            assert found["fault"]["origin"]["kind"] == "overflow"
+    def test_a_watch_finds_the_line_that_spoils_the_state(self, case, step, target, words):
+        fault = self.watch(case, step)
+        assert target in fault["target"]
+        assert not fault["is_gradient"]
+        self.assert_origin(fault, case, "undefined", words)
+
+    def test_a_watch_finds_an_overflow_in_the_optimizer(self):
+        assert self.watch(cases.OverflowingRate, 0)["origin"]["kind"] == "overflow"
 
     def test_rows_are_named_by_a_text_that_they_have(self):
-        [child] = stand_in.Trial(cases.Base).children
+        worker = stand_in.Trial(cases.Base.main).worker
         batches = [{"indexes": [5, 2], "draws": [0, 0], "epoch": 0}]
-        assert send(child.worker.dataset.name_rows, batches=batches, seconds=-1) == ["example 5", "example 2"]
-        assert send(child.worker.dataset.name_rows, batches=batches, seconds=60) == [
+        assert send(worker.dataset.name_rows, batches=batches, seconds=-1) == ["example 5", "example 2"]
+        assert send(worker.dataset.name_rows, batches=batches, seconds=60) == [
             "example 5 (clip5.wav)",
             "example 2 (clip2.wav)",
         ]

@@ -2,7 +2,7 @@
 
 import json
 import pathlib
-import types
+import sys
 
 import divco
 import pytest
@@ -12,10 +12,9 @@ import torch
 from assertions import assert_equal
 from divco._core.errors import ChangedError, StepError
 from divco._state.captured import format_tree, parse_tree
+from divco._state.found import ROOT, StoredValues
 from ordinary_steps import Base
 from stand_in import Trial
-from test_declared_state import read_tree
-from test_start_from import start
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
 
@@ -31,13 +30,15 @@ class Tripwire:
     __new__ = __init__ = __call__ = __setattr__ = __setstate__ = trip
 
 
-class Wired(Base):
-    replicated = ("notes", "hooks")
+class Wired(torch.nn.Linear):
     computed = property(trip, trip)
 
-    def setup(self):
-        self.notes = None
-        self.hooks = [trip, Tripwire]
+
+def main():
+    G = Wired(2, 2)
+    notes = None
+    hooks = [trip, Tripwire]
+    return divco.Loop(lambda batch: (G, notes, hooks))
 
 
 @pytest.fixture(autouse=True)
@@ -52,49 +53,53 @@ def pack(tree):
 
 
 def write_export(nodes, tensors=None):
-    safetensors.torch.save_file(Base().G.state_dict(), "G.safetensors")
-    tree = {"declared": {"paths": dict.fromkeys(nodes, "replicated"), "replicated": nodes}}
-    safetensors.torch.save_file(pack(tree) | (tensors or {}), "module.state.safetensors")
+    """`nodes` has the values of the loop's variables."""
+    safetensors.torch.save_file(main().G.state_dict(), "G.safetensors")
+    found = StoredValues({f"{ROOT}.{name}": node for name, node in nodes.items()}, {}.get, [], [], [])
+    tree = pack({"declared": {"paths": {}}})
+    safetensors.torch.save_file(tree | found.list_tensors([]) | (tensors or {}), "module.state.safetensors")
     pathlib.Path("module.json").write_text('{"changed": ["G"], "attributes": {}}')
 
 
 class TestExports:
     def test_without_trust_only_the_tensors_are_loaded(self):
-        write_export({"notes": {"link": "hooks.0"}})
+        write_export({"notes": 7})
         trained = safetensors.torch.load_file("G.safetensors")
-        step = Wired()
+        loop = main()
         with pytest.warns(UserWarning, match="only the weights.*trust_code=True"):
-            divco.load_export(".", step)
-        assert step.notes is None
-        assert_equal(dict(step.G.state_dict()), trained)
+            divco.load_export(".", loop)
+        assert loop.notes is None
+        assert_equal(dict(loop.G.state_dict()), trained)
 
-        divco.load_export(".", step, trust_code=True)
-        assert step.notes is trip
+        divco.load_export(".", loop, trust_code=True)
+        assert loop.notes == 7
 
-    @pytest.mark.parametrize("name", ["Tripwire", "test_forged_state.Tripwire", "subprocess.Popen"])
-    def test_even_with_trust_a_state_creates_only_data(self, name):
-        write_export({"hooks": 0, "notes": {"origin": None, "class": name, "items": []}})
-        step = Wired()
-        with pytest.raises(RuntimeError, match="Wired can't take"):
-            divco.load_export(".", step, trust_code=True)
-        assert (step.hooks, step.notes) == ([trip, Tripwire], None)
-
-    def test_a_network_takes_only_what_it_declares_itself(self):
-        write_export({"G.1": {".heat": 2, ".per_shard": "notes"}, "G.1.notes": 0})
-        pathlib.Path("module.json").unlink()
-        network = Base().G
-        network.replicated = ("1",)
-        for _ in range(2):  # the first load must not declare anything for the second
-            with pytest.warns(UserWarning, match="G.1.notes.*whole module"):
-                divco.load_export(".", network, trust_code=True)
-        assert network[1].heat == 2
-        assert not hasattr(network[1], "notes")
+    @pytest.mark.parametrize(
+        "node",
+        [
+            *({"origin": None, "class": name, "items": []} for name in ("Tripwire", "test_forged_state.Tripwire")),
+            {"origin": None, "class": "this.Zen"},
+            {"origin": None, "class": "subprocess.Popen"},
+            {"value": "eval", "content": "1"},
+            {"generator": "NumPy", "content": "seed"},
+            {"origin": None, "tensor": "x", "is_on_device": True, "strides": [1 << 40]},
+            {"same": 1},
+            [1],
+        ],
+    )
+    def test_even_with_trust_a_state_creates_only_data(self, node):
+        write_export({"hooks": 0, "notes": node}, {"x": torch.zeros(2)})
+        loop = main()
+        with pytest.warns(UserWarning, match="notes"):
+            divco.load_export(".", loop, trust_code=True)
+        assert (loop.hooks, loop.notes) == ([trip, Tripwire], None)
+        assert "this" not in sys.modules
 
     def test_names_of_files_and_tensors_reach_no_property(self):
-        write_export({}, {"buffer.computed": torch.ones(1)})
+        write_export({}, {"buffer.G.computed": torch.ones(1)})
         safetensors.torch.save_file({}, "computed.safetensors")
         with pytest.raises(RuntimeError, match="computed"):
-            divco.load_export(".", Wired())
+            divco.load_export(".", main())
 
     @pytest.mark.long
     @pytest.mark.needs("onnx", "onnxruntime")
@@ -107,30 +112,34 @@ class TestExports:
             onnx.export(".")
 
 
-def forge(create, old, replacement):
-    """Returns a stand-in for a trial whose checkpoint has another piece of JSON."""
-    weights, optimizer = checkpoint = Trial(create).train(1).save()
-    text = json.dumps(read_tree(checkpoint))
+class Fused(Base):
+    """Its kernel would write beyond the end of a tensor that's too small."""
+
+    def create_optimizer(self):
+        return torch.optim.Adam(self.parameters(), fused=True)
+
+
+def forge(kind, old, replacement):
+    """Returns a checkpoint that has another piece of JSON."""
+    weights, optimizer = Trial(kind.main).train(1).save()
+    text = json.dumps(json.loads(optimizer["state.json"].numpy().tobytes()))
     assert old in text
-    forged = optimizer | pack(json.loads(text.replace(old, replacement))) | {"small": torch.ones(1)}
-    return types.SimpleNamespace(step=1, save=lambda: [weights, forged])
+    return [weights, optimizer | pack(json.loads(text.replace(old, replacement))) | {"small": torch.ones(1)}]
 
 
 class TestCheckpoints:
     @pytest.mark.parametrize(
-        ("create", "old", "replacement"),
+        ("kind", "old", "replacement"),
         [
-            (Base, '"G.0.weight.exp_avg"', '"small"'),
-            (quantized_steps.WithUpdate, '["momentum", ', '["elsewhere", '),
-            (quantized_steps.WithUpdate, '"G.up.weight.momentum.codes"', '"small"'),
+            (Fused, '"G.0.weight.exp_avg"', '"small"'),
+            (quantized_steps.Lora, '["momentum", ', '["elsewhere", '),
+            (quantized_steps.Lora, '"G.up.weight.momentum.codes"', '"small"'),
         ],
     )
-    def test_neither_resuming_nor_a_new_trial_takes_tensors_that_do_not_fit(self, create, old, replacement):
-        source = forge(create, old, replacement)
+    def test_resuming_takes_no_tensors_that_do_not_fit(self, kind, old, replacement):
+        checkpoint = forge(kind, old, replacement)
         with pytest.raises(ChangedError):
-            Trial(create).load(1, source.save())
-        with pytest.raises(ChangedError):
-            start(source, create)
+            Trial(kind.main).load(1, checkpoint)
 
     def test_a_deep_tree_is_neither_written_nor_read(self):
         with pytest.raises(StepError, match="levels"):

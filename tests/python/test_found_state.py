@@ -1,4 +1,4 @@
-"""Tests that checkpoints hold undeclared state if it's data, and that other state ranks nothing."""
+"""Tests that checkpoints hold the state outside the networks if it's data, and that other state ranks nothing."""
 
 import contextlib
 import copy
@@ -17,7 +17,6 @@ from divco._state.found import FOUND, ROOT, FoundValues, StoredValues, locate
 from forked_shards import Shard, run_shards
 from ordinary_steps import Base
 from stand_in import Trial
-from test_start_from import start
 from torch import nn
 
 pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
@@ -26,15 +25,8 @@ AUDITS = (0, 1, 2, 4)
 TOTALS = {}
 
 
-class Loop(Base):
+class Validated(Base):
     """Cases override `shift`, which the loss depends on, `finish` and `predict`."""
-
-    optimizers = {}
-    goal = {"error": "minimize"}
-
-    def __init__(self, rate=0.05):
-        super().__init__()
-        self.adam = torch.optim.Adam(self.G.parameters(), rate)
 
     def shift(self, x, step):
         return 0
@@ -45,17 +37,13 @@ class Loop(Base):
     def predict(self, x):
         return self.G(x)
 
-    @divco.iteration
-    def g(self, batch):
-        step = int(batch["step"])
-        self.adam.zero_grad()
-        loss = self.loss(batch["x"] + self.shift(batch["x"], step), batch["y"], batch).mean()
-        loss.backward()
-        self.adam.step()
-        self.finish(step)
-        return loss
+    def loss(self, x, y, batch):
+        return super().loss(x + self.shift(x, int(batch["step"])), y, batch)
 
-    def measure(self, batch, sample):
+    def follow(self, step):
+        self.finish(int(step))
+
+    def validate(self, batch):
         return {"error": (self.predict(batch["x"]) - batch["y"]).square().mean()}
 
 
@@ -83,7 +71,7 @@ class Average:
         torch._foreach_copy_(weights, self.stored)
 
 
-class WithAverage(Loop):
+class WithAverage(Validated):
     first_step = 0
 
     def setup(self):
@@ -104,7 +92,7 @@ class LateAverage(WithAverage):
     first_step = 2
 
 
-class LazyShadows(Loop):
+class LazyShadows(Validated):
     def finish(self, step):
         if step == 2:
             self.shadows = {name: weight.detach().clone() for name, weight in self.G.named_parameters()}
@@ -115,7 +103,7 @@ class LazyShadows(Loop):
         return torch.func.functional_call(self.G, getattr(self, "shadows", {}), x)
 
 
-class Teacher(Loop):
+class Teacher(Validated):
     """The training reads it too."""
 
     def setup(self):
@@ -132,7 +120,7 @@ class Teacher(Loop):
         return self.model.teacher(x)
 
 
-class FadeIn(Loop):
+class FadeIn(Validated):
     """Each step overwrites the value, so only a measurement misses it."""
 
     alpha = 0.0
@@ -144,7 +132,7 @@ class FadeIn(Loop):
         return self.alpha * self.G(x)
 
 
-class Buffers(Loop):
+class Buffers(Validated):
     def setup(self):
         self.register_buffer("total", torch.zeros(()), persistent=False)
 
@@ -175,7 +163,7 @@ class HalfOfACache(WithAverage):
         return self.noise.sample() + self.ema.count / 10
 
 
-class WithVariable(Loop):
+class WithVariable(Validated):
     """Like the statistics of EDM2."""
 
     def setup(self):
@@ -191,16 +179,16 @@ class WithVariable(Loop):
 def with_closure():
     count = 0
 
-    class Step(Loop):
+    class Step(Validated):
         def shift(self, x, step):
             nonlocal count
             count += 1
             return count / 10
 
-    return Step()
+    return Step.main()
 
 
-class AnnealedDropout(Loop):
+class AnnealedDropout(Validated):
     def setup(self):
         self.G.insert(1, nn.Dropout(0.5))
 
@@ -230,13 +218,15 @@ def measure_live(trial):
 
 
 def list_saved(checkpoint):
-    return list(StoredValues.parse(checkpoint[1], checkpoint[1].get).nodes)
+    """Returns the names of the trainer's saved attributes."""
+    nodes = StoredValues.parse(checkpoint[1], checkpoint[1].get).nodes
+    return [name.removeprefix(f"{ROOT}.") for name in nodes]
 
 
 def assert_saved(create, is_exact=True):
     """A kill after step 3 loses nothing, although no audit has seen that state."""
     audits = AUDITS[:2] if is_exact else ()
-    whole = Trial(create, shards=1, is_exact=is_exact).train(3, audits)
+    whole = Trial(create, is_exact=is_exact).train(3, audits)
     checkpoint = whole.save()
     earlier = whole.measure()
     whole.train(6, audits=[4] if is_exact else [])
@@ -245,27 +235,28 @@ def assert_saved(create, is_exact=True):
     assert whole.measure(checkpoint) == earlier
     assert whole.warning is None
 
-    continued = Trial(create, shards=1, is_exact=is_exact).load(3, checkpoint)
+    continued = Trial(create, is_exact=is_exact).load(3, checkpoint)
     assert continued.measure() == earlier
-    assert (continued.train(6).hash(), continued.measure()) == expected
+    assert (continued.train(6, audits=()).hash(), continued.measure()) == expected
 
 
 class TestData:
-    @pytest.mark.parametrize("create", [WithAverage, LateAverage, LazyShadows, Teacher, FadeIn, Buffers])
-    def test_it_is_saved_measured_and_continued_without_an_audit(self, create):
-        assert_saved(create, is_exact=False)
+    @pytest.mark.parametrize("kind", [WithAverage, LateAverage, LazyShadows, Teacher, FadeIn, Buffers])
+    def test_it_is_saved_measured_and_continued_without_an_audit(self, kind):
+        assert_saved(kind.main, is_exact=False)
 
-    @pytest.mark.parametrize(
-        "create", [LateAverage, Teacher, WithClock, HalfOfACache, WithVariable, with_closure, AnnealedDropout]
-    )
-    def test_audits_complete_and_correct_the_choice(self, create):
-        assert_saved(create)
+    @pytest.mark.parametrize("kind", [LateAverage, Teacher, WithClock, HalfOfACache, WithVariable, AnnealedDropout])
+    def test_audits_complete_and_correct_the_choice(self, kind):
+        assert_saved(kind.main)
 
-    @pytest.mark.parametrize("create", [WithAverage, LateAverage, LazyShadows])
-    def test_rehearsals_leave_no_trace_in_a_huge_average(self, create, monkeypatch):
-        expected = Trial(create, shards=1).train(5).hash()
+    def test_the_closure_of_a_method_is_saved(self):
+        assert_saved(with_closure)
+
+    @pytest.mark.parametrize("kind", [WithAverage, LateAverage, LazyShadows])
+    def test_rehearsals_leave_no_trace_in_a_huge_average(self, kind, monkeypatch):
+        expected = Trial(kind.main).train(5, audits=()).hash()
         monkeypatch.setattr("divco._child.training.state.object_graph._MOST_COPIED_BYTES", 0)
-        trial = Trial(create, shards=1)
+        trial = Trial(kind.main)
         first = trial.save()
         results = trial.measure()
         assert trial.train(5, AUDITS).hash() == expected
@@ -282,40 +273,26 @@ class TestData:
             def finish(self, step):
                 self.ema.count += 1
 
-        assert list_saved(Trial(Step, shards=1).train(2, AUDITS).save()) == ["self.ema.count"]
-        assert FOUND not in Trial(Loop, shards=1).train(2).save()[1]
+        assert list_saved(Trial(Step.main).train(2, AUDITS).save()) == ["self.ema.count"]
+        assert FOUND not in Trial(Validated.main).train(2).save()[1]
 
     def test_a_secret_is_left_out(self, monkeypatch):
-        class Step(Loop):
+        class Step(Validated):
             def finish(self, step):
                 self.headers = {"Authorization": f"Bearer {os.environ['HUB_TOKEN']}"}
                 self.latest = int(step)
 
         monkeypatch.setenv("HUB_TOKEN", 'a-long-"value"')
-        assert list_saved(Trial(Step, shards=1).train(2).save()) == ["self.latest"]
+        assert list_saved(Trial(Step.main).train(2).save()) == ["self.latest"]
 
     def test_the_loss_of_a_skipped_step_spoils_no_state(self):
-        class Step(Loop):
+        class Step(Validated):
             def finish(self, step):
                 self.last = torch.tensor(torch.nan)
 
-        trial = Trial(Step, shards=1).train(1)
+        trial = Trial(Step.main).train(1)
         assert list_saved(trial.save()) == ["self.last"]
         assert trial.worker.state.inspect_state()["non_finite"] == []
-
-    def test_a_trial_that_starts_from_it_takes_it_unless_it_has_other_weights(self):
-        class Wider(WithAverage):
-            def setup(self):
-                self.G = nn.Sequential(nn.Linear(8, 5), nn.Tanh(), nn.Linear(5, 4))
-                super().setup()
-
-        source = Trial(WithAverage, shards=1).train(2)
-        fork, answer = start(source, WithAverage, shards=1)
-        assert answer["new_state"] == []
-        wider, answer = start(source, Wider, shards=1)
-        assert answer["new_state"] == ["ema.count", "ema.shadows"]
-        assert wider.worker.step.module.ema.count == 0
-        assert fork.train(4).measure() == source.train(4).measure()
 
 
 class InSecondShard(WithAverage):
@@ -327,73 +304,48 @@ class InSecondShard(WithAverage):
         return self.level
 
 
-class AfterUpdates(Base):
-    def setup(self):
-        self.ema = Average(self.G.parameters())
-        self.deep = [types.SimpleNamespace(**{f"table{number}": [] for number in range(99)})]
-        self.owner = types.SimpleNamespace(inner=types.SimpleNamespace(inner=types.SimpleNamespace(last=None)))
-
-    def loss(self, x, y, batch):
-        self.last = self.owner.inner.inner.last = x.mean()
-        return super().loss(x + self.ema.shadows[0].mean(), y, batch)
-
-    @divco.after("g")
-    def follow(self, step):
-        self.ema.update()
-        self.copied = getattr(self, "last", None)
-
-    def measure(self, batch, sample):
-        return {"error": self.ema.shadows[0].sum()}
-
-
 class TestShards:
-    def test_each_shard_of_an_iteration_gets_its_own_back(self):
+    def test_each_shard_gets_its_own_back(self):
         def train_whole(seat):
-            trial = Shard(seat, InSecondShard).train(3, AUDITS)
+            trial = Shard(seat, InSecondShard.main).train(3, AUDITS)
             return trial.save_all(), trial.train(5).hash(), trial.warning
 
         checkpoints, expected, warnings = zip(*run_shards(2, train_whole))
-        found = run_shards(2, lambda seat: Shard(seat, InSecondShard).load(3, checkpoints[0]).train(5, [4]).hash())
+        found = run_shards(2, lambda seat: Shard(seat, InSecondShard.main).load(3, checkpoints[0]).train(5, [4]).hash())
         assert found == list(expected)
         assert warnings == (None, None)
         assert [name for name in checkpoints[0][1] if name.startswith("+shard1") and "ema" in name] == []
 
-    def test_updates_share_what_follows_them_but_not_what_a_shard_has_left(self):
-        alone = Trial(AfterUpdates).train(2, AUDITS)
-        checkpoint = alone.save()
-        assert list_saved(checkpoint) == ["self.ema.count", "self.ema.shadows"]
-        continued = Trial(AfterUpdates, workers=2).load(2, checkpoint).train(5, AUDITS)
-        assert continued.hash() == alone.train(5, AUDITS).hash()
-        assert continued.measure() == measure_live(alone)
-
-    def test_workers_do_not_compare_a_time_that_no_audit_has_seen(self):
+    def test_a_time_that_no_audit_has_seen_is_no_drift(self):
         class Step(Base):
-            @divco.after("g")
             def follow(self, step):
                 self.logged_at = time.perf_counter()
 
-        first, second = (child.worker.state.inspect_state() for child in Trial(Step, workers=2).train(1).children)
+        def inspect(seat):
+            return Shard(seat, Step.main).train(1, audits=()).worker.state.inspect_state()
+
+        first, second = run_shards(2, inspect)
         assert first == second
 
 
 class TestOtherState:
     @pytest.mark.parametrize("is_exact", [True, False])
     def test_a_metric_that_reads_it_is_refused(self, is_exact):
-        trial = Trial(LazyObject, shards=1, is_exact=is_exact).train(5, AUDITS if is_exact else ())
+        trial = Trial(LazyObject.main, is_exact=is_exact).train(5, AUDITS if is_exact else ())
         with pytest.raises(StepError) as raised:
             trial.measure()
-        assert_mentions(raised.value, "measure", "self.ema", "rank", "__init__")
+        assert_mentions(raised.value, "self.ema", "rank", "create its objects")
 
     def test_so_it_is_in_a_new_child_that_only_has_the_checkpoint(self):
-        source = Trial(LazyObject, shards=1).train(5, AUDITS)
-        trial = Trial(LazyObject, shards=1).load(5, source.save())
+        source = Trial(LazyObject.main).train(5, AUDITS)
+        trial = Trial(LazyObject.main).load(5, source.save())
         trial.lost = source.lost
         with pytest.raises(StepError, match="self.ema"):
             trial.measure()
 
     @pytest.mark.parametrize("is_absent", [False, True])
     def test_so_it_is_if_the_row_that_is_tried_does_not_show_it(self, is_absent):
-        class Step(Loop):
+        class Step(Validated):
             def setup(self):
                 if not is_absent:
                     self.teachers = []
@@ -406,10 +358,10 @@ class TestOtherState:
                 return self.G(x) + 0 * len(getattr(self, "teachers", []))
 
         with pytest.raises(StepError, match="self.teachers"):
-            Trial(Step, shards=1).train(5, AUDITS).measure()
+            Trial(Step.main).train(5, AUDITS).measure()
 
-    def test_so_it_is_for_a_huge_tensor_until_it_is_declared(self, monkeypatch):
-        class Step(Loop):
+    def test_so_it_is_for_a_huge_tensor(self, monkeypatch):
+        class Step(Validated):
             def setup(self):
                 self.bank = torch.zeros(99)
 
@@ -420,13 +372,13 @@ class TestOtherState:
                 return self.G(x) + self.bank.sum()
 
         monkeypatch.setattr("divco._child.training.state.object_graph._MOST_COPIED_BYTES", 0)
-        with pytest.raises(StepError, match=r'self.bank.*per_shard = \("bank",\)'):
-            Trial(Step, shards=1).train(2).measure()
+        with pytest.raises(StepError, match="self.bank"):
+            Trial(Step.main).train(2).measure()
 
     def test_it_only_gets_a_warning_if_no_metric_reads_it(self):
-        trial = Trial(type("Step", (LazyObject,), {"predict": Loop.predict}), shards=1).train(5, AUDITS)
+        trial = Trial(type("Step", (LazyObject,), {"predict": Validated.predict}).main).train(5, AUDITS)
         assert trial.measure()
-        assert_mentions(trial.warning, "self.ema", "__init__")
+        assert_mentions(trial.warning, "self.ema", "create its objects")
 
 
 class Guarded(WithAverage):
@@ -450,7 +402,7 @@ class TestForgedFiles:
             "predict",
             "G.0",
             "G._forward_hooks",
-            "replicated",
+            "per_shard",
             "library.sep",
             "function.calls",
             "function.__globals__",
@@ -496,7 +448,7 @@ class Whole(LateAverage):
     def count_steps(self):
         return TOTALS.get("steps", 0)
 
-    def measure(self, batch, sample):
+    def validate(self, batch):
         return {"error": self.G[0].bias.sum() + self.count_steps()}
 
 
@@ -505,26 +457,27 @@ class TestProgram:
     def test_it_survives_a_kill_and_comes_back_from_loading(self, folder):
         TOTALS.clear()
         (folder / "kill").touch()
-        best = divco.run(module=Whole, steps=6, batch_size=8, shards={"data": 2}, checkpoint={"every": 3}).best
+        settings = {"steps": 6, "batch_size": 8, "shards": {"data": 2}, "checkpoint": {"every": 3}}
+        best = divco.run(Whole.main, goal={"error": "minimize"}, **settings).best
         assert not (folder / "kill").exists()
         assert not best.inexact
 
-        loaded = best.load()
+        loaded = best.load().self
         assert (loaded.ema.count, loaded.count_steps()) == (4, 6)
         assert loaded.G[0].bias.sum().item() + 6 == pytest.approx(best.value)
-        own = Whole()
+        own = Whole.main()
         with pytest.warns(UserWarning, match="TOTALS"):
             best.load_into(own)
-        assert own.ema.shadows[1].equal(loaded.G[0].bias)
+        assert own.self.ema.shadows[1].equal(loaded.G[0].bias)
         assert TOTALS == {}
 
     def test_a_trial_whose_metric_reads_other_state_keeps_its_weights_and_has_no_rank(self, folder):
         with pytest.raises(RuntimeError, match="self.ema"):
-            divco.run(module=LazyObject, steps=4, batch_size=8, checkpoint={"every": 2})
+            divco.run(LazyObject.main, goal={"error": "minimize"}, steps=4, batch_size=8, checkpoint={"every": 2})
         [results] = folder.glob("results/*/trials")
         trial = divco.Sweep(results.parent)[0]
         assert trial.rank is None
-        assert trial.warning.count("carries self.ema") == 1
+        assert trial.warning.count("carries ") == 1
         with pytest.warns(UserWarning, match="self.ema"):
             last, measured = trial.load(), trial.load(at_step=2)
         assert not last.G[0].bias.equal(measured.G[0].bias)

@@ -1,92 +1,67 @@
-"""Trains steps with the real libraries, such as diffusers and peft."""
+"""Trains loops with the real libraries, such as diffusers and peft."""
 
 import divco
 import library_steps
-import numpy as np
 import pytest
-import step_peer
-from composed_steps import find_line, paste
+import torch
 from ordinary_steps import Base
 from stand_in import Trial
 
-pytestmark = [pytest.mark.long, pytest.mark.needs("torchvision", "diffusers", "transformers", "peft", "lightning")]
+pytestmark = [pytest.mark.long, pytest.mark.needs("torchvision", "diffusers", "transformers", "peft")]
+
+KINDS = [library_steps.Classifier, library_steps.Diffusion, library_steps.Lora]
+STEPS = 3
 
 
-class TestLibraries:
-    """One and two workers give one hash, and the weights of a plain loop."""
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_program_gives_the_weights_of_a_plain_loop(kind, server):
+    trial = divco.run(kind.main, server=server, steps=STEPS, batch_size=4, seed=0, progress=False)[0]
+    batches = [trial.batch(step + 1).shards[0] for step in range(STEPS)]
 
-    def compare(self, step, limit=1e-3):
-        found = step_peer.compare(step, steps=5, goal="loss_fit")
-        print(f"{found.weights_sha256[:12]}, {found.errors}")
-        assert np.max(found.errors) < limit, found.errors
-        return found.checkpoint
-
-    def test_random_transforms_of_torchvision(self):
-        self.compare(library_steps.Classifier)
-
-    def test_diffusion_model_of_diffusers(self):
-        self.compare(library_steps.Diffusion)
-
-    def test_lora_of_peft_whose_checkpoints_hold_moments_only_for_the_adapter(self):
-        weights, optimizer = self.compare(library_steps.Lora)
-        assert sum(".lora_" in name for name in weights) == 8
-        assert [name for name in optimizer if ".lora_" not in name] == ["schedule.model", "state.json"]
+    divco.manual_seed(0)
+    trainer = kind()
+    for step, batch in enumerate(batches):
+        divco.manual_seed(0, step)
+        trainer.train_step(batch)
+    torch.testing.assert_close(trial.load(at_step=STEPS).self.state_dict(), trainer.state_dict())
 
 
-@pytest.mark.needs("torchmetrics")
 @pytest.mark.usefixtures("unchecked_rows")
-class TestCarriedState:
-    def find_warning(self, create):
-        trial = Trial(create).train(1)
-        trial.measure()
-        return trial.train(3, audits=[2]).warning
+class TestState:
+    def train(self, kind):
+        """Returns a trial that a new one has continued exactly."""
+        whole = Trial(kind.main).train(3)
+        continued = Trial(kind.main).load(3, whole.save())
+        assert continued.train(5).hash() == whole.train(5).hash()
+        if kind.sample or kind.validate:
+            assert continued.measure() == whole.measure() != Trial(kind.main).measure()
+        assert whole.warning is None
+        return whole
 
-    @pytest.mark.parametrize("create", [library_steps.Diffusion, library_steps.Lora])
-    def test_schedulers_and_adapters_get_no_warning(self, create):
-        assert self.find_warning(create) is None
+    def test_the_scheduler_and_the_average_of_diffusers_are_saved(self):
+        self.train(library_steps.Diffusion)
 
-    @pytest.mark.filterwarnings("ignore")
-    def test_a_metric_gets_one_only_if_the_training_adds_to_it(self):
-        import lightning
+    def test_a_checkpoint_of_peft_holds_moments_only_for_the_adapter(self):
+        weights, optimizer = self.train(library_steps.Lora).save()
+        assert sum(".lora_" in name for name in weights) == 8
+        assert sum(name.endswith(".exp_avg") for name in optimizer) == 8
+
+    @pytest.mark.needs("torchmetrics")
+    @pytest.mark.parametrize("resets", [False, True])
+    def test_the_training_may_add_to_a_metric(self, resets):
         import torchmetrics
 
-        class Step(Base, lightning.LightningModule):
-            resets = True
-
+        class Step(Base):
             def setup(self):
                 self.error = torchmetrics.MeanSquaredError()
 
             def loss(self, x, y, batch):
-                self.log("error", self.error(self.G(x), y))
-                if self.resets:
+                self.error(self.G(x), y)
+                if resets:
                     self.error.reset()
                 return super().loss(x, y, batch)
 
-            def measure(self, batch, sample):
-                return self.error(self.G(batch["x"]), batch["y"])
+            def validate(self, batch):
+                return {"error": self.error(self.G(batch["x"]), batch["y"])}
 
-        assert self.find_warning(Step) is None
-        Step.resets = False
-        warning = self.find_warning(Step)
-        assert find_line(warning) == 'per_shard = ("error",)'
-        assert self.find_warning(paste(Step, warning)) is None
-
-    def test_the_EMA_of_diffusers_is_saved(self):
-        import diffusers
-
-        class Step(Base):
-            def setup(self):
-                self.ema = diffusers.EMAModel(self.G.parameters())
-
-            @divco.after("g")
-            def follow(self, step):
-                self.ema.step(self.G.parameters())
-
-            def sample(self, batch):
-                self.ema.copy_to(self.G.parameters())
-                return self.G(batch["x"])
-
-        whole = Trial(Step).train(3, audits=[2])
-        continued = Trial(Step, workers=2).load(3, whole.save())
-        assert continued.train(5).measure() == whole.train(5).measure() != Trial(Step).measure()
-        assert whole.warning is None
+        self.train(Step)

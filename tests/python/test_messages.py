@@ -51,14 +51,14 @@ def test_a_sign_of_progress_is_no_answer_and_waits_for_the_server():
 
 
 def test_a_role_names_the_message_that_must_come_first():
-    worker = Trial(ordinary_steps.Logs).worker
+    worker = Trial(ordinary_steps.Logs.main).worker
     assert_needs(ask(worker, "apply", unreached=[], rates={}, decays=None, shares=False, changes=[]), "compute")
     assert_needs(ask(worker, "exchange"), "open_route")
     assert_needs(ask(worker, "read_watched_state"), "watch_state")
 
 
 def test_nothing_trains_or_saves_the_weights_of_a_sampling():
-    worker = Trial(ordinary_steps.Logs).worker
+    worker = Trial(ordinary_steps.Logs.main).worker
     before = ask(worker, "inspect_state")
     files = {"weights_file": None, "optimizer_file": None, "entries": {"weights": [], "optimizer": []}}
     ask(worker, "begin_sampling", **files, frozen={}, lost=[], step=0)
@@ -70,7 +70,7 @@ def test_nothing_trains_or_saves_the_weights_of_a_sampling():
 
 
 def test_files_reach_their_fields_by_name():
-    trial = Trial(ordinary_steps.Logs)
+    trial = Trial(ordinary_steps.Logs.main)
     [entry] = place(ask(trial.worker, "list_state")["result"]["weights"][:1])
     with create_files(2) as (optimizer, weights):
         files = {"optimizer_file": optimizer, "weights_file": weights}

@@ -1,6 +1,7 @@
-"""Plants faults in steps, and tests what the real program says about them."""
+"""Plants faults in loops, and tests what the real program says about them."""
 
 import pathlib
+import random
 
 import divco
 import faulty_steps as cases
@@ -9,10 +10,9 @@ import pytest
 from assertions import assert_mentions
 from divco._client.weights import read_file
 from divco._program import call
-from test_run import write_images
 from trials import list_trials
 
-SMALL = {"steps": cases.LAST_STEP, "batch_size": 8, "shards": {"data": 2}, "checkpoint": {"every": 4}}
+SMALL = {"steps": cases.LAST_STEP, "batch_size": 8, "checkpoint": {"every": 4}}
 BAD_NAME = f"example {cases.BAD_ROW} (clip{cases.BAD_ROW}.wav)"
 
 
@@ -20,7 +20,7 @@ def train(*faults, **settings):
     """Returns a trial for each fault, from one sweep. A sound step keeps that sweep from failing."""
     names = [fault.__name__ for fault in (cases.Base, *faults)]
     search = {"parameters": {"arguments.fault": names}, "method": "grid"}
-    sweep = divco.run(module=f"{cases.__file__}:create", progress=False, **search, **(SMALL | settings))
+    sweep = divco.run(f"{cases.__file__}:create", progress=False, **search, **(SMALL | settings))
     assert_finite_checkpoints()
     trials = {trial.parameters["fault"]: trial for trial in list_trials(sweep)}
     assert trials["Base"].skipped_updates == 0
@@ -32,7 +32,7 @@ def assert_finite_checkpoints():
     files = list(pathlib.Path("results").rglob("*.safetensors"))
     assert files
     for file in files:
-        assert all(tensor.isfinite().all() for name, tensor in read_file(file).items() if name != "table"), file
+        assert all(tensor.isfinite().all() for name, tensor in read_file(file).items() if "table" not in name), file
 
 
 def assert_bad_row(trial, case, name):
@@ -49,26 +49,19 @@ def assert_bad_row(trial, case, name):
 @pytest.mark.slow
 class TestBlankFile:
     def test_a_blank_image_of_a_folder_is_named_by_its_file_on_two_workers(self):
-        write_images("images", *(f"class{number}" for number in range(4)))
-        files = sorted(pathlib.Path("images").rglob("*.png"))
+        files = [pathlib.Path(f"images/class{number // 12}/{number:02}.png") for number in range(48)]
+        for file in files:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            PIL.Image.frombytes("RGB", (32, 32), random.Random(str(file)).randbytes(3 * 32 * 32)).save(file)
         PIL.Image.new("RGB", (32, 32)).save(files[13])
-        settings = SMALL | {"dataset": {"validation": 0}, "gradient_accumulation": 2}
+        settings = SMALL | {"dataset": {"validation": 0}, "shards": {"data": 2}}
         workers = {"devices": "cpu:2", "resources": {"workers": 2}}
-        trial = divco.run("images", module=f"{cases.__file__}:BlankFile", progress=False, **workers, **settings).best
+        trial = divco.run(cases.train_on_folder, data="images", progress=False, **workers, **settings).best
         first, second = call("why", trial.id, "--results", "results")["skips"]  # trial.skips() needs pandas
         name = str(files[13].relative_to("images"))
         assert [[name], [name]] == [first["bad_examples"], second["bad_examples"]]
-        assert_mentions(first["explanation"], f"Step {first['step']} ", cases.find_line(cases.BlankFile), name)
+        assert_mentions(first["explanation"], f"Step {first['step']} ", cases.find_line(cases.train_on_folder), name)
         assert_finite_checkpoints()
-
-
-@pytest.mark.long
-@pytest.mark.needs("pandas")
-class TestHalfPrecision:
-    def test_an_overflow_is_named_as_such(self):
-        [trial] = train(cases.HalfOverflow, precision="fp16").values()
-        assert_bad_row(trial, cases.HalfOverflow, BAD_NAME)
-        assert "precision: bf16" in trial.skips().explanation[0]
 
 
 @pytest.mark.long
@@ -79,27 +72,27 @@ class TestExplanations:
     @pytest.fixture(scope="class")
     @classmethod
     def trials(cls, shared_folder):
-        skipping = [cases.SilentClip, cases.BufferOnly, cases.DroppedWords, cases.NanInTable, cases.RootInLastStep]
-        return train(*skipping, cases.HighRate, cases.HighOwnRate, cases.SpoiledTeacher)
+        skipping = [cases.SilentClip, cases.HalfOverflow, cases.DroppedWords]
+        return train(*skipping, cases.HighRate, cases.OverflowingRate, cases.SpoiledTeacher, cases.BufferOnly)
 
-    @pytest.mark.parametrize("case", [cases.SilentClip, cases.BufferOnly])
+    @pytest.mark.parametrize("case", [cases.SilentClip, cases.HalfOverflow])
     def test_a_bad_row_is_named_by_step_line_and_row(self, trials, case):
         assert_bad_row(trials[case], case, BAD_NAME)
 
-    def test_neither_an_unlucky_row_nor_an_earlier_step_is_blamed(self, trials):
-        dropped, table = (trials[case].skips() for case in (cases.DroppedWords, cases.NanInTable))
-        assert not any([*dropped.bad_examples, *table.bad_examples])
-        assert_mentions(dropped.explanation[0], cases.find_line(cases.DroppedWords), "random numbers")
-        assert_mentions(table.explanation[0], "table", cases.find_line(cases.NanInTable), "before the training")
+    def test_an_overflow_of_fp16_is_named_as_such(self, trials):
+        assert "bf" in trials[cases.HalfOverflow].skips().explanation[0]
+
+    def test_an_unlucky_row_is_not_blamed(self, trials):
+        skips = trials[cases.DroppedWords].skips()
+        assert not any(skips.bad_examples)
+        assert_mentions(skips.explanation[0], cases.find_line(cases.DroppedWords), "random numbers")
 
     def test_other_faults_are_named_by_step_and_line_and_get_their_own_cures(self, trials):
-        faults = (cases.RootInLastStep, cases.HighRate, cases.HighOwnRate, cases.SpoiledTeacher)
-        assert [trials[case].state for case in faults] == ["succeeded", "failed", "failed", "failed"]
-        root, rate, own_rate, teacher = (trials[case] for case in faults)
-        [explanation] = root.skips().explanation
-        assert_mentions(explanation, "Step 12 ", "backward", cases.find_line(cases.RootInLastStep), "is 11")
-        assert_mentions(rate.reason, "Step 2 ", cases.find_line(cases.HighRate), "(now 1e+25)")
-        assert_mentions(own_rate.reason, "In step 1,", "overflowed", "create_optimizers (now 1e+38)")
-        assert_mentions(teacher.reason, "In step 7,", "teacher.weight", cases.find_line(cases.SpoiledTeacher))
-        for text in (explanation, teacher.reason):
-            assert "lower" not in text
+        faults = (cases.HighRate, cases.OverflowingRate, cases.SpoiledTeacher, cases.BufferOnly)
+        assert [trials[case].state for case in faults] == ["failed"] * 4
+        rate, overflowing, teacher, buffer = (trials[case].reason for case in faults)
+        assert_mentions(rate, "Step 2 ", cases.find_line(cases.HighRate), "1e+25")
+        assert_mentions(overflowing, "In step 1,", "overflowed", "1e+38")
+        assert_mentions(teacher, "In step 7,", "teacher.weight", cases.find_line(cases.SpoiledTeacher))
+        assert_mentions(buffer, "level", cases.find_line(cases.BufferOnly))
+        assert "lower" not in teacher

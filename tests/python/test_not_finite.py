@@ -2,7 +2,6 @@
 
 import math
 import os
-import re
 
 import divco
 import pytest
@@ -26,35 +25,30 @@ def compare(made, clean):
     return (made - clean).square().sum((1, 2)) / clean.square().sum((1, 2))
 
 
-class Denoiser(nn.Module):
-    def __init__(self, gain=1.0):
-        super().__init__()
-        self.gain = gain
-        self.G = nn.Conv1d(1, 1, 3, padding=1)
+def main(gain=1.0):
+    G = nn.Conv1d(1, 1, 3, padding=1)
+    optimizer = torch.optim.Adam(G.parameters())
 
-    @divco.update("G")
-    def g(self, batch):
-        return compare(self.gain * self.G(batch["noisy"]), batch["clean"]).mean()
+    def train_step(batch):
+        loss = compare(gain * G(batch["noisy"]), batch["clean"]).mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return {"g": loss}
 
-    def sample(self, batch):
-        return {"clean": self.G(batch["noisy"])}
+    def sample(batch):
+        return {"clean": G(batch["noisy"])}
 
-    def measure(self, batch, sample):
+    def validate(batch, sample):
         return {"error": compare(sample["clean"], batch["clean"])}
 
-
-class Detached(Denoiser):
-    @divco.update("G")
-    def g(self, batch):
-        return super().g(batch).item()
+    return divco.Loop(train_step, make_clips(), validate=validate, sample=sample)
 
 
 class TestNotFinite:
     def test_a_search_shows_its_skips_its_divergence_and_the_row_of_a_bad_metric(self, capsys):
         parameters = {"arguments.gain": [1.0, 1e30]}
-        sweep = divco.run(
-            make_clips(), module=Denoiser, goal="loss_g", parameters=parameters, method="grid", **SETTINGS
-        )
+        sweep = divco.run(main, goal="train_g", parameters=parameters, method="grid", **SETTINGS)
 
         table = sweep.trials()
         assert list(table["state"]) == ["succeeded", "failed"]
@@ -67,7 +61,7 @@ class TestNotFinite:
         skips = trial.skips()
         assert [(step - 1) // 8 for step in skips["step"]] == [0, 1, 2]
         assert list(skips["bad_examples"]) == [["example 5 (take-5.wav)"]] * 3
-        assert {"grad_norm/G", "lr/G", "max/loss_g"} <= set(trial.history())
+        assert {"grad_norm/G", "lr/G", "max/train_g"} <= set(trial.history())
 
         printed = capsys.readouterr().err
         assert printed.count(f"warning: {trial.id}: Step") == 1
@@ -77,14 +71,10 @@ class TestNotFinite:
 
     def test_the_error_of_a_divergence_has_its_explanation_and_no_advice_to_repeat_the_call(self, capsys):
         with pytest.raises(RuntimeError) as raised:
-            divco.run(make_clips(), module=Denoiser(gain=1e30), goal="loss_g", **SETTINGS)
+            divco.run(main, arguments={"gain": 1e30}, goal="train_g", **SETTINGS)
 
         (folder,) = (name for name in os.listdir("results") if not name.startswith("."))
         reason = divco.Sweep(f"results/{folder}")[0].reason
         assert len(reason.splitlines()) > 1
         assert reason in str(raised.value)
         assert "repeat the same call" not in capsys.readouterr().err
-
-    def test_a_trial_that_ends_without_a_gradient_says_so(self):
-        sweep = divco.run(make_clips(), module=Detached(), goal="loss_g", **SETTINGS)
-        assert re.search("no gradient.*item", sweep.best.warning)

@@ -8,12 +8,11 @@ import iteration_steps
 import pytest
 import torch
 from assertions import assert_mentions
-from divco._child.training.exchange import gradient_sums
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
-from quantized_steps import Merging, MovingLinear, ScaledLinear, WithIteration, WithUpdate
+from plain_training import find_trainer, train_plainly
+from quantized_steps import Adapted, Lora, Merging, MovingLinear, ScaledLinear
 from stand_in import Trial, send
-from test_start_from import start
 from torch.utils.data import default_collate
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
@@ -34,110 +33,83 @@ PARTS = [
     from_library("bitsandbytes", "4", "AdamW8bit"),
     from_library("bitsandbytes", "8", "AdamW8bit"),
 ]
-each_form = pytest.mark.parametrize(("form", "shards"), [(WithUpdate, 2), (WithIteration, 1)])
 
 
-def run_loop(create, steps, shards):
-    divco.manual_seed(0)
-    step = create()
-    optimizer, scheduler = step.create_optimizers()
-    data = step.load_data()
-    batches = iter(data.batch_sampler)
-    for number in range(steps):
-        optimizer.zero_grad()
-        for _ in range(shards):
-            step.compute_loss(default_collate([data.train[row] for row in next(batches)]) | {"step": 0}).backward()
-        for layer in (step.G.down, step.G.up):
-            layer.weight.grad /= shards
-        optimizer.step()
-        scheduler.step()
-        if isinstance(step, Merging):
-            with torch.no_grad():
-                step.merge(number)
-    return step
+def checksum(trainer):
+    return tensors.checksum_each(dict(trainer.named_parameters()))
 
 
-def checksum(step):
-    return tensors.checksum_each(dict(step.named_parameters()))
+def assert_as_in_pytorch(trial, kind, **arguments):
+    assert checksum(find_trainer(trial)) == checksum(train_plainly(kind, range(trial.step), **arguments))
+
+
+def with_base(create):
+    class Step(Lora):
+        def create_network(self, layer):
+            return Adapted(create())
+
+    return Step
 
 
 class TestQuantized:
-    @each_form
     @pytest.mark.parametrize("parts", PARTS)
-    def test_audits_checkpoints_and_workers_keep_the_bits_of_a_plain_loop(self, parts, form, shards):
-        create = functools.partial(form, **parts)
-        whole = Trial(create, shards).train(3, audits=[0, 1, 2])
+    def test_audits_and_checkpoints_keep_the_bits_of_a_plain_loop(self, parts):
+        whole = Trial(Lora.main, arguments=parts).train(3)
         checkpoint = whole.save()
         whole.measure(checkpoint)
-        forked, _ = start(whole, create, shards=shards)
-        resumed = Trial(create, shards, workers=shards).load(3, checkpoint)
-
-        expected = checksum(run_loop(create, 5, shards))
-        for trial in (whole, forked, resumed):
-            assert checksum(trial.train(5, audits=[4]).worker.step.module) == expected
-        assert resumed.hash() == whole.hash()
+        resumed = Trial(Lora.main, arguments=parts).load(3, checkpoint)
+        assert resumed.train(5).hash() == whole.train(5).hash()
+        assert_as_in_pytorch(whole, Lora, **parts)
         assert (whole.warning, whole.probed["warnings"]) == (None, [])
         assert not [name for name in checkpoint[0] if "base" in name and "weight" in name]
 
     @pytest.mark.null_gpu
     @pytest.mark.long
-    @each_form
-    def test_a_gpu_resumes_with_equal_bits(self, form, shards, monkeypatch):
+    def test_a_gpu_resumes_with_equal_bits(self, monkeypatch):
         monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)  # once per process
-        whole = Trial(form, shards, device="cuda").train(2, audits=[0, 1])
+        whole = Trial(Lora.main, device="cuda").train(2)
         whole.measure()
-        assert Trial(form, shards, device="cuda").load(2, whole.save()).train(4).hash() == whole.train(4).hash()
-        torch.testing.assert_close(whole.save()[0], Trial(form, shards).train(4).save()[0])
+        assert Trial(Lora.main, device="cuda").load(2, whole.save()).train(4).hash() == whole.train(4).hash()
+        torch.testing.assert_close(whole.read_state()[0], Trial(Lora.main).train(4).read_state()[0])
 
     @pytest.mark.parametrize("is_exact", [True, False])
     def test_a_base_is_saved_once_it_has_changed(self, is_exact):
-        first = Trial(Merging, is_exact=is_exact).train(4, audits=[2, 3] if is_exact else [])
-        second = Trial(Merging, is_exact=is_exact).load(4, first.save()).train(5)
-        assert checksum(second.worker.step.module) == checksum(run_loop(Merging, 5, 2))
+        first = Trial(Merging.main, is_exact=is_exact).train(4)
+        second = Trial(Merging.main, is_exact=is_exact).load(4, first.save()).train(5)
+        assert_as_in_pytorch(second, Merging)
 
     def test_a_layer_may_set_itself_up_in_a_first_step_that_has_no_audit(self):
-        def create():
-            step = WithUpdate()
-            step.G.base = MovingLinear()
-            return step
-
-        first = Trial(create, shards=2).train(2, audits=[0])
-        second = Trial(create, shards=2).load(2, first.save()).train(3)
-        third = Trial(create, shards=2).load(3, second.save()).train(5, audits=[4])
-        assert checksum(third.worker.step.module) == checksum(run_loop(create, 5, 2))
+        kind = with_base(MovingLinear)
+        first = Trial(kind.main).train(2, audits=[0])
+        second = Trial(kind.main).load(2, first.save()).train(3, audits=())
+        third = Trial(kind.main).load(3, second.save()).train(5, audits=[4])
+        assert_as_in_pytorch(third, kind)
 
     def test_a_rehearsal_restores_the_attributes_of_a_weight_s_subclass(self):
-        def create():
-            step = WithIteration()
-            step.G.base = ScaledLinear()
-            return step
-
-        assert checksum(Trial(create, shards=1).train(2, audits=[1]).worker.step.module) == checksum(
-            run_loop(create, 2, 1)
-        )
+        kind = with_base(ScaledLinear)
+        assert_as_in_pytorch(Trial(kind.main).train(2, audits=[1]), kind)
 
     def test_another_base_or_rate_cannot_resume(self):
         def create_other():
-            step = WithUpdate()
-            step.G.base.weight.codes[0] = 0
-            return step
+            loop = Lora.main()
+            loop.G.base.weight.codes[0] = 0
+            return loop
 
-        checkpoint = Trial(WithUpdate).train(1).save()
+        checkpoint = Trial(Lora.main).train(1).save()
         with pytest.raises(ChangedError, match="G.base.weight"):
             Trial(create_other).load(1, checkpoint)
         with pytest.raises(ChangedError, match="lr.*0.02"):
-            Trial(lambda: WithUpdate(lr=0.02)).load(1, checkpoint)
+            Trial(Lora.main, arguments={"lr": 0.02}).load(1, checkpoint)
 
     def test_a_nan_in_a_quantized_state_is_found(self):
-        worker = Trial(WithUpdate).train(1).worker
-        step = worker.step.module
-        step.optimizer.state[step.G.up.weight]["momentum"].scale.fill_(torch.nan)
-        assert send(worker.state.inspect_state)["non_finite"] == ["G.up.weight.momentum.scale"]
+        trial = Trial(Lora.main).train(1)
+        trainer = find_trainer(trial)
+        trainer.optimizer.state[trainer.G.up.weight]["momentum"].scale.fill_(torch.nan)
+        assert send(trial.worker.state.inspect_state)["non_finite"] == ["G.up.weight.momentum.scale"]
 
-    @each_form
-    def test_a_trained_one_is_refused(self, form, shards):
+    def test_a_trained_one_is_refused(self):
         with pytest.raises(StepError, match="G.base.weight.*Quantized.*freeze"):
-            Trial(lambda: form().requires_grad_(), shards)
+            Trial(lambda: Lora.main().requires_grad_())
 
 
 class Descent(torch.optim.Optimizer):
@@ -180,53 +152,52 @@ class RoundingAtRandom(Descent):
         weight.copy_(((bits + torch.randint_like(bits, 1 << 16)) & -(1 << 16)).view(torch.float32))
 
 
-def create_step(form, optimizer, dtype=torch.float32, lr=0.0):
+def with_optimizer(optimizer, dtype=torch.float32, lr=0.0, base=Lora):
     """Its base is frozen in float16, and its rate is that at the start of a warm-up."""
 
-    class Step(form):
+    class Step(base):
+        def create_network(self, layer):
+            network = Adapted(torch.nn.Linear(*layer.weight.shape).half())
+            network.up.to(dtype)
+            return network
+
+        def create_optimizer(self, *_):
+            return optimizer(self.G.parameters(), lr=lr)
+
         def compute_loss(self, batch):
             with torch.autocast("cpu", torch.bfloat16):
                 return super().compute_loss(batch)
 
-    step = Step(lr=lr)
-    step.G.base = torch.nn.Linear(*step.G.up.weight.shape).half().requires_grad_(False)
-    step.G.up.to(dtype)
-    step.kind = optimizer
-    return step
+    return Step
 
 
 class Test16Bits:
-    @pytest.mark.parametrize(
-        ("form", "shards", "optimizer"),
-        [(WithUpdate, 2, Descent), (WithIteration, 1, torch.optim.AdamW), (WithIteration, 1, WithNoise)],
-    )
-    def test_bf16_gets_a_warning_and_fp16_is_refused(self, form, shards, optimizer):
-        [warning] = Trial(lambda: create_step(form, optimizer, torch.bfloat16), shards).probed["warnings"]
+    @pytest.mark.parametrize("optimizer", [Descent, torch.optim.AdamW, WithNoise])
+    def test_bf16_gets_a_warning_and_fp16_is_refused(self, optimizer):
+        [warning] = Trial(with_optimizer(optimizer, torch.bfloat16).main).probed["warnings"]
         assert_mentions(warning, "weights G.up.weight are bfloat16", "float()")
         with pytest.raises(StepError, match="weights G.up.weight are float16"):
-            Trial(lambda: create_step(form, optimizer, torch.float16), shards, is_exact=False)
+            Trial(with_optimizer(optimizer, torch.float16).main, is_exact=False)
 
-    def test_fp16_is_refused_without_an_optimizer_of_the_step(self):
-        default = type("Default", (WithUpdate,), {"create_optimizers": None})
-        for create in (lambda: create_step(default, None, torch.float16), lambda: iteration_steps.ByHand().half()):
-            with pytest.raises(StepError, match="float16"):
-                Trial(create, shards=1)
+    def test_fp16_is_refused_without_an_optimizer(self):
+        with pytest.raises(StepError, match="float16"):
+            Trial(lambda: iteration_steps.ByHand.main().half())
 
     @pytest.mark.parametrize(
-        ("form", "shards", "optimizer", "dtype"),
+        ("optimizer", "dtype"),
         [
-            (WithUpdate, 1, WithMaster, torch.float16),
-            (WithIteration, 1, WithMaster, torch.bfloat16),
-            (WithIteration, 1, WithKahanSum, torch.bfloat16),
-            (WithUpdate, 2, RoundingAtRandom, torch.bfloat16),
+            (WithMaster, torch.float16),
+            (WithMaster, torch.bfloat16),
+            (WithKahanSum, torch.bfloat16),
+            (RoundingAtRandom, torch.bfloat16),
         ],
     )
-    def test_an_optimizer_that_keeps_small_updates_is_accepted(self, form, shards, optimizer, dtype):
-        assert Trial(lambda: create_step(form, optimizer, dtype), shards).probed["warnings"] == []
+    def test_an_optimizer_that_keeps_small_updates_is_accepted(self, optimizer, dtype):
+        assert Trial(with_optimizer(optimizer, dtype).main).probed["warnings"] == []
 
     def test_the_check_leaves_no_trace(self):
-        create = functools.partial(create_step, WithIteration, WithMaster, torch.bfloat16, lr=0.01)
-        assert checksum(Trial(create, shards=1).train(3).worker.step.module) == checksum(run_loop(create, 3, 1))
+        kind = with_optimizer(WithMaster, torch.bfloat16, lr=0.01)
+        assert_as_in_pytorch(Trial(kind.main).train(3), kind)
 
     @pytest.mark.long
     @pytest.mark.needs("torchao")
@@ -235,7 +206,7 @@ class Test16Bits:
         from torchao.optim import AdamW8bit
 
         optimizer = functools.partial(AdamW8bit, bf16_stochastic_round=is_random)
-        trial = Trial(lambda: create_step(WithUpdate, optimizer, torch.bfloat16, lr=1e-5)).train(2, audits=[1])
+        trial = Trial(with_optimizer(optimizer, torch.bfloat16, lr=1e-5).main).train(2)
         assert bool(trial.probed["warnings"]) != is_random
 
 
@@ -245,88 +216,103 @@ class Opaque(torch.Tensor):
         raise NotImplementedError
 
 
-class SteppingLate(WithIteration):
-    def run(self, batch):
-        return super().run(batch) if batch["step"] >= 100 else None
+class SteppingLate(Lora):
+    def train_step(self, batch):
+        return super().train_step(batch) if batch["step"] >= 100 else None
 
 
 class TestUnsaved:
     @pytest.mark.parametrize(
-        ("form", "shards", "value"),
+        ("base", "value"),
         [
-            (SteppingLate, 1, object()),
-            (WithUpdate, 2, torch.eye(2).to_sparse()),
-            (SteppingLate, 1, torch.ones(1).cdouble()),
-            (WithUpdate, 1, torch.Tensor._make_wrapper_subclass(Opaque, [2])),
+            (SteppingLate, object()),
+            (Lora, torch.eye(2).to_sparse()),
+            (SteppingLate, torch.ones(1).cdouble()),
+            (Lora, torch.Tensor._make_wrapper_subclass(Opaque, [2])),
         ],
         ids=["object", "sparse", "complex128", "subclass"],
     )
-    def test_state_of_an_optimizer_s_first_step_is_refused_at_the_start(self, form, shards, value):
+    def test_state_of_an_optimizer_s_first_step_is_refused_at_the_start(self, base, value):
         class Keeping(Descent):
             def move(self, weight, change, state):
                 state["projector"] = value
 
         with pytest.raises(StepError, match="G.down.weight.projector.*can't store"):
-            Trial(lambda: create_step(form, Keeping), shards, is_exact=False)
+            Trial(with_optimizer(Keeping, base=base).main, is_exact=False)
 
     def test_a_buffer_is_only_refused_if_it_changes(self):
-        class Step(WithUpdate):
+        class Step(Lora):
             def __init__(self, factor):
                 super().__init__()
                 self.factor = factor
                 self.register_buffer("phases", torch.ones(2).cdouble())
 
-            def run(self, batch):
+            def train_step(self, batch):
                 self.phases *= self.factor
-                return super().run(batch)
+                return super().train_step(batch)
 
-        Trial(lambda: Step(1), is_exact=False).train(1).save()
+        Trial(Step.main, arguments={"factor": 1}, is_exact=False).train(1).save()
         with pytest.raises(StepError, match="phases.*complex128"):
-            Trial(lambda: Step(2), is_exact=False)
+            Trial(Step.main, arguments={"factor": 2}, is_exact=False)
 
-    @each_form
-    def test_an_optimizer_of_copies_is_refused_with_the_reason(self, form, shards):
+    def test_an_optimizer_of_copies_is_refused_with_the_reason(self):
         def offload(weights, lr):
             return torch.optim.Adam([one.detach().clone() for one in weights if one.requires_grad], lr)
 
         with pytest.raises(StepError, match="copy of G.down.weight.*AdamW8bit"):
-            Trial(lambda: create_step(form, offload), shards)
+            Trial(with_optimizer(offload).main)
 
 
-def test_the_norm_of_a_long_vector_is_computed_in_pieces(monkeypatch):
-    dot = torch.dot
-    monkeypatch.setattr(torch, "dot", lambda one, other: dot(one[:100], other[:100]))
-    monkeypatch.setattr(gradient_sums, "_LONGEST_DOT", 100)
-    monkeypatch.setattr(gradient_sums, "_DOT_PIECE", 16)
-    assert gradient_sums.measure_norm([torch.ones(101), torch.ones(20)]) == 11
+def train_on_shards(kind, steps, shards, **parts):
+    """Averages the gradients of several batches, as the shards do."""
+    divco.manual_seed(0)
+    trainer = kind(**parts)
+    data = trainer.load_data()
+    batches = iter(data.batch_sampler)
+    compute_loss = trainer.compute_loss
+
+    def compute_mean(batch):
+        examples = [[data.train[row] for row in next(batches)] for _ in range(shards)]
+        losses = [compute_loss(batch | default_collate(own)) / shards for own in examples]
+        for loss in losses[:-1]:
+            loss.backward()
+        return losses[-1]
+
+    trainer.compute_loss = compute_mean
+    for step in range(steps):
+        trainer.train_step({"step": step})
+    return trainer
 
 
 @pytest.mark.long
 class TestProgram:
     @pytest.mark.filterwarnings("error:the (frozen|module)")
     @pytest.mark.parametrize(
-        ("form", "shards", "parts"),
+        ("kind", "shards", "parts"),
         [
-            pytest.param(form, shards, *parts.values, marks=parts.marks, id=parts.id)
-            for form, shards, parts in zip([Merging, WithUpdate, WithIteration, WithIteration], [2, 2, 1, 2], PARTS)
+            pytest.param(kind, shards, *parts.values, marks=parts.marks, id=parts.id)
+            for kind, shards, parts in [(Merging, 2, PARTS[0]), (Lora, 2, PARTS[1]), (Lora, 1, PARTS[4])]
         ],
     )
-    def test_a_kill_a_second_stage_and_loading_keep_the_bits_of_a_plain_loop(self, server, form, shards, parts):
+    def test_a_kill_and_loading_keep_the_bits_of_a_plain_loop(self, server, kind, shards, parts):
         settings = {"seed": 0, "batch_size": 4 * shards, "shards": {"data": shards}, "resources": {"workers": shards}}
-        run = functools.partial(divco.run, module=form, arguments=parts, server=server, progress=False, **settings)
-        first = run(steps=3).best
+        settings |= {"steps": 6, "checkpoint": {"every": 2}, "progress": False}
         pathlib.Path("kill").touch()
-        second = run(steps=6, start_from=first.id, checkpoint={"every": 2}).best
+        trial = divco.run(kind.main, arguments=parts, server=server, **settings).best
         assert not pathlib.Path("kill").exists()
 
-        expected = checksum(run_loop(lambda: form(**parts), 6, shards))
-        assert checksum(second.load(at_step=6)) == expected
-        own = form(**parts)
-        second.load_into(own, at_step=6)
-        assert checksum(own) == expected
+        expected = checksum(train_on_shards(kind, 6, shards, **parts))
+        assert checksum(trial.load(at_step=6).self) == expected
+        own = kind.main(**parts)
+        trial.load_into(own, at_step=6)
+        assert checksum(own.self) == expected
 
     def test_a_name_that_no_file_can_have_is_refused_by_the_check(self):
-        step = iteration_steps.ByHand()
-        step.G.größe = torch.nn.Linear(4, 4)
+        class Step(iteration_steps.Plain):
+            def create_network(self):
+                network = torch.nn.Sequential()
+                network.größe = torch.nn.Linear(4, 4)
+                return network
+
         with pytest.raises(ValueError, match="checkpoint can't hold.*größe"):
-            divco.run(module=step, steps=2, batch_size=4, exact=False, progress=False)
+            divco.run(Step.main, steps=2, batch_size=4, exact=False, progress=False)

@@ -20,8 +20,8 @@ from divco._child.process.device import Device
 from divco._child.worker import Worker
 from trials import list_trials
 
-STEP = f"{flaky_steps.__file__}:Flaky"
-SETTINGS = {"steps": 30, "batch_size": 8, "shards": {"data": 2}, "checkpoint": {"every": 10}, "progress": False}
+STEP = f"{flaky_steps.__file__}:main"
+SETTINGS = {"steps": 30, "batch_size": 8, "checkpoint": {"every": 10}, "progress": False}
 ROW = f"example {flaky_steps.BAD_ROW}"
 
 
@@ -49,16 +49,18 @@ class TestChild:
         signal.signal(signal.SIGURG, handler)
 
     @pytest.mark.parametrize(("fault", "kind"), [("raise", "raised"), ("hang", "interrupted")])
-    def test_a_failed_update_names_its_line(self, fault, kind):
-        trial = stand_in.Trial(lambda: flaky_steps.Flaky(f"d {fault} 1 2")).train(2)
+    def test_a_failed_step_names_its_line(self, fault, kind):
+        trial = stand_in.Trial(lambda: flaky_steps.main(f"d {fault} 1 2")).train(2)
         error = fail(trial.train, 3)
         assert error.kind == kind
         assert_mentions(str(error), "flaky_steps.py", "misbehave")
 
-    def test_an_experiment_that_fails_with_a_moved_weight_ends_the_child(self):
-        trial = stand_in.Trial(lambda: flaky_steps.Flaky("d raise 1 2")).train(2)
-        fields = {"step": 2, "update": "d", "shard": 0, "batch": trial.find_batch(0), "redraw": 0, "seconds": None}
-        assert fail(lambda: trial.worker.checks.examine(**fields)).kind == "crash"
+    def test_an_experiment_that_fails_with_a_moved_weight_is_undone(self):
+        trial = stand_in.Trial(lambda: flaky_steps.main("d raise 1 2")).train(2)
+        fields = {"step": 2, "next_step": 2, "update": "train_step", "shard": 0, "redraw": 0, "seconds": None}
+        before = trial.hash()
+        assert "Stale file handle" in trial.worker.checks.examine(batch=trial.find_batch(0), **fields)["blocker"]
+        assert trial.hash() == before
 
     @pytest.mark.parametrize(("fault", "kind"), [("raise", "raised"), ("kill", "interrupted")])
     def test_a_failed_loader_names_its_row(self, fault, kind):
@@ -75,7 +77,9 @@ class TestProgram:
     def train(self, *faults, workers=1):
         """Returns an undisturbed trial, and one for each fault."""
         sweep = divco.run(
-            module=STEP,
+            STEP,
+            goal={"error": "minimize"},
+            shards={"data": workers},
             method="grid",
             parameters={"arguments.fault": ["nowhere raise 0", *faults]},
             devices="cpu:4",
@@ -91,7 +95,7 @@ class TestProgram:
     @pytest.mark.parametrize("workers", [1, 2])
     def test_passing_faults_end_with_the_undisturbed_result(self, workers):
         faults = ["d raise 2 15", "d lack 1 15", "g raise 1 15 20", "after raise 1 13 15 17", "g kill 1 5 7 25"]
-        faults += ["row raise 1 0", "row kill 1 0", "measure raise 1 30", "sample raise 99 10"]
+        faults += ["row raise 1 0", "row kill 1 0", "validate raise 1 30", "sample raise 99 10"]
         trials = self.train(*faults, workers=workers)
         assert {(one.weights_sha256, one.value) for one in trials} == {(trials[0].weights_sha256, trials[0].value)}
 
@@ -102,13 +106,13 @@ class TestProgram:
         assert_mentions(hung.warning, ROW, "hung")
 
     def test_lasting_faults_keep_what_they_can(self):
-        faults = ["measure raise 99 20 30", "d raise 99 15", "after raise 99 15", "d raise 99 0"]
-        whole, unmeasured, update, after, first = self.train(*faults)
+        faults = ["validate raise 99 20 30", "d raise 99 15", "after raise 99 15", "d raise 99 0"]
+        whole, unmeasured, early, after, first = self.train(*faults)
 
         assert (unmeasured.weights_sha256, unmeasured.value) == (whole.weights_sha256, None)
         assert "error" not in unmeasured.metrics
         assert_mentions(unmeasured.reason, "step 30", "Stale file handle")
-        for trial in (update, after):
+        for trial in (early, after):
             assert_mentions(trial.reason, "3 times", "Stale file handle", "flaky_steps.py")
             newest = max(pathlib.Path("results").glob(f"*/trials/{trial.id[-1]}/checkpoints/step-*"))
             assert newest.name.startswith("step-000010")

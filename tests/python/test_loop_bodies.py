@@ -1,4 +1,4 @@
-"""Tests @divco.iteration with one shard against plain loops."""
+"""Tests many bodies of a loop with one shard against a plain `for`."""
 
 import collections
 import copy
@@ -14,15 +14,12 @@ import stand_in
 import torch
 from assertions import assert_mentions
 from divco._core.errors import StepError
-from stand_in import send
-from test_accumulation import Returns
-from test_start_from import start
+from plain_training import assert_same, find_trainer, train_plainly
+from stand_in import Trial, send
 from torch import nn
-from torch.utils.data import default_collate
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
 
-Trial = functools.partial(stand_in.Trial, shards=1)
 KINDS = [
     steps.Plain,
     steps.Accumulating,
@@ -40,21 +37,6 @@ KINDS = [
 ]
 
 
-def run_loop(create, numbers):
-    divco.manual_seed(0)
-    step = create()
-    data = step.load_data()
-    for number in numbers:
-        batch = default_collate([data.train[index] for index in data.batch_sampler[number]])
-        divco.manual_seed(0, number, module=step)
-        step.run(batch | {"step": torch.tensor(float(number))})
-    return step
-
-
-def assert_same(trial, step):
-    torch.testing.assert_close(trial.worker.step.module.state_dict(), step.state_dict(), rtol=0, atol=0)
-
-
 def list_flags(trial, name):
     return [[one[name] for one in record["optimizer_steps"]] for record in trial.records]
 
@@ -65,22 +47,12 @@ def list_non_finite(trial):
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_gives_the_bits_of_a_plain_loop_through_audits_measurements_and_a_checkpoint(kind):
-    whole = Trial(kind).train(5, audits=[0, 1, 4])
+    whole = Trial(kind.main).train(5)
     checkpoint = whole.save()
     whole.measure(checkpoint)
-    assert_same(whole.train(9), run_loop(kind, range(9)))
-    assert Trial(kind).load(5, checkpoint).train(9).hash() == whole.hash()
+    assert_same(whole.train(9), train_plainly(kind, range(9)))
+    assert Trial(kind.main).load(5, checkpoint).train(9).hash() == whole.hash()
     assert (whole.warning, whole.probed["warnings"]) == (None, [])
-
-
-def test_a_method_after_it_is_refused():
-    class Marked(steps.Plain):
-        @divco.after("run")
-        def limit(self, step):
-            pass
-
-    with pytest.raises(StepError, match="remove @divco.after from limit"):
-        Trial(Marked)
 
 
 def test_one_shard_has_a_process_group_too():
@@ -89,31 +61,22 @@ def test_one_shard_has_a_process_group_too():
             super().__init__()
             self.G = nn.parallel.DistributedDataParallel(self.G)
 
-    trial = Trial(Wrapping).train(3, audits=[1])
-    expected = run_loop(steps.Plain, range(3)).G.state_dict()
-    torch.testing.assert_close(trial.worker.step.module.G.module.state_dict(), expected, rtol=0, atol=0)
+    trial = Trial(Wrapping.main).train(3, audits=[1])
+    expected = train_plainly(steps.Plain, range(3)).G.state_dict()
+    torch.testing.assert_close(find_trainer(trial).G.module.state_dict(), expected, rtol=0, atol=0)
     assert trial.warning is None
-
-
-def test_updates_from_a_function_see_no_process_group():
-    class Asking(Returns):
-        def __init__(self):
-            super().__init__()
-            self.has_group = torch.distributed.is_initialized()
-
-    assert not Trial(lambda: Asking(), shards=2).worker.step.module.has_group
 
 
 def test_a_measurement_leaves_pending_gradients_alone():
     class Probing(steps.Accumulating):
-        def measure(self, batch, sample):
+        def validate(self, batch, sample):
             with torch.enable_grad():
                 self.backward(batch)
             return {"error": self.G[0].weight.grad.norm()}
 
-    trial = Trial(Probing).train(1)
-    assert trial.measure() == Trial(Probing).measure(trial.save())
-    assert_same(trial.train(2), run_loop(Probing, range(2)))
+    trial = Trial(Probing.main).train(1)
+    assert trial.measure() == Trial(Probing.main).measure(trial.save())
+    assert_same(trial.train(2), train_plainly(Probing, range(2)))
 
 
 def test_a_schedule_may_end_with_the_trial(monkeypatch):
@@ -122,34 +85,34 @@ def test_a_schedule_may_end_with_the_trial(monkeypatch):
             super().__init__()
             self.scheduler = torch.optim.lr_scheduler.OneCycleLR(self.optimizer, 0.1, total_steps=4)
 
-        def run(self, batch):
-            super().run(batch)
+        def train_step(self, batch):
+            super().train_step(batch)
             self.scheduler.step()
 
-    trial = Trial(OneCycle).train(4)
+    trial = Trial(OneCycle.main).train(4)
     with pytest.raises(ValueError, match="total steps"):
         trial.audit()
-    loaded = Trial(OneCycle).load(4, trial.save())
+    loaded = Trial(OneCycle.main).load(4, trial.read_state())
     monkeypatch.setattr(stand_in.Trial, "list_decays", lambda _: None)  # as after the last step
     assert trial.audit() == loaded.prove()
-    assert_same(trial, run_loop(OneCycle, range(4)))
+    assert_same(trial, train_plainly(OneCycle, range(4)))
 
 
 def test_any_error_past_the_last_step_only_ends_the_proof(monkeypatch):
     class Decaying(steps.Plain):
-        def run(self, batch):
+        def train_step(self, batch):
             torch.bernoulli(1 - batch["step"])
-            return super().run(batch)
+            return super().train_step(batch)
 
-    trial = Trial(Decaying).train(2)
+    trial = Trial(Decaying.main).train(2)
     monkeypatch.setattr(stand_in.Trial, "list_decays", lambda _: None)
     assert trial.audit() == trial.prove()
 
 
 def test_a_check_replaces_no_file_that_the_loop_has_saved():
     class Saving(steps.Plain):
-        def run(self, batch):
-            loss = super().run(batch)
+        def train_step(self, batch):
+            loss = super().train_step(batch)
             state = self.G.state_dict()
             torch.save(state, "latest.pt")
             assert torch.load("latest.pt")["0.weight"].equal(state["0.weight"])
@@ -162,12 +125,12 @@ def test_a_check_replaces_no_file_that_the_loop_has_saved():
     def read_files():
         return {file.name: file.read_bytes() for file in pathlib.Path().iterdir() if file.is_file()}
 
-    trial = Trial(Saving).train(3)
+    trial = Trial(Saving.main).train(3)
     saved = read_files()
-    assert torch.load("moved.pt")["0.weight"].equal(trial.worker.step.module.G[0].weight)
+    assert torch.load("moved.pt")["0.weight"].equal(find_trainer(trial).G[0].weight)
     trial.prove()
     trial.audit()
-    Trial(Saving)
+    Trial(Saving.main)
     assert read_files() == saved
 
 
@@ -177,27 +140,30 @@ def test_each_check_gives_it_the_number_of_the_steps_that_its_weights_have_had(c
 
         calls = ()
 
-        def run(self, batch):
+        def train_step(self, batch):
             had = self.optimizer.state.get(self.G[0].weight, {}).get("step", 0)
             os.write(1, f"{int(batch['step'] - had)} ".encode())
             self.calls = collections.UserList([*self.calls, 1])  # no checkpoint can create this object
-            return super().run(batch)
+            return super().train_step(batch)
 
-    trial = Trial(Counting).train(3, audits=[0, 1, 2])
+    trial = Trial(Counting.main).train(3, audits=[0, 1, 2])
     trial.prove()
-    fields = {"update": "run", "shard": 0, "redraw": 0, "seconds": None}
+    fields = {"update": "train_step", "shard": 0, "redraw": 0, "seconds": None}
     send(trial.worker.checks.examine, step=1, next_step=3, batch=trial.find_batch(0), **fields)
     assert_mentions(trial.warning, "calls")
     assert set(capfd.readouterr().out.split()) == {"0"}
 
 
 @pytest.mark.filterwarnings("error:.*optimizer.step")
-def test_the_schedulers_of_a_copied_instance_do_not_warn():
-    assert_same(Trial(lambda: copy.deepcopy(steps.WithTrainer())).train(4), run_loop(steps.WithTrainer, range(4)))
+def test_the_schedulers_of_a_copied_trainer_do_not_warn():
+    assert_same(
+        Trial(lambda: copy.deepcopy(steps.WithTrainer()).create_loop()).train(4),
+        train_plainly(steps.WithTrainer, range(4)),
+    )
 
 
 def test_a_checkpoint_has_no_cleared_gradients():
-    assert list(Trial(steps.ByHand).train(2).save()[1]) == ["state.json"]
+    assert list(Trial(steps.ByHand.main).train(2).save()[1]) == ["state.json"]
 
 
 class TestCurves:
@@ -209,33 +175,27 @@ class TestCurves:
             (steps.Accumulating, [["mse"], ["mse", "norm"]]),
         ],
     )
-    def test_they_are_what_the_iteration_returns(self, kind, names):
-        assert [list(record["losses"][0]["curves"]) for record in Trial(kind).train(2).records] == names
+    def test_they_are_what_the_body_returns(self, kind, names):
+        assert [list(record["losses"][0]["curves"]) for record in Trial(kind.main).train(2).records] == names
 
     def test_norms_and_rates_are_those_of_the_optimizers_step(self):
-        first, second = Trial(steps.Accumulating).train(2).records
+        first, second = Trial(steps.Accumulating.main).train(2).records
         assert (first["norms"], first["rates"]) == ({}, {})
         assert (second["norms"]["G"], second["rates"]["G"]) == pytest.approx((0.1, 0.005), rel=1e-4)
 
 
+def test_networks_inside_another_object_need_no_attribute():
+    class Bare(steps.WithTrainer):
+        def __init__(self):
+            super().__init__()
+            del self.G, self.D
+
+    whole = Trial(Bare.main).train(3)
+    assert Trial(Bare.main).load(3, whole.save()).train(5).hash() == whole.train(5).hash()
+    assert_same(whole, train_plainly(Bare, range(5)))
+
+
 class TestRefusals:
-    def test_networks_outside_the_step_get_their_line(self):
-        class Bare(steps.WithTrainer):
-            def __init__(self):
-                super().__init__()
-                del self.G, self.D
-
-        with pytest.raises(StepError) as error:
-            Trial(Bare)
-        assert_mentions(error.value, "`self.netG = self.model.netG; self.critics_0 = self.model.critics[0]`")
-
-    def test_an_undeclared_pool_is_saved(self):
-        class Undeclared(steps.WithTrainer):
-            per_shard = ()
-
-        whole = Trial(Undeclared).train(3, audits=[2])
-        assert Trial(Undeclared).load(3, whole.save()).train(5).hash() == whole.train(5).hash()
-
     @pytest.mark.parametrize(
         ("change", "words"),
         [
@@ -246,15 +206,15 @@ class TestRefusals:
     )
     def test_a_late_optimizer_group_or_weight_is_named(self, change, words):
         class Late(steps.Plain):
-            def run(self, batch):
+            def train_step(self, batch):
                 if batch["step"] == 3:
                     change(self)
-                super().run(batch)
+                super().train_step(batch)
 
-        trial = Trial(Late).train(3)
+        trial = Trial(Late.main).train(3)
         with pytest.raises(StepError) as error:
             trial.train(4)
-        assert_mentions(error.value, "__init__", *words)
+        assert_mentions(error.value, *words)
 
     def test_a_stored_method_would_escape_the_checks(self):
         class Stored(steps.Plain):
@@ -262,23 +222,29 @@ class TestRefusals:
                 super().__init__()
                 self.descend = self.optimizer.step
 
-            def run(self, batch):
+            def train_step(self, batch):
                 self.descend()
 
         with pytest.raises(StepError, match="optimizer of G"):
-            Trial(Stored)
+            Trial(Stored.main)
 
-    def test_no_update_can_train_beside_it(self):
-        class Both(steps.Plain):
-            @divco.update("G")
-            def extra(self, batch): ...
+    def test_a_negative_rate_fails_before_it_is_used(self):
+        class Falling(steps.Plain):
+            def __init__(self):
+                super().__init__(lr=0.01)
+                self.scheduler = torch.optim.lr_scheduler.LambdaLR(self.optimizer, lambda step: 1 - step / 5)
 
-        with pytest.raises(StepError, match="extra"):
-            Trial(Both)
+            def train_step(self, batch):
+                super().train_step(batch)
+                self.scheduler.step()
 
-    def test_the_mark_takes_no_network(self):
-        with pytest.raises(TypeError, match="'G'"):
-            divco.iteration("G")
+        trial = Trial(Falling.main).train(6)
+        trial.audit()
+        before = trial.hash()
+        with pytest.raises(StepError) as raised:
+            trial.train(7)
+        assert_mentions(raised.value, "step 6", "G", "-0.002")
+        assert trial.hash() == before
 
 
 class TestNotFinite:
@@ -292,82 +258,66 @@ class TestNotFinite:
                 for weight in self.parameters():
                     weight.grad.nan_to_num_()
 
-        assert_same(Trial(Repairing).train(3), run_loop(Repairing, range(3)))
+        assert_same(Trial(Repairing.main).train(3), train_plainly(Repairing, range(3)))
 
     def test_a_bad_gradient_skips_its_optimizers_step(self):
-        trial = Trial(steps.Plain, arguments={"bad_row": 4}).train(2)
+        trial = Trial(steps.Plain.main, arguments={"bad_row": 4}).train(2)
         assert list_non_finite(trial) == []
         assert list_flags(trial.train(3, audits=[2]), "is_skipped") == [[False], [True], [False]]
-        assert_same(trial, run_loop(steps.Plain, [0, 2]))
+        assert_same(trial, train_plainly(steps.Plain, [0, 2]))
 
     @pytest.mark.parametrize("kind", [steps.Scaled, steps.ScaledAndFused])
     def test_an_overflow_is_normal_until_the_scale_is_1(self, kind):
-        trial = Trial(kind).train(1)
+        trial = Trial(kind.main).train(1)
         assert (list_flags(trial, "has_overflowed"), list_non_finite(trial)) == ([[True]], [])
-        hopeless = Trial(kind, arguments={"bad_row": [*range(steps.ROWS)]}).train(20)
+        hopeless = Trial(kind.main, arguments={"bad_row": [*range(steps.ROWS)]}).train(20)
         assert list_flags(hopeless, "is_skipped") == [[True]] * 20
         assert list_flags(hopeless, "has_overflowed") == [[True]] * 19 + [[False]]
 
     @pytest.mark.parametrize("kind", [steps.Plain, steps.Accumulating, steps.Scaled])
     def test_an_examination_finds_the_rows_and_leaves_no_trace(self, kind):
-        trial = Trial(kind, arguments={"bad_row": 0})
+        trial = Trial(kind.main, arguments={"bad_row": 0})
         bad = trial.find_batch(0)
         before = trial.train(1).hash()
-        fields = {"step": 0, "next_step": 1, "update": "run", "shard": 0, "redraw": 0}
+        fields = {"step": 0, "next_step": 1, "update": "train_step", "shard": 0, "redraw": 0}
         examine = functools.partial(send, trial.worker.checks.examine, **fields)
         assert_mentions(examine(batch=bad, seconds=600)["fault"], "G.0.weight", 'batch["x"]')
         assert examine(batch=trial.find_batch(0), seconds=None) == {"fault": None, "blocker": None, "finite_calls": 0}
         assert trial.hash() == before
 
     def test_a_spoiled_buffer_is_found_and_traced(self):
-        trial = Trial(steps.Normalized, arguments={"bad_row": 4})
+        trial = Trial(steps.Normalized.main, arguments={"bad_row": 4})
         send(trial.worker.checks.watch_state)
         assert list_non_finite(trial.train(2)) == ["G.1.running_mean", "G.1.running_var"]
         assert_mentions(send(trial.worker.checks.read_watched_state)["fault"], "G.1.running_mean", 'batch["x"]')
 
 
-class TestStartFrom:
-    @pytest.mark.parametrize("is_fork", [True, False])
-    @pytest.mark.parametrize("kind", [steps.Accumulating, steps.Scaled, steps.Switching, steps.WithTrainer])
-    def test_an_unchanged_step_trains_on(self, kind, is_fork):
-        trial, answer = start(Trial(kind).train(5), kind, is_fork, shards=1)
-        assert answer["restarted"] == []
-        assert_same(trial.train(9), run_loop(kind, range(9)))
-
-    def test_another_rate_keeps_the_place_in_the_schedule(self):
-        source = Trial(steps.Accumulating).train(5)
-        fork, _ = start(source, steps.Accumulating, shards=1, arguments={"lr": 0.1})
-        old, new = (trial.train(8).records[-1]["rates"]["G"] for trial in (source, fork))
-        assert new == pytest.approx(2 * old)
-
-
 @pytest.mark.long
 class TestProgram:
-    SETTINGS = {"seed": 0, "batch_size": 4, "shards": {"data": 1}, "progress": False}
+    SETTINGS = {"seed": 0, "batch_size": 4, "progress": False}
 
-    def test_a_kill_and_an_error_in_mid_iteration_leave_the_bits_of_a_plain_loop(self, server):
+    def test_a_kill_and_an_error_in_mid_step_leave_the_bits_of_a_plain_loop(self, server):
         orders = [pathlib.Path("kill"), pathlib.Path("raise")]
         for order in orders:
             order.touch()
-        trial = divco.run(module=steps.WithTrainer, server=server, steps=10, checkpoint={"every": 5}, **self.SETTINGS)[
-            0
-        ]
+        sweep = divco.run(steps.WithTrainer.main, server=server, steps=10, checkpoint={"every": 5}, **self.SETTINGS)
+        trial = sweep[0]
         assert trial.state == "succeeded", trial.reason
         assert not any(order.exists() for order in orders)
 
-        step = run_loop(steps.WithTrainer, range(10))
-        torch.testing.assert_close(trial.load(at_step=10).state_dict(), step.state_dict(), rtol=0, atol=0)
+        step = train_plainly(steps.WithTrainer, range(10))
+        torch.testing.assert_close(trial.load(at_step=10).self.state_dict(), step.state_dict(), rtol=0, atol=0)
         replay = trial.replay(8)
-        assert (replay.difference, list(replay.losses["run"])) == (None, ["g", "d"])
+        assert (replay.difference, list(replay.losses["train_step"])) == (None, ["g", "d"])
 
     def test_a_bad_row_is_named_and_a_spoiled_state_is_not_saved(self, server):
         kinds = {"arguments.kind": ["Accumulating", "Normalized"]}
         create = f"{steps.__file__}:create_with_bad_row"
-        sweep = divco.run(module=create, server=server, method="grid", parameters=kinds, steps=120, **self.SETTINGS)
+        sweep = divco.run(create, server=server, method="grid", parameters=kinds, steps=120, **self.SETTINGS)
         skips = pathlib.Path("results", sweep.id, "trials/0/skips.jsonl").read_text()
         assert_mentions(skips, "Step 4 skipped the optimizer step of G", "since step 3", "The cause is example 9")
         assert (sweep[0].state, sweep[0].metrics["skipped_updates"]) == ("succeeded", 10)
         replay = sweep[0].replay(4)
-        assert (replay.difference, replay.skipped) == (None, ["run"])
+        assert (replay.difference, replay.skipped) == (None, ["train_step"])
         assert_mentions(sweep[1].reason, "after step 100", "G.1.running_mean", 'batch["x"]', "can't undo")
         assert not list(pathlib.Path("results", sweep.id, "trials/1").glob("checkpoints/step-*"))
