@@ -149,7 +149,7 @@ class TestCommands:
     def test_a_search_starts_with_the_defaults_and_then_tries_the_baseline(self, name, folder):
         subprocess.check_call([sys.executable, EXAMPLES / f"{name}.py", "--steps=2", "--trials=2"])
         [results] = folder.glob("results/divco-*")
-        sweep = divco.Sweep(results.name)
+        sweep = divco.Sweep(results)
         defaults = inspect.signature(load(name).main).parameters
         expected = {key: defaults[key].default for key in ("lambda_contra", "tau", "radius")}
         assert sweep[0].parameters == pytest.approx(expected)

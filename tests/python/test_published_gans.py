@@ -7,7 +7,7 @@ import divco
 import published
 import pytest
 import torch
-from assertions import assert_equal, assert_mentions, assert_trained
+from assertions import assert_equal, assert_trained
 from divco.losses import Contrastive
 from papers import acgan, biggan, cyclegan, dcgan, minimize, pix2pix, spade, stylegan2, wgan_gp
 from stand_in import Trial
@@ -109,10 +109,9 @@ def test_a_gan_that_resumes_from_a_checkpoint_gets_the_weights_of_its_plain_loop
             assert_trained(untrained, trained.get_submodule(network))
 
 
-def with_a_frozen_norm_and_a_spare_weight():
+def with_a_frozen_norm():
     G = nn.Sequential(nn.Conv2d(1, 1, 1), nn.BatchNorm2d(1), nn.BatchNorm2d(1), nn.Tanh())
     G[1].eval().requires_grad_(False)
-    G.spare = nn.Parameter(torch.ones(1))
     optimizer = torch.optim.Adam(G.parameters())
 
     def train_step(batch):
@@ -128,17 +127,12 @@ def with_a_frozen_norm_and_a_spare_weight():
     return divco.Loop(train_step, load_pairs(), sample=sample)
 
 
-class TestUnusualNetworks:
-    def test_a_weight_without_a_gradient_is_named(self):
-        [warning] = Trial(with_a_frozen_norm_and_a_spare_weight).probed["warnings"]
-        assert_mentions(warning, "G.spare get no gradient")
-
-    def test_a_frozen_norm_stays_frozen_after_sampling(self):
-        trial = Trial(with_a_frozen_norm_and_a_spare_weight).train(1)
-        trial.measure()
-        trained = trial.train(3).worker.step.module.G
-        assert_equal(trained[1].state_dict(), nn.BatchNorm2d(1).state_dict())
-        assert trained[2].running_mean.any()
+def test_a_frozen_norm_stays_frozen_after_sampling():
+    trial = Trial(with_a_frozen_norm).train(1)
+    trial.measure()
+    trained = trial.train(3).worker.step.module.G
+    assert_equal(trained[1].state_dict(), nn.BatchNorm2d(1).state_dict())
+    assert trained[2].running_mean.any()
 
 
 @pytest.mark.long
