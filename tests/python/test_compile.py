@@ -112,7 +112,7 @@ class TestNames:
     def test_compiling_changes_nothing_in_a_checkpoint(self, way):
         plain = Trial(Named.main).train(2)
         compiled = Trial(lambda: Named.main(way=way)).train(2)
-        assert compiled.worker.state.live.list_keys() == {}
+        assert compiled.worker.state.live.list_keys() == plain.worker.state.live.list_keys()
         assert (compiled.hash(), compiled.probed, compiled.warning) == (plain.hash(), plain.probed, None)
         described = [descriptions.describe(one.worker.step.module) for one in (plain, compiled)]
         assert descriptions.list_differences(*described) == []

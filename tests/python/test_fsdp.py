@@ -106,7 +106,7 @@ class TestVariants:
             return checkpoint
 
         weights, _ = run_shards(2, work)[0]
-        assert_equal(weights["first"], weights["student.first.weight"])
+        assert_equal(weights["self.first"], weights["student.first.weight"])
 
     def test_the_origin_of_a_nan_is_found_through_split_gradients(self):
         class Spoiled(steps.Second):

@@ -95,9 +95,10 @@ class TestLentCopy:
             assert answer == {"is_equal": expected}
             saved[1]["G.2.weight.exp_avg"].view(torch.int32)[7, 9] ^= 1
 
-    def test_only_frozen_weights_that_may_change_need_a_copy(self):
-        assert "base.1.weight" in lend_originals(Trial(ChangesFrozen.main))
-        assert lend_originals(Trial(Wide.main)) == []
+    def test_only_frozen_weights_that_are_still_unchanged_share_a_copy(self):
+        trial = Trial(ChangesFrozen.main).train(4)
+        lent = set(lend_originals(trial))
+        assert lent & {"base.0.weight", "base.1.weight", "G.2.weight"} == {"base.0.weight"}
 
 
 class TestPieces:

@@ -163,7 +163,7 @@ def list_collectives(kind):
         seat.announce = lambda call: names.append(call["name"]) or announce(call)
         trial = Shard(seat, kind.main)
         names.clear()
-        trial.train(1)
+        trial.train(1, audits=())
         return [name for name in names if not name.startswith("backward")]
 
     return run_shards(2, work)[0]
@@ -320,7 +320,7 @@ class TestTorchrun:
         file.write_text("\n".join(lines))
         script = {"__name__": "__main__", "Single": steps.Single}
         exec(compile(file.read_text(), file, "exec"), script)
-        source = bundle.load(io.BytesIO(read_bundle(packing.pack(packing.Request(script["kind"])))))
+        source = bundle.load(io.BytesIO(read_bundle(packing.pack(packing.Request(script["create"])))))
         source._is_installed = True
         found, _ = run_shards(2, lambda seat: Shard(seat, source) and user_warnings.take())
         assert_mentions(found, f"{file}:2")
