@@ -73,7 +73,13 @@ public sealed class StepKillTests
         return new() { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
     }
 
-    private static Task<SweepDriver> Submit(Scenario scenario, string trainer, string resources, bool kills, int shards = 3) =>
+    private static Task<SweepDriver> Submit(
+        Scenario scenario,
+        string trainer,
+        string resources,
+        bool kills,
+        int shards = 3
+    ) =>
         scenario.Submit(
             $$"""
             apiVersion: divco/v1
