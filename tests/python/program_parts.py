@@ -173,11 +173,11 @@ AVERAGES = {
             old.data = 0.7 * old.data + 0.3 * new.data""",
     ),
     "averaged_model": Part(
-        "ema = swa_utils.AveragedModel(build()[:2]).eval()",
+        "ema = swa_utils.AveragedModel(build()[0]).eval()",
         "shift += 0.1 * ema(x).detach()",
         """
         if step >= 2:
-            ema.update_parameters(model[:2])""",
+            ema.update_parameters(model[0])""",
     ),
     "lazy": Part(
         "shadow = {}",
