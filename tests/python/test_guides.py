@@ -23,6 +23,7 @@ SHELL = """
 set -eu
 python() { "$PYTHON" "$@"; }
 git() { :; }
+pip() { :; }
 divco() {
     [ "$1" != install-torch ] || return 0
     if [ "$1" = run ]; then
@@ -81,7 +82,7 @@ class Guide:
         if until:
             text = text[: text.index(f"\n## {until}")]
         python = ""
-        blocks = re.findall(r"^```(?!text\n)(\w+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
+        blocks = re.findall(r"^```(?!text\n|csharp\n)(\w+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
         next_languages = [language for language, _ in blocks[1:]]
         for (language, code), next_language in itertools.zip_longest(blocks, next_languages):
             if language == "yaml":
@@ -106,12 +107,17 @@ class Guide:
 
 class TestReadme(Guide):
     @pytest.mark.slow
+    def test_search(self):
+        self.follow("README.md", since="Search DivCo's hyperparameters", until="Your own images")
+        self.assert_written("results/search/trials/3/samples/*.png")
+
+    @pytest.mark.slow
     def test_own_images(self):
         write_discs(self.folder / "shoes", range(24), size=32)
         (self.folder / "shoes/A").rename(self.folder / "shoes/sketches")
         (self.folder / "shoes/B").rename(self.folder / "shoes/photos")
         self.follow("README.md", since="Your own images", until="Your own loop")
-        self.assert_written("results/shoes/trials/0/samples/*.png", "generated/*.png", "results/search/trials/14")
+        self.assert_written("results/shoes/trials/0/samples/*.png", "generated/*.png")
 
     @pytest.mark.long
     def test_own_loop(self):
