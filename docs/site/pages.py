@@ -64,7 +64,7 @@ def on_files(files, config):
 
 
 def on_page_content(html, page, config, files):
-    """Checks a page's layout, and links the guides that docstrings and help name, such as docs/modules.md."""
+    """Checks a page's layout, and links the guides that docstrings and help name, such as docs/loops.md."""
 
     def link_guide(match):
         if not match["guide"]:
