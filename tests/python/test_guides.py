@@ -34,23 +34,6 @@ divco() {
 }
 """
 
-MY_NETWORKS = """
-from functools import partial
-from divco import models
-from torch import nn
-
-Generator = partial(models.ResidualGenerator, 2, width=2)
-
-class Discriminator(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.body = nn.Sequential(nn.Conv2d(3, 4, 8, 8), nn.LeakyReLU(0.2), nn.Flatten())
-        self.last = nn.Linear(64, 2)
-
-    def forward(self, images, labels):
-        return (self.last(self.body(images)) * labels).sum(1)
-"""
-
 
 def write_discs(folder, numbers, size):
     """Writes pairs: outlines of discs in A, and the filled discs in B."""
@@ -198,20 +181,14 @@ class TestFirstHour(Guide):
         self.follow("docs/datasets.md", until="Your DataLoader")
         self.assert_written("results/*/trials/0/samples/*.png")
 
-    def test_iteration(self):
+    def test_loop(self):
         self.follow("docs/loops.md", until="Epochs, validation and samples")
+
+    def test_trainer_class(self):
+        self.follow("docs/loops.md", since="A trainer class", until="Common mistakes")
 
     def test_validation(self):
         self.follow("docs/validation.md", until="Pictures of samples")
 
     def test_streams(self):
         self.follow("docs/streams.md", until="The time to resume")
-
-    def test_own_networks(self):
-        (self.folder / "my_networks.py").write_text(MY_NETWORKS)
-        self.follow("docs/networks.md", until="Inputs and outputs")
-        self.assert_written("cats/image/*.png")
-
-    def test_own_step(self):
-        self.follow("docs/modules.md", since="Updates", until="When to use updates")
-        self.assert_written("translation.png")

@@ -23,7 +23,7 @@ def train(*arguments):
     """Runs Python in an empty folder, and returns the weights that it saves, as one vector."""
     # Unlike subprocess.run, timeout sends SIGTERM first, so that torchrun ends its processes.
     command = ["timeout", "--verbose", "--kill-after=60", str(PATIENCE_SECONDS), sys.executable, *arguments]
-    variables = os.environ | KERNEL_VARIABLES | {"CUDA_VISIBLE_DEVICES": "-1"}  # on a GPU, the step would use TF32
+    variables = os.environ | KERNEL_VARIABLES | {"CUDA_VISIBLE_DEVICES": "-1"}  # on a GPU, the port would use TF32
     with tempfile.TemporaryDirectory() as folder:
         end = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True)
         assert end.returncode == 0, f"{arguments[-1]}\n{end.stdout}{end.stderr}"
@@ -33,18 +33,18 @@ def train(*arguments):
 @pytest.mark.long
 @pytest.mark.needs("lightning", "accelerate")
 class TestWeights:
-    """On the same rows, each loop ends with the step's weights. Only the order of the sums differs."""
+    """Each original script ends with the weights of the port to divco. Only the order of the sums differs."""
 
     @pytest.fixture(scope="class", autouse=True)
     @classmethod
-    def trained_step(cls, shared_folder):
+    def trained_port(cls, shared_folder):
         create_model = runpy.run_path(str(EXAMPLES / "stripes.py"))["create_model"]
         torch.manual_seed(0)
         cls.initial = parameters_to_vector(create_model().state_dict().values())
         cls.trained = train(EXAMPLES / "with_divco.py")
 
     def compare(self, script):
-        expected = train(*TORCHRUN, REPOSITORY / "tests/python/same_rows.py", EXAMPLES / script)
+        expected = train(*TORCHRUN, EXAMPLES / script)
         error = torch.dist(self.trained, expected) / torch.dist(self.initial, expected)
         print(f"{script}: {error:.1e} of the distance that the weights have moved")
         assert error < 1e-5
@@ -60,9 +60,17 @@ class TestWeights:
 
 
 class TestGuide:
-    def test_its_code_is_that_of_the_files(self):
-        text = (REPOSITORY / "docs/from-a-loop.md").read_text()
-        printed = re.findall(r"^```python\n(.*?)\n```", text, re.MULTILINE | re.DOTALL)
+    text = (REPOSITORY / "docs/from-a-loop.md").read_text()
+
+    def test_its_original_code_is_that_of_the_files(self):
+        printed = re.findall(r"^```python\n(.*?)\n```", self.text, re.MULTILINE | re.DOTALL)
         definitions = re.compile(r"^((?:class|def) .*?)\n+if __name__", re.MULTILINE | re.DOTALL)
-        expected = [definitions.search(file.read_text())[1] for file in EXAMPLES.glob("with_*.py")]
-        assert sorted(printed) == sorted(expected)
+        originals = [EXAMPLES / f"with_{name}.py" for name in ("ddp", "accelerate", "lightning")]
+        assert printed == [definitions.search(file.read_text())[1] for file in originals]
+
+    def test_its_port_of_plain_pytorch_is_that_of_the_file(self):
+        diff = re.search(r"^```diff\n(.*?)^```", self.text, re.MULTILINE | re.DOTALL)[1]
+        printed = [line[1:] for line in diff.splitlines() if not line.startswith("-")]
+        file = (EXAMPLES / "with_divco.py").read_text().splitlines()
+        in_file = {line.partition("#")[0].strip() for line in file}
+        assert [line for line in printed if line.partition("#")[0].strip() not in in_file] == []
