@@ -1,5 +1,6 @@
-"""The step and the Dataset of test_any_step.py. They have a file of their own, so that a bundle has their source."""
+"""The loop and the Dataset of test_any_step.py. They have a file of their own, so that a bundle has their source."""
 
+import copy
 import math
 import os
 
@@ -10,7 +11,7 @@ from torch.nn import functional as F
 
 SIZE = 32
 BLANK = 5
-"""The number of an image without contrast, whose update isn't finite."""
+"""The number of an image without contrast, whose gradient for D isn't finite."""
 
 
 def draw_image(index):
@@ -28,30 +29,55 @@ class NoisyRows(torch.utils.data.Dataset):
         return {"image": draw_image(index)[None] / 255 * gain, "label": index % 2, "index": index}
 
 
-class Gan(nn.Module):
-    def __init__(self, fails_in=None, diverges_in=1000):
-        super().__init__()
+class Gan:
+    """Its checkpoints hold two optimizers, a schedule and an average."""
+
+    def __init__(self, fails_in, diverges_in):
         self.G = nn.Linear(4, SIZE * SIZE)
-        self.D = nn.Sequential(nn.Linear(SIZE * SIZE, 4), nn.BatchNorm1d(4), nn.Dropout(0.2), nn.Linear(4, 1))
+        self.D = nn.Sequential(nn.Linear(SIZE * SIZE, 4), nn.GroupNorm(1, 4), nn.Dropout(0.2), nn.Linear(4, 1))
+        self.norm = nn.BatchNorm1d(4, affine=False)
+        self.ema = copy.deepcopy(self.G).requires_grad_(False)
+        self.optimizer_g = torch.optim.Adam(self.G.parameters())
+        self.optimizer_d = torch.optim.Adam(self.D.parameters())
+        self.warmup = torch.optim.lr_scheduler.LinearLR(self.optimizer_g, total_iters=9)
         self.fails_in = fails_in
         self.diverges_in = diverges_in
 
-    @divco.update("D")
-    def d(self, batch):
-        if batch["step"] + 1 == self.fails_in:
+    def train_step(self, batch, step):
+        if step + 1 == self.fails_in:
             raise ZeroDivisionError("planted")
+        self.train_discriminator(batch)
+        return self.train_generator(batch, step)
+
+    def train_discriminator(self, batch):
         real = batch["image"].flatten(1)
         scaled = real / real.std(1, keepdim=True)
-        return {"real": F.softplus(-self.D(scaled)), "fake": F.softplus(self.D(self.generate(batch)))}
+        fake = self.generate(batch).detach()
+        loss = F.softplus(-self.D(scaled)).mean() + F.softplus(self.D(fake)).mean()
+        loss.backward()
+        self.optimizer_d.step()
+        self.optimizer_d.zero_grad()
 
-    @divco.update("G")
-    def g(self, batch):
-        sign = 1 if os.path.exists("changed") else -1  # a file that the step's identity can't know
-        factor = math.nan if batch["step"] + 1 >= self.diverges_in else sign
-        return F.softplus(factor * self.D(self.generate(batch)))
+    def train_generator(self, batch, step):
+        sign = 1 if os.path.exists("changed") else -1  # a file that the loop's identity can't know
+        factor = math.nan if step + 1 >= self.diverges_in else sign
+        loss = F.softplus(factor * self.D(self.generate(batch))).mean()
+        loss.backward(inputs=list(self.G.parameters()))
+        self.optimizer_g.step()
+        self.optimizer_g.zero_grad()
+        self.warmup.step()
+        for average, weight in zip(self.ema.parameters(), self.G.parameters()):
+            average.lerp_(weight.detach(), 0.1)
+        return loss
 
     def generate(self, batch):
-        return self.G(torch.randn(len(batch["image"]), 4, device=batch["image"].device)).tanh()
+        latents = torch.randn(len(batch["image"]), 4, device=batch["image"].device)
+        return self.G(self.norm(latents)).tanh()
 
     def sample(self, batch):
         return {"image": self.generate(batch).view(-1, 1, SIZE, SIZE)}
+
+
+def main(fails_in=None, diverges_in=1000):
+    gan = Gan(fails_in, diverges_in)
+    return divco.Loop(gan.train_step, sample=gan.sample)

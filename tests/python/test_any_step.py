@@ -1,4 +1,4 @@
-"""Opens steps without a checkpoint, for a built-in task, a Python step with a folder, and one with a Dataset.
+"""Opens steps without a checkpoint, for a built-in task, a loop with a folder, and one with a Dataset.
 
 The reference is a trial that has saved every step.
 """
@@ -69,7 +69,6 @@ def adding(file, write=pathlib.Path.touch):
 class Way:
     """A way to train, with a trial that has saved every step, and the same trial with checkpoints at 5, 10 and 12."""
 
-    source: object
     own_settings: dict
 
     @pytest.fixture(scope="class", autouse=True)
@@ -85,8 +84,8 @@ class Way:
     @classmethod
     def train(cls, **settings):
         common = {"name": "open", "steps": STEPS, "batch_size": 4, "shards": {"data": 2}, "report_every": 4}
-        common |= {"checkpoint": {"every": 5, "keep_last": 9}, "optimizer": {"warmup": 9, "ema_decay": 0.9}}
-        return divco.run(cls.source, server=cls.server, progress=False, **(common | cls.own_settings | settings))
+        common |= {"checkpoint": {"every": 5, "keep_last": 9}}
+        return divco.run(server=cls.server, progress=False, **(common | cls.own_settings | settings))
 
     @pytest.fixture(autouse=True)
     def nothing_recomputed(self):
@@ -131,17 +130,6 @@ class Checkpoints(Way):
         assert "recomputed before" in again
         assert before == hash_files(trial)
 
-    def test_a_fork_that_changes_nothing_ends_with_the_hash_of_its_source(self):
-        fork = self.train(start_from=f"{self.sweep.id}/0@7")
-        assert (
-            read_manifest(find_checkpoint(self.reference, STEPS))["state_sha256"]
-            == read_manifest(find_checkpoint(fork, STEPS))["state_sha256"]
-        )
-        self.assert_opens(f"{fork.id}/0@8", find_checkpoint(self.reference, 8))
-        answer, messages = self.export(f"{fork.id}/0@6")
-        assert answer.code == 3
-        assert re.search(f"7 to {STEPS}.*{self.sweep.id}/0", messages)
-
     def test_other_hardware_is_refused_but_another_build_with_the_same_bits_is_not(self):
         file = find_checkpoint(self.sweep, 10) / "manifest.json"
         original = file.read_text()
@@ -184,7 +172,7 @@ class Folders(Way):
         assert mirrored > 0
 
 
-class Steps(Way):
+class Loops(Way):
     def find_skipped_step(self):
         """Returns the first step that the reference has skipped."""
         return next(step for step in range(1, 7) if "skips" in read_manifest(find_checkpoint(self.reference, step)))
@@ -202,30 +190,35 @@ class Steps(Way):
                 "environment": dict(os.environ),
             }
 
-        def watch(module):
-            update = module.d
-            module.d = lambda batch: seen.append(batch) or update(batch)
+        def watch(loop):
+            train = loop.self.train_discriminator
+            loop.self.train_discriminator = lambda batch: seen.append(batch["image"]) or train(batch)
 
         seen = []
         torch.set_num_threads(2)
         process = describe_process()
-        replay = self.trial.replay(8, before=watch)
+        replays = [self.trial.replay(8, before=watch, shard=shard) for shard in range(2)]
         assert process == describe_process()
-        assert [batch["step"] for batch in seen] == [7, 7]
-        assert torch.cat([batch["image"] for batch in seen]).equal(self.trial.batch(8)["image"])
+        assert len(seen) == 2
+        assert torch.cat(seen).equal(self.trial.batch(8)["image"])
 
         # A user's process may have other kernels than a child.
         saved = load_file(find_checkpoint(self.reference, 8) / "weights.safetensors")
-        torch.testing.assert_close(replay.module.G.weight, saved["G.weight"])
-        assert read_manifest(find_checkpoint(self.reference, 8))["metrics"]["loss_g"] == pytest.approx(
-            replay.losses["g"]["g"], abs=5e-6
-        )
-        assert replay.is_exact or "other bits" in replay.difference, replay.difference
+        for replay in replays:
+            torch.testing.assert_close(replay.module.G.weight, saved["G.weight"])
+            assert replay.is_exact or "other bits" in replay.difference, replay.difference
+        mean = sum(replay.losses["train_step"]["loss"] for replay in replays) / 2
+        metrics = read_manifest(find_checkpoint(self.reference, 8))["metrics"]
+        assert metrics["train_loss"] == pytest.approx(mean, abs=5e-6)
 
 
 class TestBuiltIn(Checkpoints, Folders):
-    source = FOLDER
-    own_settings = {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
+    own_settings = {
+        "spec": FOLDER,
+        "model": {"image_size": SIZE, "channels": 1, "width": 4},
+        "negatives": 2,
+        "optimizer": {"warmup": 9, "ema_decay": 0.9},
+    }
 
     def test_a_step_that_was_not_trained_is_refused(self):
         with pytest.raises(LookupError, match=f"13.*0 to {STEPS}"):
@@ -237,6 +230,17 @@ class TestBuiltIn(Checkpoints, Folders):
         with pytest.raises(divco.InputError, match=r"built-in.*trial.batch\(3\)"):
             self.trial.replay(3)
 
+    def test_a_fork_that_changes_nothing_ends_with_the_hash_of_its_source(self):
+        fork = self.train(start_from=f"{self.sweep.id}/0@7")
+        assert (
+            read_manifest(find_checkpoint(self.reference, STEPS))["state_sha256"]
+            == read_manifest(find_checkpoint(fork, STEPS))["state_sha256"]
+        )
+        self.assert_opens(f"{fork.id}/0@8", find_checkpoint(self.reference, 8))
+        answer, messages = self.export(f"{fork.id}/0@6")
+        assert answer.code == 3
+        assert re.search(f"7 to {STEPS}.*{self.sweep.id}/0", messages)
+
     def test_divco_run_forks_from_a_recomputed_step(self):
         shutil.copytree(pathlib.Path("results", self.sweep.id), pathlib.Path("own", self.sweep.id))
         start = to_changes([("start_from", f"{self.sweep.id}@3"), ("dataset.path", os.path.abspath("images"))])
@@ -245,9 +249,8 @@ class TestBuiltIn(Checkpoints, Folders):
         assert self.reference[0].weights_sha256 == divco.Sweep("own/fork")[0].weights_sha256
 
 
-class TestStepWithFolder(Folders, Steps):
-    source = FOLDER
-    own_settings = {"module": opened_steps.Gan, "model": {"image_size": SIZE, "channels": 1}}
+class TestLoopWithFolder(Folders, Loops):
+    own_settings = {"module": opened_steps.main, "spec": FOLDER, "model": {"image_size": SIZE, "channels": 1}}
 
     def test_code_of_others_runs_only_with_permission(self):
         address = f"{self.sweep.id}/0@6"
@@ -262,18 +265,17 @@ class TestStepWithFolder(Folders, Steps):
         assert name_file(BLANK) in self.trial.batch(self.find_skipped_step()).names
 
 
-class TestStepWithDataset(Checkpoints, Steps):
-    source = opened_steps.NoisyRows()
-    own_settings = {"module": opened_steps.Gan}
+class TestLoopWithDataset(Checkpoints, Loops):
+    own_settings = {"module": opened_steps.main, "data": opened_steps.NoisyRows()}
 
-    def test_a_changed_step_gives_only_an_approximation(self):
+    def test_a_changed_loop_gives_only_an_approximation(self):
         with adding("changed"):
-            self.assert_only_approximates(f"{self.sweep.id}/0@6", "update g")
+            self.assert_only_approximates(f"{self.sweep.id}/0@6", "train_step")
 
             # From the start, no checkpoint has a proof.
             answer, messages = self.export(f"{self.sweep.id}/0@1")
             assert answer.code == 1
-            assert re.search("loss_.* at step 4", messages)
+            assert re.search("train_loss.* at step 4", messages)
 
     def test_an_inexact_trial_gives_only_an_approximation(self):
         sweep = self.train(steps=2, exact=False)
@@ -285,8 +287,11 @@ import divco, opened_steps
 class Other(opened_steps.Gan):
     def generate(self, batch):
         return 2 * super().generate(batch)
+def other():
+    gan = Other(None, 1000)
+    return divco.Loop(gan.train_step, sample=gan.sample)
 trial = divco.Sweep({self.sweep.id!r}, server={self.server!r})[0]
-print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=Other).is_exact)
+print(trial.replay(6, using=opened_steps.main).is_exact, trial.replay(6, using=other).is_exact)
 """
         kernels = {"MKL_CBWR": "AVX2", "ATEN_CPU_CAPABILITY": "avx2", "ONEDNN_MAX_CPU_ISA": "AVX2"}
         path = {"PYTHONPATH": os.pathsep.join(os.path.dirname(one) for one in (*divco.__path__, opened_steps.__file__))}
@@ -295,12 +300,12 @@ print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=
 
     def test_a_replay_shows_a_skip_and_a_batch_its_row(self):
         step = self.find_skipped_step()
-        with contextlib.redirect_stderr(io.StringIO()) as printed:
-            assert self.trial.replay(step).skipped == ["d"]
-        assert re.search(r"(?s)aten\.div.*opened_steps\.py:\d+", printed.getvalue())
         batch = self.trial.batch(step)
         assert [f"example {index}" for index in batch["index"].tolist()] == batch.names
-        assert BLANK in batch["index"]
+        [shard] = [shard for shard, rows in enumerate(batch.shards) if BLANK in rows["index"]]
+        with contextlib.redirect_stderr(io.StringIO()) as printed:
+            assert self.trial.replay(step, shard=shard).skipped == ["train_step"]
+        assert re.search(r"(?s)aten\.div.*opened_steps\.py:\d+", printed.getvalue())
 
     def test_a_trial_that_has_raised_an_error_raises_it_in_a_replay(self):
         sweep = self.train(arguments={"fails_in": 7}, checkpoint={"every": 20}, wait=False)
@@ -310,7 +315,7 @@ print(trial.replay(6, using=opened_steps.Gan()).is_exact, trial.replay(6, using=
         with pytest.raises(ZeroDivisionError) as raised:
             sweep[0].replay(7)
         frame = traceback.extract_tb(raised.tb)[-1]
-        assert (opened_steps.__file__, "d") == (frame.filename, frame.name)
+        assert (opened_steps.__file__, "train_step") == (frame.filename, frame.name)
         assert not torch.are_deterministic_algorithms_enabled()
 
     def test_the_steps_before_a_divergence_open(self):

@@ -19,47 +19,55 @@ pytestmark = [pytest.mark.long, pytest.mark.needs("pandas")]
 MODES = {"dataset": {"name": "modes"}}
 
 
-class Denoiser(nn.Module):
-    optimizers = {"G": {"ema_decay": 0.9}}
+def denoise():
+    G = nn.Sequential(nn.Linear(32, 4), nn.Tanh(), nn.Linear(4, 32))
+    ema = torch.optim.swa_utils.AveragedModel(G)
+    optimizer = torch.optim.Adam(G.parameters())
 
-    def __init__(self):
-        super().__init__()
-        self.G = nn.Sequential(nn.Linear(32, 4), nn.Tanh(), nn.Linear(4, 32))
-
-    @divco.update("G")
-    def g(self, batch):
-        if batch["step"] == 25 and os.path.exists("kill"):
+    def train_step(batch, step):
+        if step == 25 and torch.distributed.get_rank() == 0 and os.path.exists("kill"):
             kill_everything()
         noise = torch.randn_like(batch["image"])
-        return (self.G(batch["image"] + noise) - noise).square()
+        loss = (G(batch["image"] + noise) - noise).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        ema.update_parameters(G)
+        return loss
 
-    def sample(self, batch):
-        if batch["step"] > 0:  # one worker has also been the check
+    def sample(batch):
+        if ema.n_averaged > 0:  # one worker has also been the check
             with open("samplers", "a") as file:
                 print(os.getpid(), file=file)
         images = torch.randn_like(batch["image"])
         for _ in range(20):
-            images = images - self.G(images) / 20
+            images = images - ema(images) / 20
         return {"image": images.tanh()}
 
-    def measure(self, batch, sample):
+    def validate(batch, sample):
         return {"error": (sample["image"] - batch["image"]).square() + torch.rand(())}
 
+    return divco.Loop(train_step, validate=validate, sample=sample)
 
-class Painter(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.G = nn.Conv2d(3, 3, 3, padding=1)
 
-    @divco.update("G")
-    def g(self, batch):
-        return self.measure(batch, self.sample(batch))
+def paint():
+    G = nn.Conv2d(3, 3, 3, padding=1)
+    optimizer = torch.optim.Adam(G.parameters())
 
-    def sample(self, batch):
-        return {"target": self.G(batch["input"] + torch.randn_like(batch["input"]))}
+    def train_step(batch):
+        loss = validate(batch, sample(batch))["error"].mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    def measure(self, batch, sample):
+    def sample(batch):
+        return {"target": G(batch["input"] + torch.randn_like(batch["input"]))}
+
+    def validate(batch, sample):
         return {"error": (sample["target"] - batch["target"]).square()}
+
+    return divco.Loop(train_step, validate=validate, sample=sample)
 
 
 def kill_everything():
@@ -81,10 +89,10 @@ def list_descendants(parent):
     return [process for child in children for process in [child, *list_descendants(child)]]
 
 
-def run(source, step, results, workers=1, **settings):
+def run(main, results, workers=1, **settings):
     defaults = {"steps": 2, "batch_size": 9, "shards": {"data": 3}, "progress": False}
     resources = {"devices": f"cpu:{workers}", "resources": {"workers": workers}}
-    return divco.run(source, module=step, results=results, **resources, **defaults | settings)
+    return divco.run(main, results=results, **resources, **defaults | settings)
 
 
 def read_lines(results):
@@ -110,7 +118,7 @@ class TestWorkers:
         log = pathlib.Path("samplers")
         calls = {}
         for workers in 1, 2:
-            run(MODES, Denoiser, f"{workers}", workers)
+            run(denoise, f"{workers}", workers, spec=MODES)
             processes = log.read_text().split()
             calls[workers] = max(map(processes.count, processes))
             log.unlink()
@@ -121,19 +129,19 @@ class TestWorkers:
     def test_whole_rows_get_the_same_results(self):
         write_photos("photos", scale=1)
         for workers in 1, 3:
-            run("photos", Painter, f"{workers}", workers, batch_size=3, **PATCHES)
+            run(paint, f"{workers}", workers, data="photos", batch_size=3, **PATCHES)
         assert read_results("1") == read_results("3")
 
 
 class TestClock:
     def test_the_same_call_goes_on_from_the_clock_after_a_kill_with_the_steps_that_were_chosen(self):
-        whole = run(MODES, Denoiser, "whole", steps=40)
+        whole = run(denoise, "whole", steps=40, spec=MODES)
         pathlib.Path("kill").write_text(str(os.getpid()))
         with mock.patch.dict(os.environ, DIVCO_SERVER_RECOVERY_MINUTES="0.0001"), pytest.raises(RuntimeError):
-            run(MODES, Denoiser, "killed", steps=40)
+            run(denoise, "killed", steps=40, spec=MODES)
         assert list_saved("killed")[-1] in range(11, 26)
 
-        resumed = run(MODES, Denoiser, "killed", steps=40)
+        resumed = run(denoise, "killed", steps=40, spec=MODES)
         assert (whole.id, whole.best.weights_sha256) == (resumed.id, resumed.best.weights_sha256)
         assert read_results("whole") == read_results("killed")
         assert whole.best.metrics["recent_loss"] == resumed.best.metrics["recent_loss"]

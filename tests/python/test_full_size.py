@@ -3,6 +3,7 @@
 import ast
 import pathlib
 import re
+import types
 
 import divco
 import numpy as np
@@ -10,10 +11,10 @@ import PIL.Image
 import PIL.ImageOps
 import pytest
 import torch
-from divco import _program, models, recipes
+from divco import _program
 from divco._child.evaluation.tiling import read_tiling
-from divco._child.training.step import Step
 from divco._core.errors import StepError
+from minimizer import Minimizer
 from test_step_results import command, read_image, run
 from torch import nn
 from torch.nn import functional as F
@@ -23,24 +24,24 @@ ONCE = {"steps": 2, "checkpoint": {"every": 2}, "shards": {"data": 1}}
 PATCHES = {"dataset": {"crop": "random"}, "model": {"image_size": 32}}
 
 
-class Regression(nn.Module):
+class Regression(Minimizer):
     """Predicts y from all other tensors."""
 
     goal = {"error": "minimize"}
 
-    def __init__(self, network):
+    def __init__(self, axes=None, shrink=1, tiling=None):
+        """Without `axes`, the network is a `Singer`."""
         super().__init__()
-        self.G = network
-        self.tiling = getattr(network, "tiling", None)
+        self.G = Strided(axes, shrink) if axes else Singer()
+        self.tiling = tiling or self.G.tiling
 
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         return (self.sample(batch)["y"] - batch["y"]).square()
 
     def sample(self, batch):
         return {"y": self.G(*(batch[name] for name in ("x", "pitch") if name in batch))}
 
-    def measure(self, batch, sample):
+    def validate(self, batch, sample):
         return {"error": (sample["y"] - batch["y"]).square()}
 
 
@@ -75,36 +76,53 @@ class Singer(nn.Module):
         return self.up(self.down(frames).tanh())[..., : 12 * x.shape[2]]
 
 
-class Measuring(nn.Module):
+class Measuring(Minimizer):
     def __init__(self, multiple=4):
         super().__init__()
         self.G = Strided(axes=1)
         self.tiling = {"multiple": multiple, "largest": 128}
 
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         return self.G(batch["x"]).square()
 
-    def measure(self, batch, sample):
+    def validate(self, batch, sample):
         return {"length": self.G(batch["x"]).shape[2]}
 
 
-class Copying(nn.Module):
+class Copying(Minimizer):
     """Returns its inputs as their translations."""
 
     tiling = {"multiple": 1, "largest": 128}
 
-    def __init__(self, sources):
+    def __init__(self, **sources):
         super().__init__()
         self.G = nn.Linear(1, 1)
         self.sources = sources
 
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         return self.G.weight.square() + self.G.bias
 
     def sample(self, batch):
         return {name: batch[source] + 0 for name, source in self.sources.items()}
+
+
+class Upscaling(Minimizer):
+    goal = {"psnr": "maximize"}
+    tiling = {"multiple": 1, "largest": 128}
+
+    def __init__(self):
+        super().__init__()
+        self.G = nn.Sequential(nn.Conv2d(3, 12, 3, padding=1), nn.PixelShuffle(2), nn.Tanh())
+
+    def compute_loss(self, batch):
+        return (self.G(batch["input"]) - batch["target"]).abs()
+
+    def sample(self, batch):
+        return {"target": self.G(batch["input"])}
+
+    def validate(self, batch, sample):
+        errors = (sample["target"] - batch["target"]).square().flatten(1).mean(1)
+        return {"psnr": 10 * torch.log10(4 / errors)}
 
 
 def write_photos(folder, scale=2, change=lambda image: image):
@@ -131,24 +149,16 @@ def join_pairs(folder, joined):
     return joined
 
 
-def create_upscaler():
-    generator = models.Upscaler(scale=2, width=4, blocks=1)
-    nn.init.normal_(generator.detail.weight, std=0.1)
-    return recipes.SuperResolution(generator)
-
-
 def mirror(tensor, multiple):
     """Extends the axes after the channels to multiples."""
     ends = [(0, 0)] + [(0, -side % multiple) for side in tensor.shape[1:]]
     return torch.tensor(np.pad(tensor, ends, mode="symmetric"))
 
 
-def train(data, network, **settings):
-    """Returns the trial, and gives the network its weights."""
-    best = run(data, Regression(network), **ONCE | settings).best
-    best.load_into(G=network)
-    network.eval().requires_grad_(False)
-    return best
+def train(data, **arguments):
+    """Returns the trial of a `Regression`, and its network."""
+    best = run(data, Regression, arguments=arguments, **ONCE).best
+    return best, best.load().G.requires_grad_(False)
 
 
 def generate(trial, folder, *options):
@@ -160,11 +170,10 @@ def generate(trial, folder, *options):
 @pytest.mark.slow
 class TestPhotos:
     def test_super_resolution_is_measured_and_generated_at_full_size(self):
-        step = create_upscaler()
-        best = run(write_photos("photos"), step, model={"image_size": 32}, **ONCE).best
-        best.load_into(step)
+        best = run(write_photos("photos"), Upscaling, model={"image_size": 32}, **ONCE).best
+        loop = best.load()
         small = sorted(pathlib.Path("photos/testA").iterdir())
-        results = [step.sample({"input": read_image(file)})["target"].detach() for file in small]
+        results = [loop.sample({"input": read_image(file)})["target"].detach() for file in small]
         errors = [F.mse_loss(one, read_image(f"photos/testB/{file.name}")) for file, one in zip(small, results)]
         assert best.value == pytest.approx(np.mean([10 * np.log10(4 / error.item()) for error in errors]), abs=5e-4)
         assert "copied_share" not in best.metrics
@@ -185,8 +194,8 @@ class TestImages:
             return spoilt
 
         write_photos("photos", scale=1, change=spoil_borders)
-        step = Copying({"target": "input"})
-        best = run("photos", step, validation_megapixels=0.008, **ONCE | PATCHES).best
+        settings = ONCE | PATCHES | {"arguments": {"target": "input"}}
+        best = run("photos", Copying, validation_megapixels=0.008, **settings).best
         assert best.metrics["fit_gap"] > 0.02
         answer = _program.call("evaluate", best.id, "--metrics", "fit_gap")
         assert answer["figures"]["image_distance"] == best.metrics["image_distance"]
@@ -194,11 +203,11 @@ class TestImages:
         answer = _program.call("evaluate", best.id, "--metrics", "fit_gap", "--samples", "100")
         assert re.search("windows of 5 validation examples", answer["sets"][0]["against"])
 
-        cropped = run("photos", step, validation_megapixels=0, **ONCE | PATCHES).best
+        cropped = run("photos", Copying, validation_megapixels=0, **settings).best
         assert cropped.metrics["fit_gap"] < 1e-4
 
     @pytest.mark.parametrize("layout", ["two scales", "side by side", "side by side, from B to A"])
-    def test_generate_gives_a_step_the_inputs_that_its_validation_got(self, layout):
+    def test_generate_gives_a_loop_the_inputs_that_its_validation_got(self, layout):
         inputs = "photos/testA"
         write_photos("photos", scale=2 if layout == "two scales" else 1, change=PIL.ImageOps.invert)
         if layout != "two scales":
@@ -207,7 +216,7 @@ class TestImages:
         switch = {"input_half": half} if half else {}
         dataset = {"crop": "center"} | switch
         settings = ONCE | {"task": "paired", "dataset": dataset, "model": {"image_size": 32}}
-        best = run(inputs.partition("/")[0], Copying({"seen": "input"}), **settings).best
+        best = run(inputs.partition("/")[0], Copying, arguments={"seen": "input"}, **settings).best
         best.generate("given", input=inputs, **switch)
         best.generate("held_out", condition="all")
         given, held_out = (sorted(pathlib.Path(folder, "seen").iterdir()) for folder in ("given", "held_out"))
@@ -217,7 +226,8 @@ class TestImages:
             torch.testing.assert_close(read_image(one), read_image(other))
 
     def test_two_domains_keep_their_own_sizes(self):
-        best = run(write_photos("photos"), Copying({"b": "a", "a": "b"}), task="unpaired", **ONCE | PATCHES).best
+        sources = {"b": "a", "a": "b"}
+        best = run(write_photos("photos"), Copying, arguments=sources, task="unpaired", **ONCE | PATCHES).best
         assert re.search("windows of 5 validation examples", command("evaluate", best.id, "--metrics", "fit_gap"))
         best.generate("out", input="photos/testB/photo1.png", tile=40, **{"from": "B"})
         torch.testing.assert_close(read_image("out/a/photo1.png"), read_image("photos/testB/photo1.png"))
@@ -228,7 +238,7 @@ class TestImages:
             settings = (
                 ONCE | PATCHES | {"model": {"image_size": 32, "width": 4}, "batch_size": 2, "diversity_loss": "none"}
             )
-            best = divco.run("photos", task=task, devices="cpu:1", progress=False, **settings).best
+            best = divco.run(data="photos", task=task, devices="cpu:1", progress=False, **settings).best
             answer = _program.call("evaluate", best.id, "--metrics", "fit_gap")
             assert answer["figures"]["image_distance"] == best.metrics["image_distance"]
             assert re.search("windows of 5 validation examples", answer["sets"][0]["against"])
@@ -247,8 +257,7 @@ class TestTiles:
             return {"x": torch.randn(1, 2 * height, 2 * width), "y": torch.randn(1, height, width)}
 
         rows = [create(35, 27) | {"file": "../north/map 7.tif"}, create(13, 19) | {"file": "south.tif"}]
-        network = Strided(axes=2, shrink=2)
-        best = train(divco.Data([create(8, 8) for _ in range(4)], validation=rows), network)
+        best, network = train(divco.Data([create(8, 8) for _ in range(4)], validation=rows), axes=2, shrink=2)
 
         def translate(x):
             return network(mirror(x, 4)[None])[0, :, : (x.shape[1] + 1) // 2, : (x.shape[2] + 1) // 2]
@@ -269,8 +278,7 @@ class TestTiles:
             return {"x": torch.randn(4, frames), "pitch": torch.randn(1, 3 * frames), "y": torch.randn(1, 12 * frames)}
 
         rows = [create(frames) for frames in (101, 10, 37, 64)]
-        network = Singer()
-        best = train(divco.Data([create(10) for _ in range(4)], validation=rows), network)
+        best, network = train(divco.Data([create(10) for _ in range(4)], validation=rows))
         results = [network(row["x"][None], row["pitch"][None])[0] for row in rows]
         assert best.value == pytest.approx(np.mean([F.mse_loss(y, r["y"]) for y, r in zip(results, rows)]), abs=5e-6)
         found, printed = generate(best, "out", "--condition", "0", "--tile", "17", "--overlap", "2")
@@ -282,15 +290,14 @@ class TestTiles:
             return {"x": torch.randn(1, *size), "y": torch.randn(1, *size), "text": "scan"}
 
         whole = [create(27, 9, 34), create(8, 13, 6)]
-        network = Strided(axes=3)
-        best = train(divco.Data([create(8, 8, 8) for _ in range(4)], validation=whole), network)
+        best, network = train(divco.Data([create(8, 8, 8) for _ in range(4)], validation=whole), axes=3)
         results = [network(mirror(row["x"], 4)[None])[0][tuple(map(slice, row["x"].shape))] for row in whole]
         assert best.value == pytest.approx(np.mean([F.mse_loss(y, r["y"]) for y, r in zip(results, whole)]), abs=5e-6)
         found, printed = generate(best, "out", "--condition", "0", "--tile", "20", "--overlap", "6")
         assert re.search(r"\d+ tiles", printed)
         self.assert_equal(found, results[0])
 
-    def test_a_step_without_samples_measures_whole_rows_of_the_sizes_that_it_takes_or_is_told_the_size(self):
+    def test_a_loop_without_samples_measures_whole_rows_of_the_sizes_that_it_takes_or_is_told_the_size(self):
         rows = [{"x": torch.randn(1, length)} for length in (16, 16, 16, 16, 43, 64)]
         search = {"method": "grid", "parameters": {"arguments.multiple": [4, 1]}, "goal": "recent_loss"}
         right, wrong = list_trials(run(divco.Data(rows[:4], validation=rows[4:]), Measuring, **search, **ONCE))
@@ -301,56 +308,23 @@ class TestTiles:
     def test_a_wrong_multiple_is_refused_with_a_line_that_works(self):
         rows = [{"x": torch.randn(1, length), "y": torch.randn(1, length)} for length in (16, 16, 16, 16, 301)]
         data = divco.Data(rows[:4], validation=rows[4:])
-        network = Strided(axes=1)
-        network.tiling = {"multiple": 2, "largest": 64}
         with pytest.raises(divco.InputError, match="(?s)input of 18.*tiling = .*self.inner") as refusal:
-            train(data, network)
+            train(data, axes=1, tiling={"multiple": 2, "largest": 64})
 
-        network.tiling = ast.literal_eval(re.search("tiling = ({.*?})", str(refusal.value))[1])
-        found, printed = generate(train(data, network), "out")
+        tiling = ast.literal_eval(re.search("tiling = ({.*?})", str(refusal.value))[1])
+        best, network = train(data, axes=1, tiling=tiling)
+        found, printed = generate(best, "out")
         assert "tiles of up to 128" in printed
         self.assert_equal(found, network(mirror(rows[4]["x"], 16))[:, :301])
 
 
-def create_pairs(recipe=recipes.Pairs):
-    return recipe(models.ModulatedUNet(16, width=2), models.PatchDiscriminator(width=2), latent_dim=8)
-
-
-def create_cycle(back=None):
-    there = models.Translator(width=2, blocks=1)
-    return recipes.Cycle(there, back or there, nn.Conv2d(3, 1, 1), nn.Conv2d(3, 1, 1))
-
-
-def create_tokenizer():
-    return recipes.Tokenizer(models.Encoder(width=2, halvings=3), models.Decoder(width=2, halvings=3))
-
-
-def create_vocoder():
-    return recipes.Vocoder(models.WaveGenerator(8, 8, (4, 4)), sample_rate=8000, bands=8, window=64, hop=16)
-
-
 class TestDeclarations:
-    def read(self, step):
-        return read_tiling(Step(step, "cpu", shards=1, precision="float32"))
+    def read(self, tiling):
+        loop = Regression.main(axes=1, tiling=tiling)
+        return read_tiling(types.SimpleNamespace(module=loop, name="Loop"))
 
-    @pytest.mark.parametrize("create", [create_pairs, create_cycle, create_upscaler, create_tokenizer, create_vocoder])
-    def test_recipes_with_our_models_take_the_multiples_that_they_declare(self, create):
-        step = create().eval()
-        [multiple] = self.read(step)["multiple"]
-        factor = 2 if create is create_upscaler else 1
-        for length in range(16, 33, multiple):
-            batch = dict.fromkeys(["input", "a", "b", "image"], torch.zeros(1, 3, 16, length))
-            samples = step.sample(batch | {"wave": torch.zeros(1, 1, length)})
-            assert {sample.shape[-1] for sample in samples.values()} == {factor * length}
-
-    def test_a_subclass_of_a_recipe_overrides_its_generator(self):
-        class Own(recipes.Pairs):
-            tiling = {"multiple": (2, 8), "largest": 64}
-
-        assert self.read(create_pairs(Own)) == {"multiple": [2, 8], "largest": [64], "of": None}
-
-    def test_both_generators_of_a_cycle_must_declare_their_sizes(self):
-        assert create_cycle(back=nn.Conv2d(3, 3, 1)).tiling is None
+    def test_each_axis_may_have_its_own_multiple(self):
+        assert self.read({"multiple": (2, 8), "largest": 64}) == {"multiple": [2, 8], "largest": [64], "of": None}
 
     @pytest.mark.parametrize(
         ("tiling", "named"),
@@ -365,26 +339,22 @@ class TestDeclarations:
         ],
     )
     def test_a_wrong_declaration_is_refused(self, tiling, named):
-        step = Measuring()
-        step.tiling = tiling
-        with pytest.raises(StepError, match=f"Measuring.tiling.*{named}"):
-            self.read(step)
+        with pytest.raises(StepError, match=f"tiling.*{named}"):
+            self.read(tiling)
 
 
 @pytest.mark.long
 @pytest.mark.needs("onnx", "onnxscript", "onnxruntime")
 class TestOnnx:
-    def test_the_export_of_a_step_takes_any_size(self):
+    def test_the_export_of_a_loop_takes_any_size(self):
         import divco.onnx
         import onnxruntime
 
-        step = create_upscaler()
-        best = run(write_photos("photos"), step, model={"image_size": 32}, **ONCE).best
+        best = run(write_photos("photos"), Upscaling, model={"image_size": 32}, **ONCE).best
         best.export("exported")
         with pytest.raises(ValueError, match="onnx.export.*module"):
             divco.onnx.export("exported")
-        [file] = divco.onnx.export("exported", create_upscaler())
+        [file] = divco.onnx.export("exported", Upscaling.main())
         photo = read_image("photos/testA/photo1.png")
-        [found] = onnxruntime.InferenceSession(file).run(None, {"images": photo.numpy()})
-        best.load_into(step)
-        torch.testing.assert_close(torch.tensor(found), step.G(photo), atol=1e-4, rtol=0)
+        [found] = onnxruntime.InferenceSession(file).run(None, {"input": photo.numpy()})
+        torch.testing.assert_close(torch.tensor(found), best.load().G(photo), atol=1e-4, rtol=0)

@@ -1,4 +1,4 @@
-"""Tests that built-in tasks and Python steps have one judge."""
+"""Tests that built-in tasks and loops have one judge."""
 
 import os
 import re
@@ -10,6 +10,7 @@ import pytest
 import torch
 from divco import _program
 from divco.metrics import PSNR
+from minimizer import Minimizer
 from torch import nn
 from torch.nn import functional as F
 
@@ -67,38 +68,34 @@ def create_dataset(count):
     return torch.utils.data.StackDataset(image=images, label=labels)
 
 
-class Still(nn.Module):
-    """A step that learns nothing that its samples depend on."""
+class Still(Minimizer):
+    """A loop that learns nothing that its samples depend on."""
 
     def __init__(self):
         super().__init__()
         self.G = nn.Parameter(torch.ones(()))
 
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         return self.G.square()
 
 
 class Lookup(Still):
     """Draws the pattern of a class, or with a shift, that of the next one."""
 
-    def __init__(self):
+    def __init__(self, shift=0, noise=0.1):
         super().__init__()
-        self.shift = divco.number("shift", 0)
-        self.noise = divco.number("noise", 0.1)
+        self.shift = shift
+        self.noise = noise
 
     def sample(self, batch):
-        mean = draw_patterns(CLASSES, 1)[(batch["label"] + self.shift.long()) % CLASSES]
+        mean = draw_patterns(CLASSES, 1)[(batch["label"] + self.shift) % CLASSES]
         return {"image": mean + self.noise * torch.randn_like(mean)}
 
 
 class Noisy(Lookup):
-    """Its training draws random numbers, and its samples depend on an average of its weights."""
+    """Its training draws random numbers, and its samples depend on its weights."""
 
-    optimizers = {"G": {"lr": 0.1, "ema_decay": 0.5}}
-
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         return (self.G - batch["image"] - torch.randn(())).square()
 
     def sample(self, batch):
@@ -132,35 +129,35 @@ class TestScores:
         for name, value in one.items():
             assert value == pytest.approx(other[name], abs=1e-5 + 1e-3 * abs(value)), name
 
-    def test_a_built_in_generator_gets_the_same_scores_in_a_python_step(self):
+    def test_a_built_in_generator_gets_the_same_scores_in_a_loop(self):
         settings = {"task": "paired", "evaluation": {"samples": 100}, "metrics": {"psnr": PSNR()}, **SHORT}
         model = {"architecture": "pix2pix", "latent_dim": 0, "width": 4, "image_size": 32}
-        built_in = divco.run(write_pairs("pairs"), model=model, diversity_loss="none", **settings).best
+        built_in = divco.run(data=write_pairs("pairs"), model=model, diversity_loss="none", **settings).best
         built_in.export("exported")
         arguments = {"folder": os.path.abspath("exported")}
-        step = divco.run("pairs", module=Exported, arguments=arguments, model={"image_size": 32}, **settings).best
+        loop = divco.run(Exported.main, data="pairs", arguments=arguments, model={"image_size": 32}, **settings).best
 
         one, other = (
             {
                 name: value
                 for name, value in trial.metrics.items()
-                if not name.startswith(("loss_", "recent_", "samples_"))
+                if not name.startswith(("loss_", "recent_", "samples_", "train_"))
             }
-            for trial in (built_in, step)
+            for trial in (built_in, loop)
         )
         assert {"image_distance", "fit_gap", "frechet_distance", "l1_error", "psnr"} <= one.keys()
         self.assert_close(one, other)
 
     def assert_real_images_get_the_same_scores(self, trial, folder, task, model):
-        built_in = divco.run(folder, task=task, model={"width": 4, **model}, **SHORT).best
+        built_in = divco.run(data=folder, task=task, model={"width": 4, **model}, **SHORT).best
         self.assert_close(evaluate(built_in, "--real"), evaluate(trial, "--real"))
 
-    def search_the_shift(self, source, **settings):
+    def search_the_shift(self, data, **settings):
         """Checks that the wrong class gets a bad fit, and returns the trial with the right one."""
-        search = {"method": "grid", "parameters": {"numbers.shift": [1, 0]}}
-        sweep = divco.run(source, module=Lookup(), **search, **settings, **SHORT)
+        search = {"method": "grid", "parameters": {"arguments.shift": [1, 0]}}
+        sweep = divco.run(Lookup.main, data=data, **search, **settings, **SHORT)
         best = sweep.best
-        assert best.parameters["numbers.shift"] == 0
+        assert best.parameters["arguments.shift"] == 0
         assert sweep[0].metrics["fit_gap"] > 1
         assert best.metrics["fit_gap"] < 0.05
         return best
@@ -176,7 +173,7 @@ class TestScores:
 
     def test_the_real_images_of_two_domains_get_the_same_scores(self):
         model = {"image_size": 32}
-        best = divco.run(write_pairs("images"), task="unpaired", model=model, module=Swapping, **SHORT).best
+        best = divco.run(Swapping.main, data=write_pairs("images"), task="unpaired", model=model, **SHORT).best
         self.assert_real_images_get_the_same_scores(best, "images", "unpaired", model)
 
 
@@ -185,36 +182,36 @@ class TestEvaluations:
     def datasets(self):
         self.training, self.test = (create_dataset(count) for count in (120, 40))
 
-    def test_fid_ranks_steps_with_a_dataset_on_any_workers_and_leaves_no_trace(self):
+    def test_fid_ranks_loops_with_a_dataset_on_any_workers_and_leaves_no_trace(self):
         data = divco.Data(self.training, validation=self.test)
-        settings = SHORT | {"module": Noisy(), "steps": 4, "checkpoint": {"every": 2}, "shards": {"data": 2}}
+        settings = SHORT | {"module": Noisy.main, "steps": 4, "checkpoint": {"every": 2}, "shards": {"data": 2}}
         evaluated = {"evaluation": {"samples": 100}, "goal": "frechet_distance", **settings}
-        sweep = divco.run(data, method="grid", parameters={"numbers.noise": [0.5, 0.1]}, **evaluated)
-        assert sweep.best.parameters["numbers.noise"] == 0.1
+        sweep = divco.run(data=data, method="grid", parameters={"arguments.noise": [0.5, 0.1]}, **evaluated)
+        assert sweep.best.parameters["arguments.noise"] == 0.1
 
-        two = divco.run(data, **evaluated | {"devices": "cpu:2", "resources": {"workers": 2}, "results": "two"}).best
+        two = divco.run(data=data, **evaluated | {"devices": "cpu:2", "resources": {"workers": 2}, "results": "two"}).best
         assert sweep.best.metrics | {"samples_per_s": 0} == two.metrics | {"samples_per_s": 0}
-        assert divco.run(data, results="plain", **settings).best.weights_sha256 == two.weights_sha256
+        assert divco.run(data=data, results="plain", **settings).best.weights_sha256 == two.weights_sha256
         figures = evaluate(sweep.best, "--metrics", "frechet_distance", "kernel_distance")
         assert figures == {name: two.metrics[name] for name in ("frechet_distance", "kernel_distance")}
 
     def test_fid_needs_held_out_rows_and_the_fit_a_condition_and_the_user_is_told(self, capsys):
-        settings = {"module": Unconditional, "evaluation": {"samples": 100}, **SHORT}
+        settings = {"module": Unconditional.main, "evaluation": {"samples": 100}, **SHORT}
         with pytest.raises(ValueError, match="needs validation examples"):
-            divco.run(self.training, goal="frechet_distance", **settings)
+            divco.run(data=self.training, goal="frechet_distance", **settings)
         capsys.readouterr()
 
-        best = divco.run(self.training, **settings).best
+        best = divco.run(data=self.training, **settings).best
         assert re.search("left out evaluation.*validation", _program.call("get", best.id)["reason"])
         figures = evaluate(best, "--against=train", "--metrics=fit_gap")
         assert "fit_gap" not in best.metrics | figures
         assert best.value == best.metrics["realism_gap"]
         assert capsys.readouterr().err.count("fit_gap is left out") == 2
 
-    def test_a_step_that_ignores_its_noise_collapses(self):
-        search = {"method": "grid", "parameters": {"numbers.noise": [0, 0.1]}, "on_collapse": "stop"}
+    def test_a_loop_that_ignores_its_noise_collapses(self):
+        search = {"method": "grid", "parameters": {"arguments.noise": [0, 0.1]}, "on_collapse": "stop"}
         sweep = divco.run(
-            self.training, module=Lookup(), **SHORT | {"steps": 200, "checkpoint": {"every": 50}}, **search
+            Lookup.main, data=self.training, **SHORT | {"steps": 200, "checkpoint": {"every": 50}}, **search
         )
         collapses = [_program.call("get", sweep[index].id).get("collapse") for index in range(2)]
         assert re.search("mode collapse", collapses[0]["reason"])

@@ -1,4 +1,4 @@
-"""Tests that no step beats one that draws exactly as the data do."""
+"""Tests that no loop beats one that draws exactly as the data do."""
 
 import contextlib
 import gzip
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.long, pytest.mark.needs("pandas")]
 
 ROWS = 320
 KINDS = ["truth", "one_answer", "ignoring"]
-"""These flaws show if a step's random numbers or conditions get lost. TrueDistributionTests has those of the images."""
+"""These flaws show if a loop's random numbers or conditions get lost. TrueDistributionTests has those of the images."""
 
 
 def read_garments():
@@ -84,11 +84,11 @@ class TestTrueDistribution:
         self.grey, self.labels = (tensor[:ROWS].clone() for tensor in read_garments())
         self.painted = paint(self.grey, torch.randn(ROWS, 5, generator=torch.Generator().manual_seed(1)))
 
-    def judge_all(self, step, **tensors):
+    def judge_all(self, formula, **tensors):
         search = {"method": "grid", "parameters": {"arguments.kind": KINDS}}
-        sweep = divco.run(StackDataset(**tensors), module=step, **search, **SHORT)
+        sweep = divco.run(formula.main, data=StackDataset(**tensors), **search, **SHORT)
         table = sweep.trials().set_index("params.kind")
-        print(step.__name__, table.filter(regex="image_distance|_gap|spread").round(3).to_string(), sep="\n")
+        print(formula.__name__, table.filter(regex="image_distance|_gap|spread").round(3).to_string(), sep="\n")
         return table.rename(columns=lambda name: name.removeprefix("metrics."))
 
     def assert_unbeaten(self, table):
@@ -119,8 +119,9 @@ class TestTrueDistribution:
         settings = SHORT | {"task": "paired", "evaluation": None}
         model = {"width": 8, "image_size": 32}
         with contextlib.redirect_stderr(io.StringIO()) as warnings:
-            trained = divco.run("pairs", diversity_loss="none", model=model, **settings | {"steps": 500}).best
-        ignoring = divco.run("pairs", module=Formula("ignoring"), model={"image_size": 32}, **settings).best
+            trained = divco.run(data="pairs", diversity_loss="none", model=model, **settings | {"steps": 500}).best
+        settings |= {"arguments": {"kind": "ignoring"}, "model": {"image_size": 32}}
+        ignoring = divco.run(Formula.main, data="pairs", **settings).best
         print("trained", trained.metrics, "ignoring", ignoring.metrics)
         assert ignoring.metrics["realism_gap"] < trained.metrics["realism_gap"]
         assert ignoring.value > trained.value + 2 * ignoring.metrics["image_distance_error"]

@@ -1,4 +1,4 @@
-"""Tests `trial.load()`, `load_into` and exports. test_laws.py loads steps of all kinds."""
+"""Tests `trial.load()`, `load_into` and exports."""
 
 import argparse
 import functools
@@ -11,10 +11,8 @@ import warnings
 import weakref
 
 import divco
-import iteration_steps
 import numpy
 import pytest
-import shard_steps
 import torch
 from assertions import assert_equal
 from divco._bundle import packing
@@ -23,9 +21,9 @@ from divco._client import loading
 from divco._core import tensors
 from divco._core.errors import ChangedError
 from divco._state import descriptions
-from ordinary_steps import Base
 from stand_in import Trial, send, write_file
 from torch import nn
+from trainers import Trainer
 
 SMALL = {"steps": 4, "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2}, "progress": False}
 X = torch.linspace(-1, 1, 4)[None]
@@ -47,32 +45,46 @@ class Rows(torch.utils.data.Dataset):
     def __getitem__(self, row):
         return {"x": torch.full([2], row / 8)}
 
-class Step(nn.Module):
-    def __init__(self):
-        super().__init__()
-        argparse.ArgumentParser().parse_args()
-        self.G = nn.Linear(2, 1)
-        self.point = torch.randn(2)
-        self.losses = []
-    @divco.update("G")
-    def g(self, batch):
-        self.losses.append(0)
-        return self.G(batch["x"]).square()
-    def measure(self, batch, sample):
-        return {"result": helper.FACTOR * self.G(self.point) + SHIFT}
+def predict(G, point):
+    return helper.FACTOR * G(point) + SHIFT
 
-best = divco.run(Rows(), module=Step, steps=4, batch_size=4, devices="cpu:1", progress=False).best
-method = Step.measure
+class Counter:
+    def __init__(self):
+        self.losses = []
+    def count(self):
+        self.losses.append(0)
+
+def main():
+    argparse.ArgumentParser().parse_args()
+    G = nn.Linear(2, 1)
+    optimizer = torch.optim.Adam(G.parameters())
+    point = torch.randn(2)
+    counter = Counter()
+    def train_step(batch):
+        counter.count()
+        loss = G(batch["x"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
+    def validate(batch):
+        return {"result": predict(G, point)}
+    return divco.Loop(train_step, validate=validate)
+
+best = divco.run(main, data=Rows(), steps=4, batch_size=4, devices="cpu:1", progress=False).best
+method = Counter.count
 SHIFT = helper.FACTOR = 5.0
-assert abs(best.load().measure({}, {})["result"] - best.metrics["result"]) < 1e-6
-assert Step.measure is method and __import__("helper") is helper
+assert abs(best.load().measure({})["result"] - best.metrics["result"]) < 1e-6
+assert Counter.count is method and __import__("helper") is helper
 """
 
 
-class Scaled(nn.Linear):
+class Raised(nn.Linear):
+    """Has extra state, and an attribute that the training changes."""
+
     def __init__(self):
         super().__init__(4, 4)
-        self.gain = divco.number("gain", 1.0)
+        self.gain = 1.0
         self.level = 0
 
     def forward(self, x):
@@ -85,45 +97,64 @@ class Scaled(nn.Linear):
         self.level = level
 
 
-class Adapter(nn.Module):
-    """Keeps `alpha` in an attribute, and `spread` in none. Its sample swaps its own average in."""
+def adapt(alpha=1.0, spread=1.0):
+    """Keeps `alpha` in a variable of the loop, and `spread` in none. Its sample swaps its own average in."""
+    net = Raised()
+    embed = nn.Linear(4, 4).requires_grad_(False)
+    embed.weight *= spread
+    shadow = net.weight.detach().clone()
+    optimizer = torch.optim.SGD(net.parameters(), 0.01)
 
-    goal = {"error": "minimize"}
-    replicated = ("shadow",)
+    def train_step(batch):
+        loss = (alpha * net(embed(batch["x"])) - batch["x"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        shadow.lerp_(net.weight.detach(), 0.5)
+        net.level += 0.125
+        net.gain -= 0.125
+        return loss
 
-    def __init__(self, alpha=1.0, spread=1.0):
-        super().__init__()
-        self.alpha = alpha
-        self.net = Scaled()
-        self.embed = nn.Linear(4, 4).requires_grad_(False)
-        self.embed.weight *= spread
-        self.shadow = self.net.weight.detach().clone()
-
-    def load_data(self):
-        self.length = int(pathlib.Path("length.txt").read_text())
-        return divco.Data([{"x": torch.randn(4)} for _ in range(self.length)], validation=[{"x": X[0]}])
-
-    def create_optimizers(self):
-        return torch.optim.SGD(self.net.parameters(), 0.1 / self.length)
-
-    @divco.update("net")
-    def fit(self, batch):
-        return (self.alpha * self.net(self.embed(batch["x"])) - batch["x"]).square()
-
-    @divco.after("fit")
-    def follow(self, step):
-        self.shadow.lerp_(self.net.weight, 0.5)
-        self.net.level += 0.125
-
-    def sample(self, batch):
-        trained = self.net.weight.clone()
-        self.net.weight.copy_(self.shadow)
-        result = self.alpha * self.net(self.embed(batch["x"]))
-        self.net.weight.copy_(trained)
+    def sample(batch):
+        trained = net.weight.clone()
+        net.weight.copy_(shadow)
+        result = alpha * net(embed(batch["x"]))
+        net.weight.copy_(trained)
         return {"x": result}
 
-    def measure(self, batch, sample):
+    def validate(batch, sample):
         return {"error": (sample["x"] - batch["x"]).square().mean()}
+
+    rows = [{"x": torch.randn(4)} for _ in range(8)]
+    return divco.Loop(train_step, rows, validate=validate, validation_data=[{"x": X[0]}], sample=sample)
+
+
+class Normalized(Trainer):
+    def __init__(self):
+        super().__init__()
+        self.net = nn.Sequential(nn.utils.spectral_norm(nn.Linear(4, 4)), nn.BatchNorm1d(4), nn.Dropout(0.2))
+        self.optimizer = torch.optim.Adam(self.net.parameters())
+
+    def load_data(self):
+        return [{"x": x} for x in torch.arange(64.0).sin().view(16, 4)]
+
+    def train_step(self, batch):
+        loss = (self.net(batch["x"]) - batch["x"]).square().mean()
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        return loss
+
+
+class Averaged(Normalized):
+    def __init__(self):
+        super().__init__()
+        self.ema = torch.optim.swa_utils.AveragedModel(self.net, use_buffers=True)
+
+    def train_step(self, batch):
+        loss = super().train_step(batch)
+        self.ema.update_parameters(self.net)
+        return loss
 
 
 @torch.no_grad()
@@ -145,7 +176,7 @@ def load_without_program(trial, create):
     """Loads a trial of the stand-in, with the answer that PythonStepLoading.cs would give."""
     digest = packing.pack(packing.Request(create)).value.rpartition(":")[2]
     listed = send(trial.worker.state.list_state)
-    weights, optimizer = trial.save()
+    weights, optimizer = trial.read_state()
 
     def store(path, content):
         with open(path, "wb") as file:
@@ -165,21 +196,19 @@ def load_without_program(trial, create):
 @pytest.mark.usefixtures("unchecked_rows")
 @pytest.mark.filterwarnings("error::UserWarning")
 class TestLoadedStep:
-    @pytest.mark.parametrize("create", [shard_steps.Gan, iteration_steps.Normalized, iteration_steps.Averaged])
+    @pytest.mark.parametrize("create", [Normalized.main, Averaged.main])
     def test_it_has_the_trained_tensors_and_all_its_layers_evaluate(self, create):
-        trial = Trial(create, shards=1).train(3)
+        trial = Trial(create).train(3)
         step = load_without_program(trial, create)
         assert_equal(step.state_dict(), trial.worker.step.module.state_dict())
         assert [name for name, layer in step.named_modules() if layer.training] == []
 
-    def test_it_has_the_arguments_and_the_state_but_needs_no_data_and_leaves_the_process_alone(self):
-        pathlib.Path("length.txt").write_text("8")
-        trial = Trial(Adapter, arguments={"alpha": 4.0, "spread": 0.5}).train(4)
+    def test_it_has_the_arguments_and_the_state_and_leaves_the_process_alone(self):
+        trial = Trial(adapt, arguments={"alpha": 4.0, "spread": 0.5}).train(4)
         before = describe_process()
-        step = load_without_program(trial, Adapter)
+        step = load_without_program(trial, adapt)
         assert describe_process() == before
         assert measure(step) == measure(trial.worker.step.module)
-        assert not hasattr(step, "length")
 
 
 @pytest.mark.long
@@ -188,11 +217,10 @@ class TestSearchedStep:
     @pytest.fixture(scope="class")
     @classmethod
     def trial(cls, server):
-        """A trial whose data are gone. The folder `exported` has its export."""
-        pathlib.Path("length.txt").write_text("8")
-        parameters = {"arguments.alpha": [4.0], "arguments.spread": [0.5], "numbers.gain": [0.25]}
-        best = divco.run(module=Adapter, server=server, method="grid", parameters=parameters, **SMALL).best
-        os.remove("length.txt")
+        """The folder `exported` has the trial's export."""
+        parameters = {"arguments.alpha": [4.0], "arguments.spread": [0.5]}
+        search = {"method": "grid", "parameters": parameters, "goal": {"error": "minimize"}}
+        best = divco.run(adapt, server=server, **search, **SMALL).best
         best.export("exported")
         return best
 
@@ -217,39 +245,40 @@ class TestSearchedStep:
         assert measure(trial.load(trust_code=True)) == pytest.approx(trial.value)
 
     def test_load_refuses_a_built_in_task_with_the_way_to_its_generator(self, server):
-        best = divco.run({"dataset": {"name": "modes"}}, server=server, model={"width": 2}, **SMALL | {"steps": 1})[0]
+        spec = {"dataset": {"name": "modes"}, "model": {"width": 2}}
+        best = divco.run(spec=spec, server=server, **SMALL | {"steps": 1})[0]
         with pytest.raises(divco.InputError, match="built-in.*export.*generator.py"):
             best.load()
 
     def test_load_into_names_other_arguments_and_those_that_it_cannot_see(self, trial):
         with pytest.warns(UserWarning, match=r"alpha \(1 instead of 4\).*trial.load"):
-            trial.load_into(Adapter())
+            trial.load_into(adapt())
         with pytest.warns(UserWarning, match="arguments spread=0.5, and divco can't know"):
-            trial.load_into(Adapter(alpha=4))
+            trial.load_into(adapt(alpha=4))
 
-    def test_an_export_has_the_state_the_numbers_and_the_frozen_tensors(self, trial):
-        step = Adapter(alpha=4)
+    def test_an_export_has_the_state_and_the_frozen_tensors(self, trial):
+        step = adapt(alpha=4)
         divco.load_export("exported", step)
         assert measure(step) == pytest.approx(trial.value)
 
     @pytest.mark.parametrize("wrap", [lambda network: network, functools.partial(torch.compile, backend="eager")])
     def test_the_only_trained_network_gets_its_own_state(self, trial, wrap):
-        network = Scaled()
+        network = Raised()
         divco.load_export("exported", wrap(network))
-        assert (network.gain, network.level) == (0.25, 0.5)
+        assert (network.gain, network.level) == (0.5, 0.5)
 
     @pytest.mark.parametrize(
         "change",
         [
             lambda step: step.add_module("embed", nn.Linear(4, 5)),
             lambda step: step.add_module("added", nn.Linear(4, 4)),
-            lambda step: setattr(step, "replicated", ()),
+            lambda step: setattr(step, "net", nn.Linear(4, 4)),
             lambda step: setattr(step, "alpha", 2),
         ],
         ids=["another shape", "a new layer", "other state", "a warning as an error"],
     )
     def test_a_failure_leaves_the_step_as_it_was(self, trial, change):
-        step = Adapter(alpha=4)
+        step = adapt(alpha=4)
         change(step)
         before = describe(step)
         with pytest.raises((RuntimeError, UserWarning), match=r"trial\.load\(\)"):
@@ -257,7 +286,7 @@ class TestSearchedStep:
         assert describe(step) == before
 
     def test_a_failure_of_the_second_network_leaves_the_first_as_it_was(self, trial):
-        network = Scaled()
+        network = Raised()
         before = describe(network)
         with pytest.raises(RuntimeError, match="Only in the trial: bias"):
             divco.load_export("exported", net=network, embed=nn.Linear(4, 4, bias=False))
@@ -267,7 +296,7 @@ class TestSearchedStep:
     def test_onnx_has_the_weights_that_sample_swaps_in(self, trial):
         import onnxruntime
 
-        step = Adapter(alpha=4)
+        step = adapt(alpha=4)
         before = describe(step)
         values = X.numpy()
         for file in divco.onnx.export("exported", step):
@@ -278,19 +307,19 @@ class TestSearchedStep:
 
 
 @pytest.mark.long
-def test_a_scripts_step_loads_there_and_without_its_files_and_names_its_unsaved_state():
+def test_a_scripts_loop_loads_there_and_without_its_files_and_names_its_unsaved_state():
     for name, text in {"train.py": SCRIPT, "helper.py": "FACTOR = 2.0", "rows.txt": ""}.items():
         pathlib.Path(name).write_text(text)
     subprocess.run([sys.executable, "train.py"], check=True, timeout=600)
     for name in ("train.py", "helper.py", "rows.txt"):
         os.remove(name)
 
-    best = divco.Sweep(next(pathlib.Path("results").glob("step-*"))).best
+    best = divco.Sweep(next(pathlib.Path("results").glob("train-*"))).best
     with warnings.catch_warnings():
         warnings.simplefilter("error", UserWarning)
         step = best.load()
-    assert step.losses == [0] * 4
-    assert step.measure({}, {})["result"].item() == pytest.approx(best.metrics["result"])
+    assert step.counter.losses == [0] * 4
+    assert step.measure({})["result"].item() == pytest.approx(best.metrics["result"])
     assert "helper" not in sys.modules
 
     step.point = torch.randn(2)
@@ -298,26 +327,28 @@ def test_a_scripts_step_loads_there_and_without_its_files_and_names_its_unsaved_
         best.load_into(step)
 
 
-class RandomlySplit(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.G = nn.Linear(1, 1)
+def split_randomly():
+    rows = [{"x": torch.tensor([numpy.random.rand() + random.random()])} for _ in range(24)]
+    training, validation = torch.utils.data.random_split(rows, [16, 8])
+    G = nn.Linear(1, 1)
+    optimizer = torch.optim.Adam(G.parameters())
 
-    def load_data(self):
-        rows = [{"x": torch.tensor([numpy.random.rand() + random.random()])} for _ in range(24)]
-        return divco.Data(*torch.utils.data.random_split(rows, [16, 8]))
+    def train_step(batch):
+        loss = G(batch["x"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    @divco.update("G")
-    def g(self, batch):
-        return self.G(batch["x"]).square()
+    def validate(batch):
+        return {"result": G(batch["x"])}
 
-    def measure(self, batch, sample):
-        return {"result": self.G(batch["x"])}
+    return divco.Loop(train_step, training, validate=validate, validation_data=validation)
 
 
 @pytest.mark.long
 def test_a_metric_of_randomly_split_data_can_be_computed_by_hand(tmp_path):
-    best = divco.run(module=RandomlySplit, results=tmp_path, devices="cpu:1", **SMALL).best
+    best = divco.run(split_randomly, results=tmp_path, devices="cpu:1", **SMALL).best
     step = best.load()
     before = describe_process()
     rows = divco.load_data(step).validation
@@ -396,8 +427,9 @@ class TestAttributes:
         assert "hunter2" not in str(descriptions.describe(hold(["hunter2"])))
 
 
-class WithBase(Base):
-    def setup(self):
+class WithBase(Normalized):
+    def __init__(self):
+        super().__init__()
         self.base = nn.Sequential(*(nn.Linear(16, 16) for _ in range(3))).requires_grad_(False)
         self.register_buffer("sparse", torch.eye(2).to_sparse())
 
@@ -406,18 +438,18 @@ class WithBase(Base):
 class TestFrozenTensors:
     def test_the_smallest_are_stored_and_the_others_are_checked(self, monkeypatch):
         class Other(WithBase):
-            def setup(self):
-                super().setup()
+            def __init__(self):
+                super().__init__()
                 self.base[1].weight += 1
 
         monkeypatch.setattr(state, "FROZEN_BYTES", 3000)
-        checkpoint = Trial(WithBase).train(1).save()
+        checkpoint = Trial(WithBase.main).train(1).save()
         assert [name for name in checkpoint[0] if "base" in name] == ["base.0.bias", "base.1.bias", "base.2.bias"]
         with pytest.raises(ChangedError, match="base.1.weight"):
-            Trial(Other).load(1, checkpoint)
+            Trial(Other.main).load(1, checkpoint)
 
-    def test_a_stored_network_that_no_update_uses_may_go(self):
-        checkpoint = Trial(WithBase).train(1).save()
+    def test_a_stored_network_that_the_loop_does_not_use_may_go(self):
+        checkpoint = Trial(WithBase.main).train(1).save()
         assert "base.0.weight" in checkpoint[0]
-        assert Trial(Base).load(1, checkpoint).prove() == Trial(WithBase).load(1, checkpoint).prove()
-        assert Trial(Base).load(1, checkpoint).train(2).hash() == Trial(Base).train(2).hash()
+        assert Trial(Normalized.main).load(1, checkpoint).prove() == Trial(WithBase.main).load(1, checkpoint).prove()
+        assert Trial(Normalized.main).load(1, checkpoint).train(2).hash() == Trial(Normalized.main).train(2).hash()

@@ -1,4 +1,4 @@
-"""Tests the samples of a step's child, without the program."""
+"""Tests the samples and the validation of a loop's child, without the program."""
 
 import contextlib
 import itertools
@@ -14,10 +14,11 @@ from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
 from stand_in import send
 from torch import nn
+from trainers import Trainer
 
 
-class Plain(nn.Module):
-    optimizers = {"G": {"lr": 0.1, "ema_decay": 0.5}}
+class Plain(Trainer):
+    reduce_measures = None
     held_out_sides = (4, 4, 4)
 
     def __init__(self):
@@ -26,6 +27,12 @@ class Plain(nn.Module):
         self.frozen = nn.Conv2d(3, 3, 1).requires_grad_(False)
         self.late = nn.BatchNorm2d(3, affine=False)
         self.scale = 1.0
+        self.optimizer = torch.optim.Adam(self.G.parameters(), 0.1)
+
+    def create_loop(self):
+        loop = super().create_loop()
+        loop.reduce_measures = self.reduce_measures
+        return loop
 
     def load_data(self):
         def create(sides):
@@ -33,10 +40,13 @@ class Plain(nn.Module):
 
         return divco.Data(create([4] * 16), validation=create(self.held_out_sides))
 
-    @divco.update("G")
-    def g(self, batch):
-        images = self.late(batch["image"]) if batch["step"] >= 2 else batch["image"]
-        return self.frozen(self.G(images)).square() * self.scale
+    def train_step(self, batch, step):
+        images = self.late(batch["image"]) if step >= 2 else batch["image"]
+        loss = self.frozen(self.G(images)).square().mean() * self.scale
+        loss.backward()
+        self.optimizer.step()
+        self.optimizer.zero_grad()
+        return loss
 
     def sample(self, batch):
         return {"image": self.G(self.late(batch["image"]))}
@@ -57,25 +67,24 @@ class Meddling(Plain):
 
 @contextlib.contextmanager
 def sampling(trial, checkpoint):
-    """Lends the trial's first child to a session with the result of `save`. Yields a function that sends a message."""
-    child = trial.children[0]
+    """Lends the trial's worker to a session with the result of `save`. Yields a function that sends a message."""
     weights, frozen = checkpoint
     with stand_in.create_files(3) as (file, rows, results):
         entries = stand_in.write_file(file, weights)
-        stand_in.begin_sampling(child.worker, file, None, {"weights": entries, "optimizer": []}, frozen)
-        yield Messages(child, rows, results)
-        send(child.worker.end_sampling)
+        stand_in.begin_sampling(trial.worker, file, None, {"weights": entries, "optimizer": []}, frozen)
+        yield Messages(trial.worker, rows, results)
+        send(trial.worker.end_sampling)
 
 
 class Messages:
-    def __init__(self, child, rows, results):
-        self.child = child
+    def __init__(self, worker, rows, results):
+        self.worker = worker
         self.files = (rows, results)
 
     def probe(self):
         batch = {"indexes": [0], "is_held_out": True, "later": [], "parts": []}
         return send(
-            self.child.worker.sampling.probe_sample, rows_file=self.files[0], batch=batch, count=3, measures=True
+            self.worker.sampling.probe_sample, rows_file=self.files[0], batch=batch, count=3, measures=True
         )
 
     def sample(self, first=0, names=None):
@@ -83,7 +92,7 @@ class Messages:
         batch = {"indexes": [0, 1, 2], "is_held_out": True, "later": [], "parts": []}
         address = {"seed": 1, "series": 0, "first": first}
         rows = send(
-            self.child.worker.sampling.sample,
+            self.worker.sampling.sample,
             rows_file=self.files[0],
             results_file=self.files[1],
             batch=batch,
@@ -96,7 +105,7 @@ class Messages:
     def measure(self, indexes=(0, 1, 2), number=0):
         """Returns the answer for a batch of held-out rows."""
         batch = {"indexes": indexes, "is_held_out": True, "later": [], "parts": []}
-        return send(self.child.worker.sampling.measure_batch, rows_file=-1, batch=batch, seed=0, number=number)
+        return send(self.worker.sampling.measure_batch, rows_file=-1, batch=batch, seed=0, number=number)
 
 
 def save(trial):
@@ -104,7 +113,7 @@ def save(trial):
 
 
 def probe(sample, **attributes):
-    trial = stand_in.Trial(type("Step", (Plain,), {"sample": sample, **attributes}), shards=1)
+    trial = stand_in.Trial(type("Step", (Plain,), {"sample": sample, **attributes}).main)
     with sampling(trial, save(trial)) as messages:
         found = messages.probe()
     return found["inputs"], found["is_random"], found["rows"]
@@ -116,44 +125,42 @@ class TestSessions:
             def sample(self, batch):
                 return [Plain.sample(self, batch) for _ in range(7)][-1]
 
-        trial = stand_in.Trial(Iterating, shards=1)
+        trial = stand_in.Trial(Iterating.main)
         with sampling(trial, save(trial)) as messages:
             assert messages.probe()["passes"] == 7
 
     def test_the_training_does_not_depend_on_its_samples(self):
-        trial = stand_in.Trial(Meddling).train(1)
+        trial = stand_in.Trial(Meddling.main).train(1)
         checkpoint = save(trial)
         with sampling(trial.train(3), checkpoint) as messages:
             messages.sample()
-        assert trial.train(5).hash() == stand_in.Trial(Meddling).train(5).hash()
+        assert trial.train(5).hash() == stand_in.Trial(Meddling.main).train(5).hash()
 
     def test_sample_gets_the_needed_names(self):
         class Choosy(Plain):
             def sample(self, batch, names=("image", "other")):
                 return {name: torch.full([len(batch["image"])], len(names)) for name in names}
 
-        trial = stand_in.Trial(Choosy, shards=1)
+        trial = stand_in.Trial(Choosy.main)
         with sampling(trial, save(trial)) as messages:
             assert messages.sample(names=["other"])[0] == 1
             assert messages.sample(names=None)[0] == 2
 
-    def test_samples_come_from_the_averages_of_the_checkpoint_even_after_more_steps(self, monkeypatch):
+    def test_samples_come_from_the_weights_of_the_checkpoint_even_after_more_steps(self, monkeypatch):
         monkeypatch.setattr("divco._child.training.state.state.FROZEN_BYTES", 0)
-        trial = stand_in.Trial(Plain).train(2)
+        trial = stand_in.Trial(Plain.main).train(2)
         weights, frozen = save(trial)
         assert "late.running_mean" in frozen
         with sampling(trial.train(4), (weights, frozen)) as messages:
             samples = messages.sample()
 
         plain = Plain().eval()
-        averages = {name.removesuffix(".average"): one for name, one in weights.items() if name.endswith(".average")}
-        assert len(averages) == 4
-        plain.load_state_dict(weights | averages, strict=False)
+        plain.load_state_dict(weights, strict=False)
         images = torch.stack([row["image"] for row in trial.worker.dataset.rows._data.validation])
         torch.testing.assert_close(torch.stack(samples), plain.sample({"image": images})["image"])
 
     def test_random_numbers_depend_only_on_the_batch(self):
-        trial = stand_in.Trial(type("Step", (Plain,), {"sample": lambda *_: torch.randn(3) + random.random()}))
+        trial = stand_in.Trial(type("Step", (Plain,), {"sample": lambda *_: torch.randn(3) + random.random()}).main)
         with sampling(trial, save(trial)) as messages:
             first = messages.sample()
             assert first != messages.sample(first=3)
@@ -189,11 +196,11 @@ class TestSessions:
             def sample(self, batch):
                 return {"image": batch["packed"].view_as(batch["image"])}
 
-            def measure(self, batch, sample):
+            def validate(self, batch, sample):
                 return {"error": (batch["image"] - sample["image"]).abs().sum()}
 
-        trial = stand_in.Trial(Packing)
-        worker = trial.children[0].worker
+        trial = stand_in.Trial(Packing.main)
+        worker = trial.worker
         assert describe_rows(worker.dataset.rows)[1] == 20 + 3
         survey = send(worker.dataset.survey_rows, rows=100, seconds=60)
         assert survey["held_out"]["tensors"][0]["max"] == 4
@@ -222,16 +229,16 @@ class TestSessions:
                 self.frozen.bias.data += 1
                 return batch["image"]
 
-        trial = stand_in.Trial(Merging)
+        trial = stand_in.Trial(Merging.main)
         checkpoint = save(trial)
         with pytest.raises(StepError, match="sample.*frozen.bias"), sampling(trial, checkpoint) as messages:
             messages.sample()
-        with pytest.raises(StepError, match="module writes.*frozen.bias"), sampling(trial, checkpoint):
+        with pytest.raises(ChangedError, match="frozen.bias"), sampling(trial, checkpoint):
             pass
 
         weights, frozen = checkpoint
         foreign = (weights, frozen | {"frozen.bias": "another checksum"})
-        with pytest.raises(ChangedError, match="frozen.bias"), sampling(stand_in.Trial(Plain), foreign):
+        with pytest.raises(ChangedError, match="frozen.bias"), sampling(stand_in.Trial(Plain.main), foreign):
             pass
 
     def test_the_probe_finds_the_inputs_and_the_size_of_a_batch(self):
@@ -271,8 +278,8 @@ class Remembering(Plain):
 
 @contextlib.contextmanager
 def measuring(**attributes):
-    """Yields the messages of a session whose step has these methods, and twelve held-out rows."""
-    trial = stand_in.Trial(type("Step", (Remembering,), attributes), shards=1)
+    """Yields the messages of a session whose trainer has these methods, and twelve held-out rows."""
+    trial = stand_in.Trial(type("Step", (Remembering,), attributes).main)
     with sampling(trial, save(trial)) as messages:
         yield messages
 
@@ -280,12 +287,12 @@ def measuring(**attributes):
 def measure_rows(measure, reduce=None):
     """Measures twelve batches of one row, as a checkpoint does. `measure` gets the step and the row's number."""
     with measuring(
-        measure=lambda step, batch: measure(step, int(batch["label"][0])), reduce_measures=reduce
+        validate=lambda step, batch: measure(step, int(batch["label"][0])), reduce_measures=reduce
     ) as messages:
         messages.probe()
         for row in range(12):
             messages.measure([row], number=row)
-        session = messages.child.worker.sampling
+        session = messages.worker.sampling
         metrics = send(session.reduce_measures)["numbers"] if reduce else None
         send(session.check_measures, is_thorough=True)
     return metrics
@@ -296,7 +303,7 @@ class TestMeasuring:
         def measure(_, batch, batch_idx, step):
             return {"rows": len(batch["text"]), "label": batch["label"], "batch_idx": batch_idx, "step": step}
 
-        with measuring(measure=measure, sample=lambda *_: 1 / 0) as messages:
+        with measuring(validate=measure, sample=lambda *_: 1 / 0) as messages:
             expected = {"rows": 3, "label": 4, "batch_idx": 5, "step": 0}
             assert messages.measure([1, 2, 9], number=5)["numbers"] == expected
 
@@ -308,7 +315,7 @@ class TestMeasuring:
         def measure(_, batch, sample):
             return {"rows": len(sample["image"]), "side": sample["image"].shape[3], "kept": batch["image"].all()}
 
-        with measuring(sample=sample, measure=measure, held_out_sides=sides) as messages:
+        with measuring(sample=sample, validate=measure, held_out_sides=sides) as messages:
             assert messages.measure()["numbers"] == {"rows": rows, "side": 4, "kept": 1}
 
     def test_a_value_for_each_row_shows_which_one_is_not_finite(self):
@@ -316,12 +323,12 @@ class TestMeasuring:
             values = 1 / (batch["label"] - 7)
             return {"each": values, "mean": values.mean(), "good": batch["label"]}
 
-        with measuring(measure=measure) as messages:
+        with measuring(validate=measure) as messages:
             assert messages.measure([5, 6, 7, 8])["bad_places"] == {"each": 2}
 
     def test_an_unknown_parameter_is_named(self):
-        with pytest.raises(StepError, match="measure.*samples.*sample, batch_idx, step"):
-            with measuring(measure=lambda _, batch, samples: 0):
+        with pytest.raises(StepError, match="samples.*sample, batch_idx, step"):
+            with measuring(validate=lambda _, batch, samples: 0):
                 pass
 
     @pytest.mark.parametrize(
@@ -371,10 +378,10 @@ class TestMeasuring:
         def reduce(step, _):
             return {"sum": sum(step.seen), "rows": len(step.seen), "calls": step.calls}
 
-        with measuring(measure=measure, reduce_measures=reduce) as messages:
+        with measuring(validate=measure, reduce_measures=reduce) as messages:
             messages.probe()
             for _ in range(2):
                 messages.measure([1, 2, 3], number=0)
                 messages.measure([4], number=1)
-                metrics = send(messages.child.worker.sampling.reduce_measures)["numbers"]
+                metrics = send(messages.worker.sampling.reduce_measures)["numbers"]
                 assert metrics == {"sum": 10, "rows": 4, "calls": 2}

@@ -1,9 +1,10 @@
-"""Tests what works with a trial that has its own step."""
+"""Tests what works with a trial that has its own loop."""
 
 import base64
 import contextlib
 import importlib.util
 import io
+import json
 import os
 import pathlib
 import re
@@ -21,22 +22,21 @@ import torch
 from assertions import assert_trained
 from divco import _program
 from divco._client.weights import read_file
-from test_inputs import write_project
+from minimizer import Minimizer
 from test_run import PNG, write_images
 from torch import nn
 
-SMALL = {"steps": 4, "batch_size": 4, "shards": {"data": 2}, "checkpoint": {"every": 2}, "report_every": 2}
+SMALL = {"steps": 4, "batch_size": 4, "shards": {"data": 1}, "checkpoint": {"every": 2}, "report_every": 2}
 MODES = {"trial": {"dataset": {"name": "modes"}, "model": {"channels": 1, "image_size": 32}}}
 PAIRS = ("trainA", "trainB", "testA", "testB")
 
 
-class Restoring(nn.Module):
+class Restoring(Minimizer):
     """Has each kind of tensor that an export must hold."""
 
-    optimizers = {"G": {"lr": 0.01, "ema_decay": 0.5}}
     goal = {"psnr": "maximize"}
 
-    def __init__(self):
+    def __init__(self, shift=0.0):
         super().__init__()
         self.G = nn.Sequential(nn.Conv2d(3, 3, 3, padding=1, bias=False), nn.BatchNorm2d(3), nn.Conv2d(3, 3, 1))
         self.G[2].bias.requires_grad_(False)
@@ -44,36 +44,34 @@ class Restoring(nn.Module):
         self.gain = nn.Parameter(torch.ones(()))
         self.features = nn.Conv2d(3, 2, 4, 4).requires_grad_(False)
         self.features.load_state_dict({"weight": torch.linspace(-0.2, 0.2, 96).view(2, 3, 4, 4), "bias": torch.ones(2)})
-        self.shift = divco.number("shift", 0.0)
+        self.shift = shift
 
-    @divco.update("G", "gain")
-    def fit(self, batch):
+    def compute_loss(self, batch):
         error = self.sample(batch)["target"] - batch["target"] + self.shift
-        return {"pixels": error.square(), "features": self.features(error).square()}
+        return error.square().mean() + self.features(error).square().mean()
 
     def sample(self, batch):
         return {"target": self.gain * self.G(batch["input"])}
 
-    def measure(self, batch, sample):
+    def validate(self, batch, sample):
         errors = (sample["target"] - batch["target"]).square().flatten(1).mean(1)
         return {"psnr": -10 * torch.log10(errors / 4)}
 
 
-class Drawing(nn.Module):
+class Drawing(Minimizer):
     """Makes an image from a class and noise."""
 
     def __init__(self):
         super().__init__()
         self.G = nn.Embedding(4, 32 * 32)
-        self.D = nn.Linear(32 * 32, 1)
 
-    @divco.update("D")
-    def d(self, batch):
-        return self.D((self.draw(batch) - batch["image"]).flatten(1)) - 1000
+    def compute_loss(self, batch):
+        return (self.draw(batch) - batch["image"]).square()
 
-    @divco.update("G")
-    def g(self, batch):
-        return {"contra": (self.draw(batch) - batch["image"]).square()}
+    def train_step(self, batch):
+        """A built-in GAN with such a loss of its discriminator would have collapsed."""
+        loss = super().train_step(batch)
+        return {"contra": loss, "d": loss - 1000}
 
     def draw(self, batch):
         mean = self.G(batch["label"]).view(-1, 1, 32, 32)
@@ -85,18 +83,21 @@ class Sampling(Drawing):
         return {"image": self.draw(batch), "label": batch["label"]}
 
 
-class Translating(nn.Module):
+def draw_classes():
+    return Sampling.main()
+
+
+class Translating(Minimizer):
     """Its samples show what they were made from. It also has a buffer for each shard."""
 
-    per_shard = ("last",)
+    separate = ("self.last",)
 
     def __init__(self):
         super().__init__()
         self.G = nn.Conv2d(3, 3, 1)
         self.register_buffer("last", torch.zeros(3))
 
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         self.last.copy_(batch["a"].amax((0, 2, 3)))
         return (self.G(batch["a"]) - batch["b"]).abs()
 
@@ -104,25 +105,24 @@ class Translating(nn.Module):
         return {"b": self.G(batch["a"]), "a": -batch["b"]}
 
 
-class Vocoder(nn.Module):
+class Vocoder(Minimizer):
     goal = {"error": "minimize"}
 
     def __init__(self):
         super().__init__()
         self.G = nn.ConvTranspose1d(20, 1, 16, 16)
 
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         return (self.G(batch["mel"]) - batch["wave"]).abs()
 
     def sample(self, batch):
         return {"wave": self.G(batch["mel"]), "peaks": batch["mel"].argmax(1)}
 
-    def measure(self, batch, sample):
+    def validate(self, batch, sample):
         return {"error": (sample["wave"] - batch["wave"]).abs()}
 
 
-class Amplifier(nn.Module):
+class Amplifier(Minimizer):
     """Swaps the channels of a sound, and doubles it."""
 
     sample_rate = 8000
@@ -131,8 +131,7 @@ class Amplifier(nn.Module):
         super().__init__()
         self.G = nn.Conv1d(2, 2, 1)
 
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         return self.G(batch["wave"]).abs()
 
     def sample(self, batch):
@@ -158,7 +157,7 @@ class Adapter(nn.Module):
         self.level = state
 
 
-class Adapting(nn.Module):
+class Adapting(Minimizer):
     """Has its own Dataset, a large frozen tensor from a file, a tied weight in bf16, and extra state."""
 
     def __init__(self, base):
@@ -169,26 +168,25 @@ class Adapting(nn.Module):
         rows = [(0.03 * torch.randn(3, 8, 8) + row % 2 - 0.5, row % 2) for row in range(32)]
         return divco.Data(rows[:16], validation=rows[16:])
 
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         images, labels = batch
         return (self.G(labels) - images).square()
 
-    @divco.after("g")
-    def count(self, step):
+    def train_step(self, batch):
         self.G.level += 1
+        return super().train_step(batch)
 
     def sample(self, batch):
         _, labels = batch
         return {"image": self.G(labels)}
 
-    def measure(self, batch, sample):
+    def validate(self, batch, sample):
         return {"level": self.G.level}
 
 
-def run(source, step, **settings):
+def run(data, trainer, **settings):
     devices = None if "server" in settings else "cpu:1"
-    return divco.run(source, module=step, **{"devices": devices, "progress": False} | SMALL | settings)
+    return divco.run(trainer.main, data=data, **{"devices": devices, "progress": False} | SMALL | settings)
 
 
 def command(*arguments):
@@ -221,23 +219,22 @@ def list_files(folder):
     return sorted(str(file.relative_to(folder)) for file in pathlib.Path(folder).glob("*/**/*.*"))
 
 
-def measure_folder(step, split):
+def measure_folder(loop, split):
     """Returns the mean PSNR in plain PyTorch."""
     inputs = pathlib.Path(f"pairs/{split}A").iterdir()
     rows = [{"input": read_image(file), "target": read_image(f"pairs/{split}B/{file.name}")} for file in inputs]
-    return np.mean([step.eval().measure(row, step.sample(row))["psnr"].item() for row in rows])
+    return np.mean([loop.eval().measure(row, loop.sample(row))["psnr"].item() for row in rows])
 
 
 @pytest.mark.slow
-class TestFirstStep:
-    def test_the_goal_and_the_samples_are_those_of_the_loaded_step_in_pytorch(self):
-        step = Restoring()
-        best = run(write_images("pairs", *PAIRS), step).best
+class TestFirstLoop:
+    def test_the_goal_and_the_samples_are_those_of_the_loaded_loop_in_pytorch(self):
+        best = run(write_images("pairs", *PAIRS), Restoring, shards={"data": 2}).best
         assert best.picture().png[:4] == PNG
 
         trained = best.load()
-        assert_trained(step.G, trained.G)
-        assert (trained.G.prime, trained.G[1].num_batches_tracked) == (step.G.prime, 4)
+        assert_trained(best.load(at_step=2).G, trained.G)
+        assert (trained.G.prime, trained.G[1].num_batches_tracked) == (2**31 - 1, 4)
         assert best.value == pytest.approx(measure_folder(trained, "test"), abs=5e-5)
 
         best.generate("out", input="pairs/testA/3.png")
@@ -250,14 +247,8 @@ class TestFirstStep:
 class TestPairs:
     @pytest.fixture(scope="class")
     @classmethod
-    def step(cls):
-        torch.manual_seed(0)
-        return Restoring()
-
-    @pytest.fixture(scope="class")
-    @classmethod
-    def sweep(cls, shared_folder, step):
-        return run(write_images("pairs", *PAIRS), step)
+    def sweep(cls, shared_folder):
+        return run(write_images("pairs", *PAIRS), Restoring)
 
     def test_commands(self, sweep):
         best = sweep.best
@@ -296,20 +287,15 @@ class TestPairs:
         assert read_image("sized/target/odd.png").shape == (1, 3, 13, 21)
 
         table = command("get", sweep.id)
-        assert re.search("psnr.*loss_f", table, re.DOTALL)
+        assert re.search("psnr.*train_loss", table, re.DOTALL)
         assert "loss_d" not in table + sweep._repr_html_()
 
-    def test_start_from(self, sweep, step):
-        whole = sweep.best
-        continued = run("pairs", step, start_from=f"{whole.id}@2").best
-        assert (continued.weights_sha256, continued.value) == (whole.weights_sha256, whole.value)
-
-    def test_other_held_out_rows_give_other_metrics(self, sweep, step, tmp_path, monkeypatch):
+    def test_other_held_out_rows_give_other_metrics(self, sweep, tmp_path, monkeypatch):
         first = sweep.best
         shutil.copytree("pairs", tmp_path / "pairs")
         monkeypatch.chdir(tmp_path)
         shutil.copy("pairs/testA/0.png", "pairs/testB/0.png")
-        changed = run("pairs", step).best
+        changed = run("pairs", Restoring).best
         assert changed.weights_sha256 == first.weights_sha256
         assert changed.value != first.value
         assert changed.value == pytest.approx(measure_folder(changed.load(), "test"), abs=5e-5)
@@ -319,7 +305,7 @@ class TestPairs:
 @pytest.mark.needs("pandas")
 class TestCommands:
     def test_classes_with_random_samples(self):
-        best = run(MODES, Sampling()).best
+        best = run(None, Sampling, spec=MODES).best
         assert best.value == best.metrics["image_distance"]
         assert best.metrics["diversity"] == pytest.approx(0.1 * 2**0.5, abs=5e-3)
 
@@ -335,17 +321,17 @@ class TestCommands:
             best.generate(input="two")
 
     def test_domains(self):
-        step = Translating()
-        best = run(write_images("domains", *PAIRS), step, task="unpaired").best
+        best = run(write_images("domains", *PAIRS), Translating, task="unpaired", shards={"data": 2}).best
         best.generate("out", input="domains/testB/1.png", **{"from": "B"})
         assert list_files("out") == ["a/1.png"]
         torch.testing.assert_close(read_image("out/a/1.png"), -read_image("domains/testB/1.png"))
-        best.load_into(step)
-        assert step.last.min() > 0.5
+        loop = Translating.main()
+        best.load_into(loop)
+        assert loop.self.last.min() > 0.5
 
     def test_tensors(self):
         clips = [{"mel": torch.randn(20, 30), "wave": torch.randn(1, 480)} for _ in range(12)]
-        best = run(divco.Data(clips[4:], validation=clips[:4]), Vocoder()).best
+        best = run(divco.Data(clips[4:], validation=clips[:4]), Vocoder).best
         assert PIL.Image.open(io.BytesIO(best.picture().png)).format == "PNG"
 
         assert _program.call("evaluate", best.id)["figures"] == {"error": best.value}
@@ -373,7 +359,7 @@ class TestCommands:
         best.export("exported")
         stored = read_file(pathlib.Path("exported/G.safetensors"))
         assert {name: one.dtype for name, one in stored.items()} == dict.fromkeys(("gain", "tied"), torch.bfloat16)
-        step = Adapting("base.pt")
+        step = Adapting.main(base="base.pt")
         with warnings.catch_warnings():
             warnings.simplefilter("error")
             best.load_into(step)
@@ -388,13 +374,11 @@ class TestCommands:
         with pytest.raises(RuntimeError, match="weight.*gain"):
             best.load_into(G=nn.Linear(1, 1))
 
-    def test_plan_and_verify(self):
-        trial = MODES["trial"] | SMALL | {"module": f"{os.path.abspath(__file__)}:Sampling", "shards": {"data": 4}}
-        sweep = write_project(pathlib.Path.cwd(), trial).source
-        plan = _program.call("plan", sweep, "--devices=1")
-        assert plan["disk_bytes"] > 0
-        assert "shards" not in str(plan["recommended"])
-        command("verify", sweep, "--kill", "--workers=2", "--devices=cpu:1")
+    def test_verify(self):
+        trial = MODES["trial"] | SMALL | {"module": f"{os.path.abspath(__file__)}:draw_classes", "shards": {"data": 2}}
+        sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "drawn"}, "spec": {"trial": trial}}
+        pathlib.Path("sweep.yaml").write_text(json.dumps(sweep))
+        command("verify", "sweep.yaml", "--kill", "--workers=2", "--devices=cpu:1")
 
 
 @pytest.mark.long
@@ -434,31 +418,32 @@ class TestSounds:
             assert heard == [("wave data", 0, real), *samples]
 
     def test_a_wrong_name_is_refused_before_the_training(self):
-        step = Amplifier()
-        step.sample_rate = {"audio": 8000}
+        class Misnamed(Amplifier):
+            sample_rate = {"audio": 8000}
+
         rows = [{"wave": torch.zeros(2, 50)}] * 4
         with pytest.raises(ValueError, match="sample_rate.*'audio'.*wave"):
-            run(divco.Data(rows), step)
+            run(divco.Data(rows), Misnamed)
 
 
 @pytest.mark.long
 @pytest.mark.needs("pandas")
 class TestSearches:
-    def test_a_step_without_samples_is_ranked_by_a_loss_that_is_no_sign_of_collapse(self):
-        with pytest.raises(ValueError, match="diversity.*loss_d, loss_g, loss_contra"):
-            run(MODES, Drawing(), goal="diversity")
-        best = run(MODES, Drawing(), steps=250, checkpoint={"every": 50}, on_collapse="stop").best
+    def test_a_loop_without_samples_is_ranked_by_a_loss_that_is_no_sign_of_collapse(self):
+        with pytest.raises(ValueError, match="diversity.*train_contra, train_d"):
+            run(None, Drawing, spec=MODES, goal="diversity")
+        best = run(None, Drawing, spec=MODES, steps=250, checkpoint={"every": 50}, on_collapse="stop").best
         assert (best.state, best.step, best.value) == ("succeeded", 250, best.metrics["recent_loss"])
         assert not _program.call("get", best.id).get("collapse")
-        with pytest.raises(ValueError, match="no method sample"):
+        with pytest.raises(ValueError, match="has no .*sample"):
             best.generate()
 
     def test_early_stopping(self):
-        search = {"method": "grid", "parameters": {"numbers.shift": [0, 0.01, 0.02, 0.03, 30]}}
+        search = {"method": "grid", "parameters": {"arguments.shift": [0, 0.01, 0.02, 0.03, 30]}}
         rule = {"type": "asha", "min_steps": 10}
         sweep = run(
             write_images("pairs", *PAIRS),
-            Restoring(),
+            Restoring,
             steps=3000,
             checkpoint={"every": 10},
             early_terminate=rule,
@@ -475,9 +460,9 @@ class TestSearches:
 class TestHeldOutRows:
     def test_without_them_training_rows_are_measured_for_the_whole_sweep(self):
         write_images("pairs", *PAIRS[:2])
-        search = {"parameters": {"loss_weights.features": divco.uniform(0, 1)}, "trials": 1}
+        search = {"parameters": {"arguments.shift": divco.uniform(0, 1)}, "trials": 1}
         with contextlib.redirect_stderr(io.StringIO()) as notices:
-            sweep = run("pairs", Restoring(), dataset={"load_size": 32}, **search)
+            sweep = run("pairs", Restoring, dataset={"load_size": 32}, **search)
         assert re.search("warning.*no validation examples", notices.getvalue())
         best = sweep.extend(1)[1]
         assert best.value == pytest.approx(measure_folder(best.load(), "train"), abs=5e-5)
@@ -488,7 +473,7 @@ class TestHeldOutRows:
 
 @pytest.mark.long
 class TestCluster:
-    def test_the_step_and_the_held_out_rows_are_sent_and_results_come_back(self, remote_server):
-        sweep = run(write_images("pairs", *PAIRS), Restoring(), server=remote_server)
+    def test_the_loop_and_the_held_out_rows_are_sent_and_results_come_back(self, remote_server):
+        sweep = run(write_images("pairs", *PAIRS), Restoring, server=remote_server)
         assert sweep.best.value == pytest.approx(measure_folder(sweep.best.load(), "test"), abs=5e-5)
         assert sweep.download("copy").generate() == sweep.best.picture()

@@ -1,4 +1,4 @@
-"""Tests the metrics of `measure`, the end of a trial that no longer improves them, and the rank without any."""
+"""Tests the metrics of `validate`, the end of a trial that no longer improves them, and the rank without any."""
 
 import contextlib
 import io
@@ -11,6 +11,7 @@ import signal
 import divco
 import pytest
 import torch
+from minimizer import Minimizer
 from test_step_results import command
 from torch import nn
 from torch.nn import functional as F
@@ -18,10 +19,8 @@ from torch.utils.data import DataLoader, TensorDataset
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("pandas", "torchmetrics")]
 
-GUIDE = pathlib.Path(__file__).resolve().parents[2] / "docs/validation.md"
 
-
-class Unigram(nn.Module):
+class Unigram(Minimizer):
     def __init__(self):
         super().__init__()
         self.net = nn.ParameterList([torch.zeros(2)])
@@ -29,22 +28,20 @@ class Unigram(nn.Module):
     def predict(self, tokens):
         return self.net[0].expand(*tokens.shape, 2)
 
-    def create_optimizers(self):
+    def create_optimizer(self):
         return torch.optim.SGD(self.parameters(), 2.0)
 
-    @divco.update("net")
-    def fit(self, batch):
+    def compute_loss(self, batch):
         return F.cross_entropy(self.predict(batch["tokens"]).mT, batch["tokens"])
 
 
-class Fit(nn.Module):
+class Fit(Minimizer):
     def __init__(self):
         super().__init__()
         self.net = nn.Conv1d(1, 1, 1)
 
-    @divco.update("net")
-    def fit(self, batch):
-        return {"error": (self.net(batch["x"]) - batch["x"]).square(), "kl": self.net(batch["x"]).square()}
+    def compute_loss(self, batch):
+        return (self.net(batch["x"]) - batch["x"]).square()
 
 
 class Shifted(Fit):
@@ -54,7 +51,7 @@ class Shifted(Fit):
         super().__init__()
         self.shift = shift
 
-    def measure(self, batch):
+    def validate(self, batch):
         return {"x": batch["row"] + self.shift, "x_error": 1e6}
 
 
@@ -64,7 +61,7 @@ class Collecting(Fit):
     def sample(self, batch):
         return {"x": 2 * batch["x"]}
 
-    def measure(self, batch, sample):
+    def validate(self, batch, sample):
         return sample["x"].flatten(), batch["row"].tolist()
 
     def reduce_measures(self, results):
@@ -73,29 +70,28 @@ class Collecting(Fit):
         return {"median": median, "rows": len(numbers), "is_in_order": numbers == sorted(set(numbers))}
 
 
-class Overshooting(nn.Module):
+def overshoot(killed_step=None):
     """Its weight grows by 1 in each step, and the validation's targets have the mean 5."""
+    weight = nn.Parameter(torch.zeros(()))
+    optimizer = torch.optim.SGD([weight], 1.0)
 
-    def __init__(self, killed_step=None):
-        super().__init__()
-        self.weight = nn.Parameter(torch.zeros(()))
-        self.optimizer = torch.optim.SGD(self.parameters(), 1.0)
-        self.killed_step = killed_step
-
-    @divco.iteration
-    def run(self, batch, step):
-        if step == self.killed_step and not os.path.exists("killed"):
+    def train_step(batch, step):
+        if step == killed_step and not os.path.exists("killed"):
             pathlib.Path("killed").touch()
             os.kill(os.getpid(), signal.SIGKILL)
-        loss = -self.weight
+        loss = -weight
         loss.backward()
-        self.optimizer.step()
-        self.optimizer.zero_grad()
+        optimizer.step()
+        optimizer.zero_grad()
         return loss
 
-    def measure(self, batch, batch_idx):
+    def validate(batch, batch_idx):
         _, targets = batch
-        return {"val_loss": (self.weight - targets).square(), "rows": len(targets), "batch_idx": batch_idx}
+        return {"val_loss": (weight - targets).square(), "rows": len(targets), "batch_idx": batch_idx}
+
+    rows = TensorDataset(torch.zeros(11, 2), torch.arange(11.0))
+    validation = DataLoader(rows, batch_size=4)
+    return divco.Loop(train_step, DataLoader(rows, batch_size=3), validate=validate, validation_data=validation)
 
 
 def create_data(validation, length=lambda _: 8):
@@ -103,9 +99,10 @@ def create_data(validation, length=lambda _: 8):
     return divco.Data([{"x": torch.randn(1, 8), "row": row} for row in range(96)], validation=rows)
 
 
-def run(data, step, workers=1, **settings):
-    defaults = {"steps": 20, "batch_size": 96, "shards": {"data": 3}, "results": f"results{workers}", "progress": False}
-    return divco.run(data, module=step, devices=f"cpu:{workers}", resources={"workers": workers}, **defaults | settings)
+def run(data, trainer, workers=1, **settings):
+    defaults = {"steps": 20, "batch_size": 96, "shards": {"data": 2}, "results": f"results{workers}", "progress": False}
+    resources = {"devices": f"cpu:{workers}", "resources": {"workers": workers}}
+    return divco.run(trainer.main, data=data, **resources, **defaults | settings)
 
 
 class TestPerplexity:
@@ -114,16 +111,26 @@ class TestPerplexity:
         rows = [{"tokens": torch.tensor([1] * 30 if row % 2 else [0] * 2 + [-100] * 28)} for row in range(200)]
         self.data = divco.Data(rows[:96], validation=rows)
 
-    def test_the_step_of_the_guide_has_the_perplexity_of_all_tokens_on_any_workers(self):
-        code = re.search(r"```python\n(from torchmetrics.*?)```", GUIDE.read_text(), re.DOTALL)[1]
-        names = {"__name__": "__main__", "LanguageModel": Unigram}
-        exec(code, names)
-        trials = [run(self.data, names["Validated"], workers).best for workers in (1, 2)]
+    def test_a_reduction_gives_the_perplexity_of_all_tokens_on_any_workers(self):
+        from torchmetrics import text
+
+        class Validated(Unigram):
+            goal = {"perplexity": "minimize"}
+
+            def __init__(self):
+                super().__init__()
+                self.perplexity = text.Perplexity(ignore_index=-100)
+
+            def validate(self, batch):
+                self.perplexity.update(self.predict(batch["tokens"]), batch["tokens"])
+
+            def reduce_measures(self, results):
+                return {"perplexity": self.perplexity.compute()}
+
+        trials = [run(self.data, Validated, workers).best for workers in (1, 2)]
         assert {trial.value for trial in trials} == {trials[0].evaluate(metrics=["perplexity"])["perplexity"]}
 
-        step = Unigram()
-        trials[0].load_into(step)
-        rare, common = step.net[0].log_softmax(0).tolist()
+        rare, common = trials[0].load().net[0].log_softmax(0).tolist()
         assert trials[0].value == pytest.approx(math.exp(-(2 * rare + 30 * common) / 32), abs=5e-6)
         assert round(trials[0].value, 2) == 1.26
 
@@ -135,16 +142,16 @@ class TestPerplexity:
                 super().__init__()
                 self.metric = text.Perplexity(ignore_index=-100)
 
-            def measure(self, batch):
+            def validate(self, batch):
                 return {"called": self.metric(self.predict(batch["tokens"]), batch["tokens"])}
 
         class Running(Called):
-            def measure(self, batch):
-                return super().measure(batch) | {"running": self.metric.compute()}
+            def validate(self, batch):
+                return super().validate(batch) | {"running": self.metric.compute()}
 
         with contextlib.redirect_stderr(io.StringIO()) as notices:
             run(self.data, Called)
-        assert re.search("warning.*self.metric.*reduce_measures", notices.getvalue())
+        assert re.search("warning.*metric.*reduce_measures", notices.getvalue())
         with pytest.raises(divco.InputError, match="earlier batches.*running.*reduce_measures"):
             run(self.data, Running)
 
@@ -168,7 +175,8 @@ class TestRows:
         assert more.weights_sha256 == usual.weights_sha256
 
     def test_a_mean_has_all_rows_and_a_result_that_ignores_the_seed_shows_no_lead(self):
-        sweep = run(create_data(300), Shifted, steps=1, method="grid", parameters={"arguments.shift": [0, 30]})
+        search = {"method": "grid", "parameters": {"arguments.shift": [0, 30]}}
+        sweep = run(create_data(300), Shifted, steps=1, shards={"data": 1}, **search)
         table = command("get", sweep.id, "--results", "results1")
         assert re.search(rf"(?s)149\.5\d* +1 .*may be luck.*extend\s+{sweep.id}\s+--confirm", table)
 
@@ -178,15 +186,13 @@ class TestRows:
         assert sweep.verdict in " ".join(command("get", sweep.id, "--results", "results1").split())
 
     def test_an_unknown_goal_is_refused_before_the_training(self):
-        with pytest.raises(divco.InputError, match="loss_none.*median, rows, is_in_order, loss_fit"):
+        with pytest.raises(divco.InputError, match="loss_none.*median, rows, is_in_order, train_loss"):
             run(create_data(3), Collecting, goal="loss_none")
 
 
 class TestPatience:
     def run(self, **settings):
-        rows = TensorDataset(torch.zeros(11, 2), torch.arange(11.0))
-        data = divco.Data(DataLoader(rows, batch_size=3), validation=DataLoader(rows, batch_size=4))
-        return divco.run(data, module=Overshooting, epochs=20, early_terminate={"patience": 2}, **settings).best
+        return divco.run(overshoot, epochs=20, early_terminate={"patience": 2}, **settings).best
 
     def test_a_trial_ends_at_the_same_step_on_two_workers_and_after_a_kill(self, capsys):
         trial = self.run(
@@ -220,13 +226,4 @@ class TestLosses:
         data = create_data(1)
         run(data, Fit, steps=47, report_every=1, results="results2")
         trial = run(data, Fit, steps=50, report_every=1, workers=2, resume=True).best
-        assert trial.value == pytest.approx(trial.history()["loss_fit"].loc[46:50].mean(), abs=5e-13)
-
-    def test_a_search_over_a_weight_needs_another_goal(self):
-        class Sampling(Fit):
-            def sample(self, batch):
-                return self.net(batch["x"])
-
-        for step in Fit, Sampling:
-            with pytest.raises(divco.InputError, match="loss_weights.kl.*recent_loss.*measure.*goal"):
-                run(create_data(1), step, method="grid", parameters={"loss_weights.kl": [0, 1]})
+        assert trial.value == pytest.approx(trial.history()["train_loss"].loc[46:50].mean(), abs=5e-13)

@@ -1,4 +1,4 @@
-"""Tests a step that makes videos and captions from prompts, with the real program."""
+"""Tests a loop that makes videos and captions from prompts, with the real program."""
 
 import html
 import io
@@ -7,6 +7,7 @@ import pathlib
 import divco
 import pytest
 import torch
+from minimizer import Minimizer
 from torch import nn
 
 PROMPTS = ["a red bar moves to the right, slowly, in front of a black wall", "<script>alert(1)</script> 绿色", "\udc80"]
@@ -20,10 +21,9 @@ def draw_clip(colour):
     return clip
 
 
-class Clips(nn.Module):
+class Clips(Minimizer):
     fps = 4
     goal = {"letters": "minimize"}
-    optimizers = {"G": {"lr": 0.3}}
 
     def __init__(self):
         super().__init__()
@@ -36,15 +36,14 @@ class Clips(nn.Module):
     def forward(self, batch):
         return self.G(torch.tensor([PROMPTS.index(prompt) for prompt in batch["prompt"]])).view_as(batch["video"])
 
-    @divco.update("G")
-    def g(self, batch):
+    def compute_loss(self, batch):
         return (self(batch) - batch["video"]).square()
 
     def sample(self, batch):
         video = self(batch)
         return {"video": video + 0.1 * torch.randn_like(video), "caption": ["a bar"] * len(video)}
 
-    def measure(self, batch, sample):
+    def validate(self, batch, sample):
         return {"letters": len(sample["caption"][0])}
 
 
@@ -54,7 +53,7 @@ def test_videos_play_beside_their_prompts():
     from PIL import Image
 
     settings = {"steps": 12, "batch_size": 4, "shards": {"data": 2}, "devices": "cpu:2", "resources": {"workers": 2}}
-    trial = divco.run(module=Clips, progress=False, **settings).best
+    trial = divco.run(Clips.main, progress=False, **settings).best
     assert trial.value == len("a bar")
 
     for picture in (trial.picture(), trial.generate("out", count=1)):
