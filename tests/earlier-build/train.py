@@ -1,4 +1,4 @@
-"""The Python steps of the trials that tests/python/earlier_build.py interrupts."""
+"""The loop of the trials that tests/python/earlier_build.py interrupts."""
 
 import divco
 import torch
@@ -6,30 +6,20 @@ from torch import nn
 from torch.nn import functional as F
 
 
-class Classifier(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.net = nn.Sequential(nn.AvgPool2d(8), nn.Flatten(), nn.Linear(16, 8), nn.Dropout(0.1), nn.Linear(8, 10))
+def main():
+    net = nn.Sequential(nn.AvgPool2d(8), nn.Flatten(), nn.Linear(16, 8), nn.Dropout(0.1), nn.Linear(8, 10))
+    optimizer = torch.optim.AdamW(net.parameters(), lr=0.01)
+    scheduler = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.9)
+    seen = 0
 
-    def compute_loss(self, batch):
-        return F.cross_entropy(self.net(batch["image"]), batch["label"])
-
-
-class Updates(Classifier):
-    @divco.update("net")
-    def fit(self, batch):
-        return self.compute_loss(batch)
-
-
-class Iteration(Classifier):
-    def __init__(self):
-        super().__init__()
-        self.optimizer = torch.optim.AdamW(self.net.parameters(), lr=0.01)
-
-    @divco.iteration
-    def fit(self, batch):
-        loss = self.compute_loss(batch)
+    def train_step(batch):
+        nonlocal seen
+        seen += len(batch["label"])
+        loss = F.cross_entropy(net(batch["image"]), batch["label"]) * min(1, seen / 20)
         loss.backward()
-        self.optimizer.step()
-        self.optimizer.zero_grad()
+        optimizer.step()
+        optimizer.zero_grad()
+        scheduler.step()
         return loss
+
+    return divco.Loop(train_step)

@@ -1,4 +1,4 @@
-"""A step that writes a file to its home folder, as the download of a model does."""
+"""A loop that writes a file to its home folder, as the download of a model does."""
 
 import os
 import pathlib
@@ -17,20 +17,19 @@ class Noise(torch.utils.data.Dataset):
         return {"input": torch.randn(16)}
 
 
-class Downloader(nn.Module):
-    def __init__(self, name, megabytes):
-        super().__init__()
-        self.name = name
-        self.megabytes = megabytes
-        self.G = nn.Linear(16, 16)
+def main(name, megabytes):
+    G = nn.Linear(16, 16)
+    optimizer = torch.optim.Adam(G.parameters())
 
-    @divco.update("G")
-    def g(self, batch):
-        with (pathlib.Path.home() / self.name).open("ab") as file:
-            os.posix_fallocate(file.fileno(), 0, self.megabytes * 10**6)
+    def train_step(batch):
+        with (pathlib.Path.home() / name).open("ab") as file:
+            os.posix_fallocate(file.fileno(), 0, megabytes * 10**6)
 
         time.sleep(0.2)  # leaves the processor to the cluster
-        return (self.G(batch["input"]) - batch["input"]).square()
+        loss = (G(batch["input"]) - batch["input"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
 
-    def load_data(self):
-        return Noise()
+    return divco.Loop(train_step, Noise())

@@ -58,10 +58,9 @@ apiVersion: divco/v1
 kind: Sweep
 metadata: {name: downloader}
 spec:
-  goal: loss_g
   resources: {workers: 1, groups: [torch]}
   trial:
-    module: downloader.py:Downloader
+    module: downloader.py:main
     arguments: {name: settings, megabytes: 1}
     dataset: {name: python}
     batch_size: 8

@@ -25,8 +25,8 @@ INTERRUPTED_AT = 7
 COMMON = {"dataset": {"name": "modes"}, "steps": 10, "batch_size": 6, "checkpoint": {"every": 4}}
 TRIALS = {
     "built-in": {"model": {"width": 1, "latent_dim": 2, "feature_dim": 2}, "negatives": 2, "shards": {"data": 3}},
-    "iteration": {"module": "train.py:Iteration"},
-    "updates": {"module": "train.py:Updates", "shards": {"data": 3}},
+    "loop": {"module": "train.py:main", "shards": {"data": 1}},
+    "shards": {"module": "train.py:main", "shards": {"data": 2}},
 }
 
 

@@ -5,7 +5,7 @@ from trainers import Trainer
 
 
 class Minimizer(Trainer):
-    """Subclasses create their networks, and define `compute_loss`. The loop gets their attributes for the validation."""
+    """Subclasses create their networks, and define `compute_loss`. The loop gets attributes such as `goal`."""
 
     def create_loop(self):
         self.optimizer = self.create_optimizer()

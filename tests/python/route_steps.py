@@ -1,4 +1,4 @@
-"""A step that breaks the direct route between its all-to-all and its all-gather, for DirectRouteTests."""
+"""Loops for the direct route. One can break it between its all-to-all and its all-gather, for DirectRouteTests."""
 
 import collections
 import contextlib
@@ -10,10 +10,9 @@ import threading
 
 import divco
 import torch
-from four_updates import FourUpdates
 from killed_steps import PATIENCE_SECONDS, claim
 
-STRUCK_EXCHANGE = 8
+STRUCK_EXCHANGE = 4
 
 
 def find_server():
@@ -50,65 +49,55 @@ def join_route_threads():
             assert not thread.is_alive()
 
 
-class Struck(FourUpdates):
-    """The fault `proof` strikes every child in every proof. The fault `exchange` strikes the last rank, once.
+def plant_faults(proof, exchange):
+    """The fault `proof` strikes every child in every proof. The fault `exchange` strikes the last rank, once."""
+    module = importlib.import_module("divco._child.training.exchange.direct_route")
+    swapping = module.Route._swapping
+    calls = collections.Counter()
+    is_last = torch.distributed.get_rank() == torch.distributed.get_world_size() - 1
+
+    @contextlib.contextmanager
+    def swap_and_strike(route, sums):
+        with swapping(route, sums) as parts:
+            yield parts
+        if calls[route] == 0:
+            strike(proof, parts)
+        elif calls[route] == STRUCK_EXCHANGE and is_last and claim(f"struck-{exchange}"):
+            strike(exchange, parts)
+        calls[route] += 1
+
+    module.Route._swapping = swap_and_strike
+
+
+def create_loop(E, G, optimizer, leaves_route=False):
+    def train_step(batch, step):
+        if leaves_route and step == 1:
+            join_route_threads()
+        loss = (G(E(batch["image"])) - batch["image"]).square().mean()
+        optimizer.zero_grad()
+        loss.backward()
+        optimizer.step()
+        return loss
+
+    return divco.Loop(train_step)
+
+
+def main(proof=None, exchange=None, leaves_route=False):
+    """One backward pass has the collectives of SyncBatchNorm and of the gradients' mean. The buffers travel too.
 
     With `leaves_route`, the second step fails unless all threads of the route end.
     """
-
-    goal = sample = measure = None  # they would take most of the time
-
-    def __init__(self, proof="none", exchange="none", leaves_route=False):
-        super().__init__()
-        self.leaves_route = leaves_route
-        module = importlib.import_module("divco._child.training.exchange.direct_route")
-        swapping = module.Route._swapping
-        calls = collections.Counter()
-
-        @contextlib.contextmanager
-        def swap_and_strike(route, sums):
-            with swapping(route, sums) as parts:
-                yield parts
-            is_last = route._rank == len(route._counts) - 1
-            if calls[route] == 0:
-                strike(proof, parts)
-            elif calls[route] == STRUCK_EXCHANGE and is_last and claim(f"struck-{exchange}"):
-                sums[0].zero_()  # as if earlier pieces of the total had arrived
-                strike(exchange, parts)
-            calls[route] += 1
-
-        module.Route._swapping = swap_and_strike
-
-    def g(self, batch):
-        if self.leaves_route and batch["step"] == 1:
-            join_route_threads()
-        return super().g(batch)
+    if proof or exchange:
+        plant_faults(proof, exchange)
+    E = torch.nn.Sequential(torch.nn.Conv2d(1, 2, 1), torch.nn.SyncBatchNorm(2))
+    G = torch.nn.Conv2d(2, 1, 3, padding=1)
+    return create_loop(E, G, torch.optim.Adam([*E.parameters(), *G.parameters()]), leaves_route)
 
 
-class Iteration(torch.nn.Module):
-    """One backward pass has the collectives of SyncBatchNorm and of the gradients' mean. The buffers travel too."""
-
-    def __init__(self):
-        super().__init__()
-        self.E = torch.nn.Sequential(torch.nn.Conv2d(1, 2, 1), torch.nn.SyncBatchNorm(2))
-        self.G = torch.nn.Conv2d(2, 1, 3, padding=1)
-        self.optimizer = torch.optim.Adam(self.parameters())
-
-    @divco.iteration
-    def g(self, batch):
-        loss = (self.G(self.E(batch["image"])) - batch["image"]).square().mean()
-        self.optimizer.zero_grad()
-        loss.backward()
-        self.optimizer.step()
-        return loss
-
-
-class Split(Iteration):
+def split():
     """Each version of FSDP splits one of its networks. The second one gathers and sums in bf16."""
-
-    def __init__(self):
-        super().__init__()
-        fsdp = importlib.import_module("torch.distributed.fsdp")
-        self.E = fsdp.FullyShardedDataParallel(self.E[:1], use_orig_params=True)
-        fsdp.fully_shard(self.G, mp_policy=fsdp.MixedPrecisionPolicy(torch.bfloat16, output_dtype=torch.float32))
-        self.optimizer = torch.optim.Adam(self.parameters(), foreach=False)
+    fsdp = importlib.import_module("torch.distributed.fsdp")
+    E = fsdp.FullyShardedDataParallel(torch.nn.Conv2d(1, 2, 1), use_orig_params=True)
+    G = torch.nn.Conv2d(2, 1, 3, padding=1)
+    fsdp.fully_shard(G, mp_policy=fsdp.MixedPrecisionPolicy(torch.bfloat16, output_dtype=torch.float32))
+    return create_loop(E, G, torch.optim.Adam([*E.parameters(), *G.parameters()], foreach=False))

@@ -189,7 +189,9 @@ class TestEvaluations:
         sweep = divco.run(data=data, method="grid", parameters={"arguments.noise": [0.5, 0.1]}, **evaluated)
         assert sweep.best.parameters["arguments.noise"] == 0.1
 
-        two = divco.run(data=data, **evaluated | {"devices": "cpu:2", "resources": {"workers": 2}, "results": "two"}).best
+        two = divco.run(
+            data=data, **evaluated | {"devices": "cpu:2", "resources": {"workers": 2}, "results": "two"}
+        ).best
         assert sweep.best.metrics | {"samples_per_s": 0} == two.metrics | {"samples_per_s": 0}
         assert divco.run(data=data, results="plain", **settings).best.weights_sha256 == two.weights_sha256
         figures = evaluate(sweep.best, "--metrics", "frechet_distance", "kernel_distance")

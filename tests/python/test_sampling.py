@@ -83,9 +83,7 @@ class Messages:
 
     def probe(self):
         batch = {"indexes": [0], "is_held_out": True, "later": [], "parts": []}
-        return send(
-            self.worker.sampling.probe_sample, rows_file=self.files[0], batch=batch, count=3, measures=True
-        )
+        return send(self.worker.sampling.probe_sample, rows_file=self.files[0], batch=batch, count=3, measures=True)
 
     def sample(self, first=0, names=None):
         """Returns the first tensor of each held-out row's sample."""

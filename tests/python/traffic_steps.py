@@ -1,4 +1,4 @@
-"""Steps with a large gradient that stop at gates, so that ServerTrafficTests can count the bytes between two steps."""
+"""A loop with a large gradient that stops at gates, so that ServerTrafficTests can count the bytes between steps."""
 
 import os
 import pathlib
@@ -11,44 +11,27 @@ from torch import nn
 PATIENCE_SECONDS = 300
 
 
-class Gated(nn.Module):
-    """While the folder `gate-STEP` exists, each shard puts a file into it, and waits."""
-
-    def __init__(self, folder, inputs, outputs):
-        super().__init__()
-        self.folder = pathlib.Path(folder)
-        self.net = nn.Linear(inputs, outputs, bias=False)
-
-    def load_data(self):
-        rows = torch.arange(512.0 * self.net.in_features).sin().view(512, -1)
-        return torch.utils.data.StackDataset(x=rows)
-
-    def compute_loss(self, batch):
-        gate = self.folder / f"gate-{int(batch['step'])}"
-        if gate.exists():
-            (gate / str(os.getpid())).touch()
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while gate.exists():
-            assert time.monotonic() < deadline, f"{gate} is still closed"
-            time.sleep(0.05)
-        return (self.net(batch["x"]) - 1).square().mean()
+def pass_gate(gate):
+    """While the folder exists, each shard puts a file into it, and waits."""
+    if gate.exists():
+        (gate / str(os.getpid())).touch()
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while gate.exists():
+        assert time.monotonic() < deadline, f"{gate} is still closed"
+        time.sleep(0.05)
 
 
-class Update(Gated):
-    @divco.update("net")
-    def fit(self, batch):
-        return self.compute_loss(batch)
+def main(folder, inputs, outputs):
+    net = nn.Linear(inputs, outputs, bias=False)
+    optimizer = torch.optim.SGD(net.parameters(), 0.01)
 
-
-class Iteration(Gated):
-    def __init__(self, folder, inputs, outputs):
-        super().__init__(folder, inputs, outputs)
-        self.optimizer = torch.optim.SGD(self.parameters(), 0.01)
-
-    @divco.iteration
-    def fit(self, batch):
-        loss = self.compute_loss(batch)
-        self.optimizer.zero_grad()
+    def train_step(batch, step):
+        pass_gate(pathlib.Path(folder, f"gate-{step}"))
+        loss = (net(batch["x"]) - 1).square().mean()
+        optimizer.zero_grad()
         loss.backward()
-        self.optimizer.step()
+        optimizer.step()
         return loss
+
+    rows = torch.arange(512.0 * inputs).sin().view(512, -1)
+    return divco.Loop(train_step, torch.utils.data.StackDataset(x=rows))

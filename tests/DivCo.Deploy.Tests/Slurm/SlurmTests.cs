@@ -15,7 +15,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
 
     private readonly SlurmCluster _slurm = new();
 
-    /// <summary>The Python that runs the step of train.py. Null to train a built-in task.</summary>
+    /// <summary>The Python that runs the loop of train.py. Null to train a built-in task.</summary>
     private string? _python;
 
     public async ValueTask InitializeAsync() => await _slurm.WaitUntilReady();
@@ -162,7 +162,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_step_in_Python_trains_on_two_nodes_survives_a_killed_child_and_saves_at_a_signal()
+    public async Task A_loop_in_Python_trains_on_two_nodes_survives_a_killed_child_and_saves_at_a_signal()
     {
         TestPython.Require("torch");
         Write(
@@ -171,14 +171,18 @@ public sealed partial class SlurmTests : IAsyncLifetime
             import divco, torch
             from torch import nn
 
-            class Step(nn.Module):
-                def __init__(self):
-                    super().__init__()
-                    self.net = nn.Sequential(nn.Conv2d(1, 4, 3, padding=1), nn.Dropout(0.2), nn.Conv2d(4, 1, 1))
+            def main():
+                net = nn.Sequential(nn.Conv2d(1, 4, 3, padding=1), nn.Dropout(0.2), nn.Conv2d(4, 1, 1))
+                optimizer = torch.optim.Adam(net.parameters())
 
-                @divco.update("net")
-                def denoise(self, batch):
-                    return (self.net(batch["image"] + torch.randn_like(batch["image"])) - batch["image"]).square()
+                def train_step(batch):
+                    loss = (net(batch["image"] + torch.randn_like(batch["image"])) - batch["image"]).square().mean()
+                    loss.backward()
+                    optimizer.step()
+                    optimizer.zero_grad()
+                    return loss
+
+                return divco.Loop(train_step)
             """
         );
 
@@ -342,10 +346,9 @@ public sealed partial class SlurmTests : IAsyncLifetime
             metadata: {name: tiny}
             spec:
               resources: {workers: 2}
-              {{(_python is null ? "" : "goal: loss_denoise")}}
               trial:
                 dataset: {name: modes}
-                {{(_python is null ? "model: {width: 4, latent_dim: 16, feature_dim: 16}" : "module: train.py:Step")}}
+                {{(_python is null ? "model: {width: 4, latent_dim: 16, feature_dim: 16}" : "module: train.py:main")}}
                 {{(_python is null ? "negatives: 2" : "")}}
                 batch_size: 4
                 steps: {{steps}}

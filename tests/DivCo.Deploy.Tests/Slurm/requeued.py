@@ -23,16 +23,20 @@ class Numbers(torch.utils.data.Dataset):
         return {"x": torch.randn(2) + float(self.files[index].read_text()) / 100}
 
 
-class Step(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.net = nn.Sequential(nn.Linear(2, 8), nn.Dropout(0.2), nn.Linear(8, 2))
+def main():
+    net = nn.Sequential(nn.Linear(2, 8), nn.Dropout(0.2), nn.Linear(8, 2))
+    optimizer = torch.optim.Adam(net.parameters())
 
-    @divco.update("net")
-    def fit(self, batch):
-        if batch["step"] > 0 and os.path.exists("slow"):  # keeps the job from finishing before it's requeued
+    def train_step(batch, step):
+        if step > 0 and os.path.exists("slow"):  # keeps the job from finishing before it's requeued
             time.sleep(0.5)
-        return (self.net(batch["x"]) - batch["x"]).square()
+        loss = (net(batch["x"]) - batch["x"]).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
+
+    return divco.Loop(train_step)
 
 
 if __name__ == "__main__":
@@ -42,5 +46,5 @@ if __name__ == "__main__":
         print("reading", options.data, file=log)
     settings = {"steps": 100, "batch_size": 4, "shards": {"data": 1}, "report_every": 1, "devices": "cpu:1"}
     settings["checkpoint"] = {"every": 5}
-    sweep = divco.run(Numbers(options), module=Step, name="tiny", results=options.results, **settings)
+    sweep = divco.run(main, data=Numbers(options), name="tiny", results=options.results, **settings)
     print("weights", sweep.best.weights_sha256)

@@ -3,7 +3,7 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Real servers train the step of tests/python/route_steps.py on the direct route. Each trial must end with the hashes of one worker.</summary>
+/// <summary>Real servers train the loop of tests/python/route_steps.py on the direct route. Each trial must end with the hashes of one worker.</summary>
 public sealed class DirectRouteTests : IAsyncDisposable
 {
     private const string Direct = "workers: 2, route: direct";
@@ -59,12 +59,13 @@ public sealed class DirectRouteTests : IAsyncDisposable
     [InlineData("freeze_server")]
     public async Task After_a_server_is_lost_in_an_exchange_the_others_prove_a_new_group(string fault)
     {
-        await Serve("north", devices: 2);
+        await Serve("north", devices: 1);
         await Serve("south", devices: 1);
-        var trial = await Train("workers: [2, 3], route: direct", $"exchange: {fault}");
+        await Serve("west", devices: 1);
+        var trial = await Train(Direct, $"exchange: {fault}");
         Assert.DoesNotContain("gRPC", trial.Warning, StringComparison.Ordinal);
         Assert.True(File.Exists(Path.Combine(_scenario.Folder, $"struck-{fault}")));
-        Assert.InRange(Proofs, 3 + 2, int.MaxValue);
+        Assert.InRange(Proofs, 2 + 2, int.MaxValue);
     }
 
     [Fact]
@@ -103,7 +104,7 @@ public sealed class DirectRouteTests : IAsyncDisposable
         return trial;
     }
 
-    /// <summary>With seven shards, the ranks have different numbers of sums.</summary>
+    /// <summary>The direct route needs a worker for each shard.</summary>
     private async Task<Sweep> Run(string resources, string arguments)
     {
         var sweep = await _scenario.Submit(
@@ -112,14 +113,13 @@ public sealed class DirectRouteTests : IAsyncDisposable
             kind: Sweep
             metadata: {name: own}
             spec:
-              goal: loss_g
               resources: { {{resources}} }
               trial:
-                module: {{Installation.Repository}}/tests/python/route_steps.py:Struck
+                module: {{Installation.Repository}}/tests/python/route_steps.py:main
                 arguments: { {{arguments}} }
                 dataset: {name: modes}
-                batch_size: 14
-                shards: {data: 7}
+                batch_size: 4
+                shards: {data: 2}
                 steps: 6
             """
         );

@@ -4,25 +4,27 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class ForkServerTests
 {
     /// <summary>Each child notes its id and its parent's, and marks PyTorch. The first trial has the child of the check.</summary>
-    private const string Step = """
+    private const string Script = """
         import ctypes, os, pathlib, signal, divco, torch
 
-        class Step(torch.nn.Module):
-            def __init__(self):
-                super().__init__()
-                self.G = torch.nn.Linear(32, 1)
+        def main(lr=0.1):
+            assert not hasattr(torch, "mark"), "another trial has used this Python"
+            torch.mark = True
+            with open("children", "a") as file:
+                print(os.getpid(), os.getppid(), file=file)
+            G = torch.nn.Linear(32, 1)
+            optimizer = torch.optim.Adam(G.parameters(), lr)
 
-            def create_optimizers(self):
-                assert not hasattr(torch, "mark"), "another step has used this Python"
-                torch.mark = True
-                with open("children", "a") as file:
-                    print(os.getpid(), os.getppid(), file=file)
-
-            @divco.update("G")
-            def g(self, batch):
-                if batch["step"] == 3 and os.path.exists("fault"):
+            def train_step(batch, step):
+                if step == 3 and os.path.exists("fault"):
                     exec(pathlib.Path("fault").read_text())
-                return self.G(batch["image"]).square()
+                loss = G(batch["image"]).square().mean()
+                loss.backward()
+                optimizer.step()
+                optimizer.zero_grad()
+                return {"g": loss}
+
+            return divco.Loop(train_step)
         """;
 
     [Fact]
@@ -65,13 +67,13 @@ public sealed class ForkServerTests
         TestPython.Require("torch");
         var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
         scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
-        scenario.Write("train.py", Step);
+        scenario.Write("train.py", Script);
 
         // Either trial may come first, and the check's child fits any rate.
         var sweep = SmallStep.CreateSweep(steps: 4, trials: trials);
         scenario.Write(
             "sweep.yaml",
-            sweep.Replace("seed: {values: [1, 2]}", "optimizer.lr: {values: [0.1, 0.2]}", StringComparison.Ordinal)
+            sweep.Replace("seed: {values: [1, 2]}", "arguments.lr: {values: [0.1, 0.2]}", StringComparison.Ordinal)
         );
         return scenario;
     }

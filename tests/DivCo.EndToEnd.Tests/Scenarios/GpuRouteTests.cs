@@ -2,7 +2,7 @@ using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Real servers train the steps of tests/python/route_steps.py on null GPUs, with PyTorch's process group for NCCL.</summary>
+/// <summary>Real servers train the loop of tests/python/route_steps.py on null GPUs, with PyTorch's process group for NCCL.</summary>
 [Trait("speed", "long")]
 public sealed class GpuRouteTests : IAsyncDisposable
 {
@@ -16,30 +16,12 @@ public sealed class GpuRouteTests : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _scenario.DisposeAsync();
 
-    [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    public async Task One_three_and_eight_GPUs_give_one_hash_on_both_routes(int accumulation)
-    {
-        SmallStep.InstallOnGpus(_scenario, gpus: 8);
-        await Serve("only", "cuda:0,1,2,3,4,5,6,7");
-        var trial = new TrialText(Accumulation: accumulation);
-        var alone = await Train("workers: 1", trial);
-        foreach (var workers in (int[])[3, 8])
-        {
-            Assert.Equal(alone, await Train($"workers: {workers}", trial));
-            Assert.Equal(alone, await Train($"workers: {workers}, route: grpc", trial));
-        }
-
-        Assert.Equal(3 + 8, Proofs);
-    }
-
     [Fact]
-    public async Task An_iteration_has_one_hash_and_goes_direct_once_each_shard_has_a_GPU()
+    public async Task A_loop_has_one_hash_and_goes_direct_once_each_shard_has_a_GPU()
     {
         SmallStep.InstallOnGpus(_scenario, gpus: 8);
         await Serve("only", "cuda:0,1,2,3,4,5,6,7");
-        var trial = new TrialText("Iteration");
+        var trial = new TrialText(Shards: 8);
         var alone = await Train("workers: 1", trial);
         Assert.Equal(alone, await Train("workers: 3", trial, warned: "the direct route needs 8 workers"));
         Assert.Equal(alone, await Train("workers: 8, route: grpc", trial));
@@ -56,13 +38,13 @@ public sealed class GpuRouteTests : IAsyncDisposable
     {
         SmallStep.InstallOnGpus(_scenario, workers);
         await Serve("only", $"cuda:{string.Join(',', Enumerable.Range(0, workers))}", null, "--stall-minutes", "1");
-        var alone = await Train("workers: 1", new());
+        var alone = await Train("workers: 1", new(workers));
 
-        Assert.Equal(alone, await Train($"workers: {workers}", new(Arguments: "exchange: kill"), fault: "killed"));
+        Assert.Equal(alone, await Train($"workers: {workers}", new(workers, "exchange: kill"), fault: "killed"));
         Assert.Equal((workers, workers - 1), (Count("group"), Count("aborted")));
 
         _scenario.Write("1.unreachable", "");
-        Assert.Equal(alone, await Train($"workers: {workers}", new(Arguments: "leaves_route: true"), fault: "proof"));
+        Assert.Equal(alone, await Train($"workers: {workers}", new(workers, "leaves_route: true"), fault: "proof"));
         Assert.Equal((2 * workers, (2 * workers) - 1), (Count("group"), Count("aborted")));
     }
 
@@ -71,10 +53,10 @@ public sealed class GpuRouteTests : IAsyncDisposable
     {
         SmallStep.InstallOnGpus(_scenario, gpus: 2);
         await Serve("only", "cuda:0,1", null, "--stall-minutes", "1");
-        var alone = await Train("workers: 1", new());
+        var alone = await Train("workers: 1", new(Shards: 2));
 
         _scenario.Write("1.unreachable", "");
-        var training = Train("workers: 2", new(Arguments: "leaves_route: true"), fault: "killed");
+        var training = Train("workers: 2", new(Shards: 2, "leaves_route: true"), fault: "killed");
         await Deadline.Until("both ranks connect", () => Count("group") == 2, Deadline.Training);
         var peer = _scenario.GpuLog.Events.Single(one => one is { Kind: "group", Gpu: 1 });
         Assert.True(Signals.Send(peer.Process, Signal.Kill));
@@ -83,19 +65,20 @@ public sealed class GpuRouteTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task A_trial_that_grows_to_a_second_machine_keeps_an_allowed_route()
+    public async Task A_trial_that_grows_to_a_second_machine_takes_an_allowed_route()
     {
         var blocker = Network.FindSkipReason();
         Assert.SkipWhen(blocker is not null, blocker ?? "");
         SmallStep.InstallOnGpus(_scenario, gpus: 3);
         using var network = new Network();
         await Serve("north", "cuda:0,1", network.Node("north"), "--direct-route", "network");
-        await _scenario.Submit(new TrialText(Steps: 100_000).CreateSweep("workers: [2, 3]"));
-        await Deadline.Until("the proofs on one machine", () => Proofs == 2, Deadline.Training);
+        var sweep = await _scenario.Submit(new TrialText(Shards: 3, Steps: 100_000).CreateSweep("workers: [2, 3]"));
+        await sweep.WaitForStep(1);
+        Assert.Equal(0, Proofs);
 
         await Serve("south", "cuda:2", network.Node("south"), "--direct-route", "network");
-        await Deadline.Until("the proofs on both machines", () => Proofs == 2 + 3, Deadline.Training);
-        Assert.Equal(2, Count("aborted"));
+        await Deadline.Until("the proofs on both machines", () => Proofs == 3, Deadline.Training);
+        Assert.Equal(0, Count("aborted"));
     }
 
     private int Count(string kind) => _scenario.GpuLog.Events.Count(one => one.Kind == kind);
@@ -128,8 +111,7 @@ public sealed class GpuRouteTests : IAsyncDisposable
         return Hashes.From(sweep);
     }
 
-    /// <summary>A trial with eight shards, so three ranks have different numbers of sums.</summary>
-    private sealed record TrialText(string Step = "Struck", int Accumulation = 1, string Arguments = "", int Steps = 4)
+    private sealed record TrialText(int Shards, string Arguments = "", int Steps = 4)
     {
         public string CreateSweep(string resources) =>
             $$"""
@@ -140,12 +122,11 @@ public sealed class GpuRouteTests : IAsyncDisposable
                   goal: recent_loss
                   resources: { {{resources}} }
                   trial:
-                    module: {{Installation.Repository}}/tests/python/route_steps.py:{{Step}}
+                    module: {{Installation.Repository}}/tests/python/route_steps.py:main
                     arguments: { {{Arguments}} }
                     dataset: {name: modes}
-                    batch_size: {{16 * Accumulation}}
-                    shards: {data: 8}
-                    gradient_accumulation: {{Accumulation}}
+                    batch_size: {{2 * Shards}}
+                    shards: {data: {{Shards}} }
                     steps: {{Steps}}
                 """;
     }

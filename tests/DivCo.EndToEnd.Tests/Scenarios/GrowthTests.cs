@@ -117,7 +117,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
     }
 
     private static string CreateSweep(bool hasStep, int steps) =>
-        hasStep ? SmallStep.CreateSweep(steps) : Specs.Tiny(steps, workers: 1, every: steps);
+        hasStep ? SmallStep.CreateSweep(steps, shards: 2) : Specs.Tiny(steps, workers: 1, every: steps);
 
     /// <returns>The second server.</returns>
     private static async Task<Server> StartTwoServers(Scenario scenario, bool hasStep)

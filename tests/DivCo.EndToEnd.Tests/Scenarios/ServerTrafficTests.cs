@@ -2,26 +2,24 @@ using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Two real servers train the steps of tests/python/traffic_steps.py, and the kernel counts all bytes on their cables.</summary>
+/// <summary>Two real servers train the loop of tests/python/traffic_steps.py, and the kernel counts all bytes on their cables.</summary>
 [Trait("speed", "long")]
 public sealed class ServerTrafficTests(ITestOutputHelper output)
 {
     private const int Inputs = 1024;
     private const int Outputs = 2048;
 
-    /// <summary>The counted steps lie between the audits of steps 8 and 16, in which an iteration exchanges gradients too.</summary>
+    /// <summary>The counted steps lie between the audits of steps 8 and 16, in which the shards exchange gradients too.</summary>
     private const int FirstStep = 9;
     private const int EndStep = 15;
 
-    /// <summary>A user's step counts as 16 updates.</summary>
+    /// <summary>A loop's step counts as 16 updates.</summary>
     private const int KilledUpdate = 18 * 16;
 
     [Theory]
-    [InlineData("Update", 2)]
-    [InlineData("Update", 4)]
-    [InlineData("Iteration", 2)]
-    [InlineData("Iteration", 4)]
-    public async Task A_server_sends_one_gradient_in_a_step_and_a_kill_changes_no_bit(string step, int devices)
+    [InlineData(2)]
+    [InlineData(4)]
+    public async Task A_server_sends_one_gradient_in_a_step_and_a_kill_changes_no_bit(int devices)
     {
         TestPython.Require("torch");
         var blocker = Network.FindSkipReason();
@@ -62,7 +60,7 @@ public sealed class ServerTrafficTests(ITestOutputHelper output)
             return sent;
         }
 
-        // After the kill, an iteration returns to its last checkpoint. That must come after the counted steps, or their bits would be lost.
+        // After the kill, the trial returns to its last checkpoint. That must come after the counted steps, or their bits would be lost.
         Task<SweepDriver> Submit(string workers) =>
             scenario.Submit(
                 $$"""
@@ -72,7 +70,7 @@ public sealed class ServerTrafficTests(ITestOutputHelper output)
                 spec:
                   resources: {workers: {{workers}}, dataloader_workers: 0}
                   trial:
-                    module: {{Installation.Repository}}/tests/python/traffic_steps.py:{{step}}
+                    module: {{Installation.Repository}}/tests/python/traffic_steps.py:main
                     arguments: {folder: {{scenario.Folder}}, inputs: {{Inputs}}, outputs: {{Outputs}} }
                     dataset: {name: python}
                     batch_size: {{2 * shards}}

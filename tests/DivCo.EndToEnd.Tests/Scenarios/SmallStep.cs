@@ -1,6 +1,6 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>A small step in Python, with two updates, dropout, batch norm, and operators that need replacements on GPUs.</summary>
+/// <summary>A small loop in Python, with two optimizers, dropout, batch norm, and operators that need replacements on GPUs.</summary>
 internal static class SmallStep
 {
     private const string Code = """
@@ -8,27 +8,40 @@ internal static class SmallStep
         from torch import nn
         from torch.nn import functional as F
 
-        class Step(nn.Module):
-            def __init__(self, scratch_mib=0):
-                super().__init__()
+        class Gan:
+            def __init__(self, scratch_mib=0, bf16=False):
                 self.scratch_mib = scratch_mib
+                self.bf16 = bf16
                 self.G = nn.Sequential(nn.Conv2d(1, 4, 3, padding=1), nn.BatchNorm2d(4), nn.Dropout(0.2), nn.Conv2d(4, 1, 1))
                 self.D = nn.Sequential(nn.Conv2d(1, 4, 4, 4), nn.AdaptiveAvgPool2d(3), nn.Flatten(), nn.Linear(36, 1))
+                self.optimizer_g = torch.optim.Adam(self.G.parameters(), fused=True)
+                self.optimizer_d = torch.optim.Adam(self.D.parameters(), fused=True)
 
             def create(self, images):
                 return F.interpolate(self.G(images[..., ::2, ::2]).float(), scale_factor=2, mode="bicubic")
 
-            @divco.update("D")
-            def d(self, batch):
-                return F.softplus(self.D(self.create(batch["image"]).detach())) + F.softplus(-self.D(batch["image"]))
+            def train_step(self, batch, step):
+                real = batch["image"]
+                autocast = torch.autocast(real.device.type, torch.bfloat16, enabled=self.bf16)
+                with autocast:
+                    d = (F.softplus(self.D(self.create(real).detach())) + F.softplus(-self.D(real))).mean()
+                self.optimizer_d.zero_grad()
+                d.backward()
+                self.optimizer_d.step()
 
-            @divco.update("G")
-            def g(self, batch):
-                torch.empty(self.scratch_mib << 18, device=batch["image"].device)
-                return F.softplus(-self.D(self.create(batch["image"])))
+                torch.empty(self.scratch_mib << 18, device=real.device)
+                with autocast:
+                    g = F.softplus(-self.D(self.create(real))).mean()
+                self.optimizer_g.zero_grad()
+                g.backward()
+                self.optimizer_g.step()
+                return {"g": g, "d": d}
+
+        def main(scratch_mib=0, bf16=False):
+            return divco.Loop(Gan(scratch_mib, bf16).train_step)
         """;
 
-    /// <summary>Writes the step's file into a scenario's folder, and chooses the Python that runs it.</summary>
+    /// <summary>Writes the loop's file into a scenario's folder, and chooses the Python that runs it.</summary>
     public static void Install(Scenario scenario, string python)
     {
         scenario.Write("train.py", Code);
@@ -45,21 +58,21 @@ internal static class SmallStep
     }
 
     /// <param name="more">Another line for the section trial.</param>
-    public static string CreateSweep(int steps, int workers = 1, int trials = 1, string more = "") =>
+    public static string CreateSweep(int steps, int workers = 1, int trials = 1, int shards = 1, string more = "") =>
         $$"""
             apiVersion: divco/v1
             kind: Sweep
             metadata: {name: own}
             spec:
-              goal: loss_g
+              goal: train_g
               resources: {workers: {{workers}}}
               limits: {max_trials: {{trials}}, max_concurrent: 8, max_failed: 0}
               parameters: {seed: {values: [{{string.Join(", ", Enumerable.Range(1, trials))}}]} }
               trial:
-                module: train.py:Step
+                module: train.py:main
                 dataset: {name: modes}
                 batch_size: 6
-                shards: {data: 3}
+                shards: {data: {{shards}} }
                 steps: {{steps}}
                 report_every: 2
                 checkpoint: {every: {{steps}}}

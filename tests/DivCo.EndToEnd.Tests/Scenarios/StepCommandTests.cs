@@ -7,13 +7,15 @@ public sealed class StepCommandTests
     private const string Failing = """
         import divco, train
 
-        class Step(train.Step):
-            @divco.update("G")
-            def g(self, batch):
-                if batch["step"] == 2:
+        class Failing(train.Gan):
+            def train_step(self, batch, step):
+                if step == 2:
                     print("\x1b[31mlast words")
                     raise ValueError("too late")
-                return super().g(batch)
+                return super().train_step(batch, step)
+
+        def main():
+            return divco.Loop(Failing().train_step)
         """;
 
     [Fact]
@@ -24,7 +26,7 @@ public sealed class StepCommandTests
         await scenario.Server("strict");
         var refused = await scenario.Run("submit", "sweep.yaml");
         Assert.Equal(2, refused.ExitCode);
-        Assert.Mentions(refused.Errors, "trial.module", "train.py:Step", "--allow-code");
+        Assert.Mentions(refused.Errors, "trial.module", "train.py:main", "--allow-code");
         Assert.Empty(Directory.GetFiles(Path.Combine(scenario.Results, ".uploads"), "*.bundle"));
 
         // Another server of the cluster admits the sweep, but only the strict one has a device.
@@ -47,7 +49,7 @@ public sealed class StepCommandTests
         File.Delete(Path.Combine(scenario.Folder, "train.py"));
         scenario.Environment["DIVCO_TRUSTED_CODE"] = Path.Combine(scenario.Folder, "stranger");
         string[] again = ["run", "copy/s/spec.yaml", "--results", "again", "--devices", "cpu:1"];
-        Assert.Mentions((await scenario.Run(again)).Errors, "train.py:Step", "--trust-code");
+        Assert.Mentions((await scenario.Run(again)).Errors, "train.py:main", "--trust-code");
         (await scenario.Run([.. again, "--trust-code"])).MustSucceed();
     }
 
@@ -57,18 +59,18 @@ public sealed class StepCommandTests
         await using var scenario = CreateScenario();
         scenario.Write("failing.py", Failing);
         scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 4));
-        string[] run = ["run", "sweep.yaml", "--id", "s", "--devices", "cpu:1", "--set", "module=failing.py:Step"];
-        var unknown = await scenario.Run([.. run, "--set", "goal=loss_gg"]);
+        string[] run = ["run", "sweep.yaml", "--id", "s", "--devices", "cpu:1", "--set", "module=failing.py:main"];
+        var unknown = await scenario.Run([.. run, "--set", "goal=train_gg"]);
         Assert.Equal(2, unknown.ExitCode);
-        Assert.Mentions(unknown.Errors, "goal", "loss_gg", "loss_d, loss_g");
+        Assert.Mentions(unknown.Errors, "goal", "train_gg", "train_g, train_d");
 
         var failed = await scenario.Run(run);
         Assert.Mentions(
             failed.Output,
-            "2 examples",
-            "d trains D",
-            "G.1.running_mean",
-            "failing.py\", line 8",
+            "6 examples",
+            "train_step() trains",
+            "the optimizer of G",
+            "failing.py\", line 7",
             "too late"
         );
         Assert.Contains("trial 0: last words\n", failed.Errors + "\n", StringComparison.Ordinal);
@@ -80,7 +82,7 @@ public sealed class StepCommandTests
     public async Task Verify_kills_a_server_in_a_step_and_gets_one_hash()
     {
         await using var scenario = CreateScenario();
-        scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 6));
+        scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 6, shards: 3));
         var verify = scenario.Divco("verify", "sweep.yaml", "--kill", "--workers", "2", "--devices", "cpu:2");
         Assert.True(await verify.WaitForExit(3 * Deadline.Training) == 0, $"{verify}");
     }

@@ -1,21 +1,21 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Steps in Python, with PyTorch for CUDA on null GPUs.</summary>
+/// <summary>Loops in Python, with PyTorch for CUDA on null GPUs.</summary>
 [Trait("speed", "long")]
 public sealed class StepGpuTests
 {
     private const int Steps = 24;
-    private const string InBf16 = "precision: bf16";
+    private const string InBf16 = "arguments: {bf16: true}";
 
     [Fact]
     public async Task One_two_and_three_GPUs_give_one_hash_also_after_a_killed_child()
     {
         await using var scenario = CreateScenario(gpus: 3);
-        var alone = await Finish(Start(scenario, "one", workers: 1));
-        Assert.Equal(alone, await Finish(Start(scenario, "two", workers: 2)));
+        var alone = await Finish(Start(scenario, "one", workers: 1, shards: 3));
+        Assert.Equal(alone, await Finish(Start(scenario, "two", workers: 2, shards: 3)));
 
         var before = CountUpdates(scenario, gpu: 2);
-        var run = Start(scenario, "three", workers: 3);
+        var run = Start(scenario, "three", workers: 3, shards: 3);
         await WaitForUpdates(scenario, gpu: 2, before + Steps);
         var server = scenario.Processes.Servers().Single();
         Assert.DoesNotContain("libtorch_cpu", File.ReadAllText($"/proc/{server}/maps"), StringComparison.Ordinal);
@@ -52,10 +52,10 @@ public sealed class StepGpuTests
         await using var scenario = CreateScenario(gpus: 4);
         scenario.Environment["DIVCO_SERVER_STALL_MINUTES"] = "0.4";
         scenario.Write("0.taken", "81920");
-        var undisturbed = await Finish(Start(scenario, "quiet", workers: 1));
+        var undisturbed = await Finish(Start(scenario, "quiet", workers: 1, shards: workers));
 
         var before = CountUpdates(scenario, gpu: 1);
-        var run = Start(scenario, "disturbed", workers);
+        var run = Start(scenario, "disturbed", workers, shards: workers);
         await WaitForUpdates(scenario, gpu: 1, before + Steps);
         scenario.Write($"1.{fault}", "");
         Assert.Equal(undisturbed, await Finish(run));
@@ -77,17 +77,19 @@ public sealed class StepGpuTests
             $$"""
             import os, divco, torch, train
 
-            class Step(train.Step):
-                @divco.update("G")
-                def g(self, batch):
-                    loss = super().g(batch)
-                    if batch["step"] == 13 and os.path.exists("{{scenario.Folder}}/greedy"):
+            class Greedy(train.Gan):
+                def train_step(self, batch, step):
+                    losses = super().train_step(batch, step)
+                    if step == 13 and os.path.exists("{{scenario.Folder}}/greedy"):
                         os.remove("{{scenario.Folder}}/greedy")
                         torch.empty(1 << 40, device="cuda")
-                    return loss
+                    return losses
+
+            def main():
+                return divco.Loop(Greedy().train_step)
             """
         );
-        var result = await scenario.Run("run", "sweep.yaml", "--set", "module=greedy.py:Step", "-o", "json");
+        var result = await scenario.Run("run", "sweep.yaml", "--set", "module=greedy.py:main", "-o", "json");
         Assert.Equal(undisturbed, Hashes.From(result));
         Assert.Mentions(result.Errors, "out of GPU memory");
 
@@ -104,13 +106,7 @@ public sealed class StepGpuTests
         scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 2, more: "arguments: {scratch_mib: 2000}"));
         var result = await scenario.Run("run", "sweep.yaml");
         result.MustEndWith(1);
-        Assert.Mentions(
-            result.Output + result.Errors,
-            "ran out of memory",
-            "1.95 GiB",
-            "train.py",
-            "trial.gradient_accumulation"
-        );
+        Assert.Mentions(result.Output + result.Errors, "ran out of memory", "1.95 GiB", "train.py", "docs/memory.md");
     }
 
     private static Scenario CreateScenario(int gpus)
@@ -120,9 +116,9 @@ public sealed class StepGpuTests
         return scenario;
     }
 
-    private static DivcoProcess Start(Scenario scenario, string id, int workers)
+    private static DivcoProcess Start(Scenario scenario, string id, int workers, int shards)
     {
-        var file = scenario.Write($"{id}.yaml", SmallStep.CreateSweep(Steps, workers, more: InBf16));
+        var file = scenario.Write($"{id}.yaml", SmallStep.CreateSweep(Steps, workers, shards: shards, more: InBf16));
         return scenario.Divco("run", file, "--id", id, "-o", "json");
     }
 

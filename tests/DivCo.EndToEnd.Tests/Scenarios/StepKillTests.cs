@@ -1,10 +1,10 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Real servers train the steps of tests/python/killed_steps.py, while children, loaders and servers are killed.</summary>
+/// <summary>Real servers train the loops of tests/python/killed_steps.py, while children, loaders and servers are killed.</summary>
 public sealed class StepKillTests
 {
-    /// <summary>Step 12 has all four updates. A user's step counts as 16 updates.</summary>
-    private const int FirstUpdate = 12 * 16;
+    /// <summary>A loop's step counts as 16 updates.</summary>
+    private const int UpdatesPerStep = 16;
 
     /// <summary>The files in which the step records its kills.</summary>
     private static readonly string[] _kills = ["killed-loader", "killed-child", "killed-in-exchange"];
@@ -23,7 +23,7 @@ public sealed class StepKillTests
     {
         await using var scenario = CreateScenario();
         var server = await scenario.Server("only", options: "--allow-code");
-        await Submit(scenario, "Hanging", "workers: 1, dataloader_workers: 2", kills: false);
+        await Submit(scenario, "hang", "workers: 1, dataloader_workers: 2", shards: 1, kills: false);
         var sign = Path.Combine(scenario.Folder, "hangs");
         await Deadline.Until("the step to hang", () => File.Exists(sign), Deadline.Training);
         Assert.Equal(3, ListChildren(scenario).Count);
@@ -50,8 +50,8 @@ public sealed class StepKillTests
         Assert.All(_kills, kill => Assert.True(File.Exists(Path.Combine(scenario.Folder, kill)), kill));
 
         await east.Stop();
-        var south = await Serve("south", gpu: 1, $"device=south/,update={FirstUpdate + 1},phase=after_first_chunk");
-        var west = await Serve("west", gpu: 2, $"device=west/,update={FirstUpdate + 2},phase=after_commit");
+        var south = await Serve("south", gpu: 1, $"device=south/,update={11 * UpdatesPerStep},phase=after_first_chunk");
+        var west = await Serve("west", gpu: 2, $"device=west/,update={13 * UpdatesPerStep},phase=before_send");
         Assert.Equal(alone, await Train("workers: [1, 3], dataloader_workers: 2", kills: false));
         Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
         Assert.Equal(128 + (int)Signal.Kill, await west.Process.WaitForExit());
@@ -62,7 +62,7 @@ public sealed class StepKillTests
 
         async Task<Hashes> Train(string resources, bool kills)
         {
-            var sweep = await Submit(scenario, "Killed", resources, kills);
+            var sweep = await Submit(scenario, "main", resources, shards: 3, kills);
             return Hashes.From(await sweep.WaitForSuccess());
         }
     }
@@ -73,22 +73,28 @@ public sealed class StepKillTests
         return new() { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
     }
 
-    private static Task<SweepDriver> Submit(Scenario scenario, string step, string resources, bool kills) =>
+    private static Task<SweepDriver> Submit(
+        Scenario scenario,
+        string function,
+        string resources,
+        int shards,
+        bool kills
+    ) =>
         scenario.Submit(
             $$"""
             apiVersion: divco/v1
             kind: Sweep
             metadata: {name: own}
             spec:
-              goal: loss_g
               resources: { {{resources}} }
               trial:
-                module: {{Installation.Repository}}/tests/python/killed_steps.py:{{step}}
+                module: {{Installation.Repository}}/tests/python/killed_steps.py:{{function}}
                 arguments: {kills: {{(kills ? "true" : "false")}} }
                 dataset: {name: python}
                 batch_size: 6
-                shards: {data: 3}
+                shards: {data: {{shards}} }
                 steps: 16
+                checkpoint: {every: 2}
             """
         );
 
