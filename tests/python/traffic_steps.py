@@ -11,8 +11,8 @@ from torch import nn
 PATIENCE_SECONDS = 300
 
 
-def pass_gate(gate):
-    """While the folder exists, each shard puts a file into it, and waits."""
+def wait_at(gate):
+    """While this folder exists, each shard puts a file into it, and waits."""
     if gate.exists():
         (gate / str(os.getpid())).touch()
     deadline = time.monotonic() + PATIENCE_SECONDS
@@ -22,16 +22,16 @@ def pass_gate(gate):
 
 
 def main(folder, inputs, outputs):
+    rows = torch.arange(512.0 * inputs).sin().view(512, -1)
     net = nn.Linear(inputs, outputs, bias=False)
     optimizer = torch.optim.SGD(net.parameters(), 0.01)
 
     def train_step(batch, step):
-        pass_gate(pathlib.Path(folder, f"gate-{step}"))
+        wait_at(pathlib.Path(folder, f"gate-{step}"))
         loss = (net(batch["x"]) - 1).square().mean()
         optimizer.zero_grad()
         loss.backward()
         optimizer.step()
         return loss
 
-    rows = torch.arange(512.0 * inputs).sin().view(512, -1)
     return divco.Loop(train_step, torch.utils.data.StackDataset(x=rows))

@@ -8,8 +8,8 @@ public sealed class DirectRouteTests : IAsyncDisposable
 {
     private const string Direct = "workers: 2, route: direct";
 
-    /// <summary>The hashes of a single worker. The tests of a class run one at a time.</summary>
-    private static Hashes? _alone;
+    /// <summary>The hashes of a single worker, by the number of shards. The tests of a class run one at a time.</summary>
+    private static readonly Dictionary<int, Hashes> _alone = [];
 
     private readonly Scenario _scenario = new();
 
@@ -35,8 +35,11 @@ public sealed class DirectRouteTests : IAsyncDisposable
     [Trait("speed", "long")]
     public async Task A_proof_that_always_fails_leads_to_gRPC()
     {
-        await Serve("only", devices: 2, node: null, "--stall-minutes", "0.75");
-        Assert.Mentions((await Train(Direct, "proof: bits")).Warning, "over gRPC", "proof", "other bits");
+        await Serve("only", devices: 3, node: null, "--stall-minutes", "0.75");
+
+        // The order of a sum only matters with three parts.
+        var reordered = await Train("workers: 3, route: direct", "proof: bits", shards: 3);
+        Assert.Mentions(reordered.Warning, "over gRPC", "proof", "other bits");
         Assert.Mentions((await Train(Direct, "proof: kill")).Warning, "over gRPC", "killed");
         Assert.Mentions((await Train(Direct, "proof: stall")).Warning, "over gRPC", "proof", "15 s");
         Assert.Mentions((await Train(Direct, "proof: freeze")).Warning, "over gRPC", "answer", "15 s");
@@ -45,12 +48,14 @@ public sealed class DirectRouteTests : IAsyncDisposable
 
     [Fact]
     [Trait("speed", "long")]
-    public async Task A_child_that_is_killed_or_frozen_in_an_exchange_leads_to_gRPC()
+    public async Task A_child_that_is_killed_in_an_exchange_keeps_the_route_and_a_frozen_one_leads_to_gRPC()
     {
         await Serve("only", devices: 2, node: null, "--stall-minutes", "0.75");
-        Assert.Mentions((await Train(Direct, "exchange: kill")).Warning, "over gRPC", "killed");
-        Assert.Mentions((await Train(Direct, "exchange: freeze")).Warning, "over gRPC", "answer", "15 s");
-        Assert.Equal(4, Proofs);
+        Assert.DoesNotContain("gRPC", (await Train(Direct, "exchange: kill")).Warning, StringComparison.Ordinal);
+        Assert.Equal(2 + 2, Proofs);
+
+        Assert.Mentions((await Train(Direct, "exchange: freeze")).Warning, "over gRPC");
+        Assert.Equal(2 + 2 + 2, Proofs);
     }
 
     [Theory]
@@ -94,18 +99,22 @@ public sealed class DirectRouteTests : IAsyncDisposable
     }
 
     /// <summary>Trains a trial, and compares its hashes with those of a single worker.</summary>
-    private async Task<Trial> Train(string resources, string arguments = "")
+    private async Task<Trial> Train(string resources, string arguments = "", int shards = 2)
     {
-        var expected = _alone ??= Hashes.From(await Run("workers: 1", arguments: ""));
-        var sweep = await Run(resources, arguments);
+        if (!_alone.TryGetValue(shards, out var expected))
+        {
+            expected = Hashes.From(await Run("workers: 1", arguments: "", shards));
+            _alone[shards] = expected;
+        }
+
+        var sweep = await Run(resources, arguments, shards);
         var trial = sweep.Status.Trials.Single();
         TestContext.Current.TestOutputHelper!.WriteLine($"{arguments}: {trial.Warning}");
         Assert.Equal(expected, Hashes.From(sweep));
         return trial;
     }
 
-    /// <summary>The direct route needs a worker for each shard.</summary>
-    private async Task<Sweep> Run(string resources, string arguments)
+    private async Task<Sweep> Run(string resources, string arguments, int shards)
     {
         var sweep = await _scenario.Submit(
             $$"""
@@ -115,11 +124,11 @@ public sealed class DirectRouteTests : IAsyncDisposable
             spec:
               resources: { {{resources}} }
               trial:
-                module: {{Installation.Repository}}/tests/python/route_steps.py:main
+                module: {{Installation.Repository}}/tests/python/route_steps.py:Struck.main
                 arguments: { {{arguments}} }
                 dataset: {name: modes}
-                batch_size: 4
-                shards: {data: 2}
+                batch_size: {{2 * shards}}
+                shards: {data: {{shards}} }
                 steps: 6
             """
         );

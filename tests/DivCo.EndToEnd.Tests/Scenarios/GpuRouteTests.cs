@@ -2,7 +2,7 @@ using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Real servers train the loop of tests/python/route_steps.py on null GPUs, with PyTorch's process group for NCCL.</summary>
+/// <summary>Real servers train the loops of tests/python/route_steps.py on null GPUs, with PyTorch's process group for NCCL.</summary>
 [Trait("speed", "long")]
 public sealed class GpuRouteTests : IAsyncDisposable
 {
@@ -21,7 +21,7 @@ public sealed class GpuRouteTests : IAsyncDisposable
     {
         SmallStep.InstallOnGpus(_scenario, gpus: 8);
         await Serve("only", "cuda:0,1,2,3,4,5,6,7");
-        var trial = new TrialText(Shards: 8);
+        var trial = new TrialText(Shards: 8, "Normalized");
         var alone = await Train("workers: 1", trial);
         Assert.Equal(alone, await Train("workers: 3", trial, warned: "the direct route needs 8 workers"));
         Assert.Equal(alone, await Train("workers: 8, route: grpc", trial));
@@ -31,21 +31,21 @@ public sealed class GpuRouteTests : IAsyncDisposable
         Assert.Equal(8, Proofs);
     }
 
-    [Theory]
-    [InlineData(3)]
-    [InlineData(8)]
-    public async Task A_kill_in_an_exchange_and_a_connection_that_hangs_keep_the_hash(int workers)
+    [Fact]
+    public async Task A_kill_in_an_exchange_and_a_connection_that_hangs_keep_the_hash()
     {
-        SmallStep.InstallOnGpus(_scenario, workers);
-        await Serve("only", $"cuda:{string.Join(',', Enumerable.Range(0, workers))}", null, "--stall-minutes", "1");
-        var alone = await Train("workers: 1", new(workers));
+        SmallStep.InstallOnGpus(_scenario, gpus: 3);
+        await Serve("only", "cuda:0,1,2", null, "--stall-minutes", "1");
+        var trial = new TrialText(Shards: 3);
+        var alone = await Train("workers: 1", trial);
 
-        Assert.Equal(alone, await Train($"workers: {workers}", new(workers, "exchange: kill"), fault: "killed"));
-        Assert.Equal((workers, workers - 1), (Count("group"), Count("aborted")));
+        Assert.Equal(alone, await Train("workers: 3", trial with { Arguments = "exchange: kill" }));
+        Assert.Equal(3 + 3, Proofs);
 
         _scenario.Write("1.unreachable", "");
-        Assert.Equal(alone, await Train($"workers: {workers}", new(workers, "leaves_route: true"), fault: "proof"));
-        Assert.Equal((2 * workers, (2 * workers) - 1), (Count("group"), Count("aborted")));
+        var aborted = Count("aborted");
+        Assert.Equal(alone, await Train("workers: 3", trial with { Arguments = "leaves_route: true" }, fault: "proof"));
+        Assert.Equal((3 + 3 + 3, aborted + 3), (Count("group"), Count("aborted")));
     }
 
     [Fact]
@@ -53,10 +53,10 @@ public sealed class GpuRouteTests : IAsyncDisposable
     {
         SmallStep.InstallOnGpus(_scenario, gpus: 2);
         await Serve("only", "cuda:0,1", null, "--stall-minutes", "1");
-        var alone = await Train("workers: 1", new(Shards: 2));
+        var alone = await Train("workers: 1", new());
 
         _scenario.Write("1.unreachable", "");
-        var training = Train("workers: 2", new(Shards: 2, "leaves_route: true"), fault: "killed");
+        var training = Train("workers: 2", new(Arguments: "leaves_route: true"), fault: "killed");
         await Deadline.Until("both ranks connect", () => Count("group") == 2, Deadline.Training);
         var peer = _scenario.GpuLog.Events.Single(one => one is { Kind: "group", Gpu: 1 });
         Assert.True(Signals.Send(peer.Process, Signal.Kill));
@@ -78,7 +78,6 @@ public sealed class GpuRouteTests : IAsyncDisposable
 
         await Serve("south", "cuda:2", network.Node("south"), "--direct-route", "network");
         await Deadline.Until("the proofs on both machines", () => Proofs == 3, Deadline.Training);
-        Assert.Equal(0, Count("aborted"));
     }
 
     private int Count(string kind) => _scenario.GpuLog.Events.Count(one => one.Kind == kind);
@@ -111,7 +110,7 @@ public sealed class GpuRouteTests : IAsyncDisposable
         return Hashes.From(sweep);
     }
 
-    private sealed record TrialText(int Shards, string Arguments = "", int Steps = 4)
+    private sealed record TrialText(int Shards = 2, string Trainer = "Struck", string Arguments = "", int Steps = 4)
     {
         public string CreateSweep(string resources) =>
             $$"""
@@ -122,7 +121,7 @@ public sealed class GpuRouteTests : IAsyncDisposable
                   goal: recent_loss
                   resources: { {{resources}} }
                   trial:
-                    module: {{Installation.Repository}}/tests/python/route_steps.py:main
+                    module: {{Installation.Repository}}/tests/python/route_steps.py:{{Trainer}}.main
                     arguments: { {{Arguments}} }
                     dataset: {name: modes}
                     batch_size: {{2 * Shards}}

@@ -9,11 +9,11 @@ public sealed class ServerTrafficTests(ITestOutputHelper output)
     private const int Inputs = 1024;
     private const int Outputs = 2048;
 
-    /// <summary>The counted steps lie between the audits of steps 8 and 16, in which the shards exchange gradients too.</summary>
+    /// <summary>The counted steps lie between the audits of steps 8 and 16, in which the loop exchanges gradients too.</summary>
     private const int FirstStep = 9;
     private const int EndStep = 15;
 
-    /// <summary>A loop's step counts as 16 updates.</summary>
+    /// <summary>A user's step counts as 16 updates.</summary>
     private const int KilledUpdate = 18 * 16;
 
     [Theory]

@@ -3,10 +3,10 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// <summary>Real servers train the loops of tests/python/killed_steps.py, while children, loaders and servers are killed.</summary>
 public sealed class StepKillTests
 {
-    /// <summary>A loop's step counts as 16 updates.</summary>
+    /// <summary>The number by which a scripted kill names a step. A user's step counts as 16 updates.</summary>
     private const int UpdatesPerStep = 16;
 
-    /// <summary>The files in which the step records its kills.</summary>
+    /// <summary>The files in which the loop records its kills.</summary>
     private static readonly string[] _kills = ["killed-loader", "killed-child", "killed-in-exchange"];
 
     [Fact]
@@ -23,7 +23,7 @@ public sealed class StepKillTests
     {
         await using var scenario = CreateScenario();
         var server = await scenario.Server("only", options: "--allow-code");
-        await Submit(scenario, "hang", "workers: 1, dataloader_workers: 2", shards: 1, kills: false);
+        await Submit(scenario, "Hanging", "workers: 1, dataloader_workers: 2", kills: false, shards: 1);
         var sign = Path.Combine(scenario.Folder, "hangs");
         await Deadline.Until("the step to hang", () => File.Exists(sign), Deadline.Training);
         Assert.Equal(3, ListChildren(scenario).Count);
@@ -50,7 +50,7 @@ public sealed class StepKillTests
         Assert.All(_kills, kill => Assert.True(File.Exists(Path.Combine(scenario.Folder, kill)), kill));
 
         await east.Stop();
-        var south = await Serve("south", gpu: 1, $"device=south/,update={11 * UpdatesPerStep},phase=after_first_chunk");
+        var south = await Serve("south", gpu: 1, $"device=south/,update={12 * UpdatesPerStep},phase=after_first_chunk");
         var west = await Serve("west", gpu: 2, $"device=west/,update={13 * UpdatesPerStep},phase=before_send");
         Assert.Equal(alone, await Train("workers: [1, 3], dataloader_workers: 2", kills: false));
         Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
@@ -62,7 +62,7 @@ public sealed class StepKillTests
 
         async Task<Hashes> Train(string resources, bool kills)
         {
-            var sweep = await Submit(scenario, "main", resources, shards: 3, kills);
+            var sweep = await Submit(scenario, "Killed", resources, kills);
             return Hashes.From(await sweep.WaitForSuccess());
         }
     }
@@ -75,10 +75,10 @@ public sealed class StepKillTests
 
     private static Task<SweepDriver> Submit(
         Scenario scenario,
-        string function,
+        string trainer,
         string resources,
-        int shards,
-        bool kills
+        bool kills,
+        int shards = 3
     ) =>
         scenario.Submit(
             $$"""
@@ -88,13 +88,13 @@ public sealed class StepKillTests
             spec:
               resources: { {{resources}} }
               trial:
-                module: {{Installation.Repository}}/tests/python/killed_steps.py:{{function}}
+                module: {{Installation.Repository}}/tests/python/killed_steps.py:{{trainer}}.main
                 arguments: {kills: {{(kills ? "true" : "false")}} }
                 dataset: {name: python}
                 batch_size: 6
                 shards: {data: {{shards}} }
                 steps: 16
-                checkpoint: {every: 2}
+                checkpoint: {every: 4}
             """
         );
 
