@@ -1,6 +1,8 @@
-"""Trains the classifier of with_ddp.py in two shards, and writes model.pt. The same command resumes it.
+"""Trains the classifier of with_ddp.py with divco, in two shards, and writes model.pt.
 
 python with_divco.py
+
+After an interruption, the same command continues.
 """
 
 import divco
@@ -12,17 +14,18 @@ from torch.nn.parallel import DistributedDataParallel
 from torch.optim.lr_scheduler import CosineAnnealingLR
 from torch.utils.data import DataLoader, DistributedSampler
 
-EPOCHS = 3
+epochs = 3
 
 
 def main(accumulation=2):
     distributed.init_process_group("gloo")
-    torch.manual_seed(0)
-    model = DistributedDataParallel(create_model())
+    torch.manual_seed(0)  # the initial weights of the other three scripts; without it, the trial's seed decides
+    model = create_model()
     data = Stripes("train")
     loader = DataLoader(data, batch_size=8, sampler=DistributedSampler(data), drop_last=True)
+    model = DistributedDataParallel(model)
     optimizer = torch.optim.AdamW(model.parameters(), lr=0.02)
-    scheduler = CosineAnnealingLR(optimizer, EPOCHS * len(loader) // accumulation)
+    scheduler = CosineAnnealingLR(optimizer, epochs * len(loader) // accumulation)
 
     def train_step(batch, batch_idx):
         images, labels = batch
@@ -39,5 +42,6 @@ def main(accumulation=2):
 
 
 if __name__ == "__main__":
-    sweep = divco.run(main, epochs=EPOCHS, shards={"data": 2})
-    torch.save(sweep.best.load().model.module.state_dict(), "model.pt")
+    sweep = divco.run(main, epochs=epochs, shards={"data": 2})
+    model = sweep.best.load().model.module  # the network inside the DDP wrapper
+    torch.save(model.state_dict(), "model.pt")
