@@ -1,4 +1,4 @@
-"""StyleGAN2 (Karras et al., CVPR 2020), which draws the ten kinds of clothes of Fashion-MNIST.
+"""StyleGAN2 (Karras et al., CVPR 2020), which draws clothes like those of Fashion-MNIST.
 
     . examples/get-data && python examples/python/stylegan2.py
 
@@ -23,7 +23,6 @@ from torch import nn
 from torch.nn import functional as F
 from torch.utils.data import DataLoader, Dataset
 
-CLASSES = 10
 LATENT_DIM = 64
 STYLES = 8  # one for each of the generator's seven convolutions, and one for its last output
 PATH_LENGTH_EVERY = 8
@@ -31,30 +30,23 @@ R1_EVERY = 16
 
 
 def read_fashion_mnist():
-    """Returns the training images [60000, 1, 28, 28] as bytes, and their classes."""
+    """Returns the training images [60000, 1, 28, 28] as bytes."""
     folder = pathlib.Path(os.environ.get("DIVCO_DATA", "/usr/share/datasets"), "fashion-mnist")
-
-    def read(name, header):
-        content = gzip.decompress((folder / name).read_bytes())
-        return torch.frombuffer(bytearray(content), dtype=torch.uint8)[header:]
-
-    images = read("train-images-idx3-ubyte.gz", header=16)
-    labels = read("train-labels-idx1-ubyte.gz", header=8)
-    return images.view(-1, 1, 28, 28), labels.long()
+    content = gzip.decompress((folder / "train-images-idx3-ubyte.gz").read_bytes())
+    return torch.frombuffer(bytearray(content), dtype=torch.uint8, offset=16).view(-1, 1, 28, 28)
 
 
 class Clothes(Dataset):
-    """Images [1, 32, 32] in [-1, 1], with their classes."""
+    """Images [1, 32, 32] in [-1, 1]."""
 
-    def __init__(self, images, labels):
+    def __init__(self, images):
         self.images = images
-        self.labels = labels
 
     def __len__(self):
         return len(self.images)
 
     def __getitem__(self, index):
-        return F.pad(self.images[index], (2, 2, 2, 2)) / 127.5 - 1, self.labels[index]
+        return F.pad(self.images[index], (2, 2, 2, 2)) / 127.5 - 1
 
 
 def activate(x):
@@ -144,18 +136,17 @@ class Generator(nn.Module):
 
     def __init__(self, widths):
         super().__init__()
-        self.embedding = nn.Embedding(CLASSES, LATENT_DIM)
-        self.mapping1 = Linear(2 * LATENT_DIM, LATENT_DIM, lr_factor=0.01)
+        self.mapping1 = Linear(LATENT_DIM, LATENT_DIM, lr_factor=0.01)
         self.mapping2 = Linear(LATENT_DIM, LATENT_DIM, lr_factor=0.01)
         self.constant = nn.Parameter(torch.randn(1, widths[0], 4, 4))
         self.conv = StyledConv(widths[0], widths[0])
         self.to_image = ToImage(widths[0])
         self.blocks = nn.ModuleList(GeneratorBlock(inputs, outputs) for inputs, outputs in pairwise(widths))
 
-    def draw_styles(self, labels):
-        """Maps a random latent for each label to styles [N, STYLES, LATENT_DIM], which are all the same."""
-        latents = torch.randn(len(labels), LATENT_DIM, device=labels.device)
-        x = torch.cat([F.normalize(latents), F.normalize(self.embedding(labels))], dim=1) * math.sqrt(LATENT_DIM)
+    def draw_styles(self, count):
+        """Maps random latents to styles [count, STYLES, LATENT_DIM]. All styles of one latent are the same."""
+        latents = torch.randn(count, LATENT_DIM, device=self.constant.device)
+        x = F.normalize(latents) * math.sqrt(LATENT_DIM)
         style = activate(self.mapping2(activate(self.mapping1(x))))
         return style[:, None].repeat(1, STYLES, 1)
 
@@ -189,8 +180,6 @@ def append_deviation(x):
 
 
 class Discriminator(nn.Module):
-    """Adds a logit for the image's class to one that all classes share (Miyato and Koyama, ICLR 2018)."""
-
     def __init__(self, widths):
         super().__init__()
         self.from_image = Conv(1, widths[-1], 1)
@@ -198,13 +187,13 @@ class Discriminator(nn.Module):
             *(DiscriminatorBlock(inputs, outputs) for inputs, outputs in pairwise(widths[::-1]))
         )
         self.conv = Conv(widths[0] + 1, widths[0], 3)
-        self.shared = Linear(widths[0] * 4 * 4, 1)
-        self.by_class = Linear(widths[0] * 4 * 4, CLASSES)
+        self.dense = Linear(widths[0] * 4 * 4, widths[0])
+        self.to_logit = Linear(widths[0], 1)
 
-    def forward(self, images, labels):
+    def forward(self, images):
         x = self.blocks(activate(self.from_image(images)))
-        features = activate(self.conv(append_deviation(x))).flatten(1)
-        return self.shared(features) + self.by_class(features).gather(1, labels[:, None])
+        x = activate(self.conv(append_deviation(x)))
+        return self.to_logit(activate(self.dense(x.flatten(1))))
 
 
 def mix_styles(first, second, probability=0.9):
@@ -241,25 +230,21 @@ def update_ema(ema, network, decay):
         average.lerp_(weight, 1 - decay)
 
 
-def energy_distance(fake, real, labels):
-    """Returns the energy distance in pixels between generated and real images of the same classes.
+def energy_distance(fake, real):
+    """Returns the energy distance in pixels between generated and real images.
 
     It's 0 on average if both have the same distribution. Wrong images raise it, and so do images that are too alike.
     """
     fake = fake.flatten(1)
     real = real.flatten(1)
-    distances = 2 * torch.cdist(fake, real) - torch.cdist(fake, fake) - torch.cdist(real, real)
-    is_pair = labels[:, None] == labels
-    return distances[is_pair.fill_diagonal_(False)].mean()
+    return 2 * torch.cdist(fake, real).mean() - F.pdist(fake).mean() - F.pdist(real).mean()
 
 
-def main(gamma=0.1, path_weight=2.0, lr=0.01, batch_size=16, width=8):
-    images, labels = read_fashion_mnist()
+def main(gamma=1.0, path_weight=2.0, lr=0.01, batch_size=16, width=8):
+    images = read_fashion_mnist()
     held_out = len(images) // 20
-    training_set = Clothes(images[held_out:], labels[held_out:])
-    validation_set = Clothes(images[:held_out], labels[:held_out])
-    loader = DataLoader(training_set, batch_size, shuffle=True, drop_last=True)
-    validation_loader = DataLoader(validation_set, batch_size=250)
+    loader = DataLoader(Clothes(images[held_out:]), batch_size, shuffle=True, drop_last=True)
+    validation_loader = DataLoader(Clothes(images[:held_out]), batch_size=250)
 
     widths = [4 * width, 4 * width, 2 * width, width]
     G = Generator(widths)
@@ -269,56 +254,53 @@ def main(gamma=0.1, path_weight=2.0, lr=0.01, batch_size=16, width=8):
     optimizer_d = create_lazy_adam(D, lr, R1_EVERY)
     mean_length = 0.0
 
-    def regularize_path_length(labels):
+    def regularize_path_length(count):
         nonlocal mean_length
-        styles = mix_styles(G.draw_styles(labels), G.draw_styles(labels))
+        styles = mix_styles(G.draw_styles(count), G.draw_styles(count))
         lengths = measure_path_lengths(G(styles), styles)
         mean_length = 0.99 * mean_length + 0.01 * lengths.detach().mean()
         penalty = (lengths - mean_length).square().mean()
         minimize(PATH_LENGTH_EVERY * path_weight * penalty, G, optimizer_g)
         return penalty
 
-    def regularize_r1(real, labels):
+    def regularize_r1(real):
         real = real.detach().requires_grad_()
-        (gradient,) = torch.autograd.grad(D(real, labels).sum(), real, create_graph=True)
+        (gradient,) = torch.autograd.grad(D(real).sum(), real, create_graph=True)
         penalty = gradient.square().sum(dim=(1, 2, 3)).mean()
         minimize(R1_EVERY * gamma / 2 * penalty, D, optimizer_d)
         return penalty
 
-    def train_step(batch, step):
-        real, labels = batch
-        fake = G(mix_styles(G.draw_styles(labels), G.draw_styles(labels)))
+    def train_step(real, step):
+        fake = G(mix_styles(G.draw_styles(len(real)), G.draw_styles(len(real))))
 
-        loss_d = F.softplus(-D(real, labels)).mean() + F.softplus(D(fake.detach(), labels)).mean()
+        loss_d = F.softplus(-D(real)).mean() + F.softplus(D(fake.detach())).mean()
         minimize(loss_d, D, optimizer_d)
-        loss_g = F.softplus(-D(fake, labels)).mean()
+        loss_g = F.softplus(-D(fake)).mean()
         minimize(loss_g, G, optimizer_g)
 
         losses = {"generator": loss_g, "discriminator": loss_d}
         if step % PATH_LENGTH_EVERY == 0:
-            losses["path_length"] = regularize_path_length(labels[::2])
+            losses["path_length"] = regularize_path_length(len(real) // 2)
         if step % R1_EVERY == 0:
-            losses["r1"] = regularize_r1(real, labels)
+            losses["r1"] = regularize_r1(real)
         update_ema(G_ema, G, decay=0.98)
         return losses
 
-    def generate(labels):
-        return G_ema(G_ema.draw_styles(labels)).clamp(-1, 1)
+    def generate(count):
+        return G_ema(G_ema.draw_styles(count)).clamp(-1, 1)
 
-    def validate(batch):
-        real, labels = batch
-        return {"energy_distance": energy_distance(generate(labels), real, labels)}
+    def validate(real):
+        return {"energy_distance": energy_distance(generate(len(real)), real)}
 
-    def sample(batch):
-        _, labels = batch
-        return {"generated": generate(labels)}
+    def sample(real):
+        return {"generated": generate(len(real))}
 
     return divco.Loop(train_step, loader, validate=validate, validation_data=validation_loader, sample=sample)
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--steps", type=int, default=1700)
+    parser.add_argument("--steps", type=int, default=1500)
     parser.add_argument("--shards", type=int, default=1, help="the most GPUs to use; each gets its own batches")
     args = parser.parse_args()
 

@@ -101,9 +101,15 @@ class TestTraining:
 
 
 class TestFormulas:
-    @pytest.mark.parametrize("name", ["divco_classes", "stylegan2"])
-    def test_the_energy_distance_notices_wrong_classes_and_a_collapse(self, name):
+    @pytest.mark.parametrize("name", ["divco_domains", "stylegan2"])
+    def test_the_energy_distance_notices_a_collapse(self, name):
         energy_distance = load(name).energy_distance
+        real, good = torch.randn(2, 1000, 4)
+        assert energy_distance(good, real) == pytest.approx(0, abs=0.02)
+        assert energy_distance(torch.zeros_like(real), real) > 0.5
+
+    def test_the_energy_distance_for_classes_also_notices_wrong_classes(self):
+        energy_distance = load("divco_classes").energy_distance
         labels = torch.arange(1000) % 2
         centres = 3.0 * labels[:, None].expand(-1, 4)
         real, good = centres + torch.randn(2, 1000, 4)
