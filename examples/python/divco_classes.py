@@ -7,6 +7,7 @@ As in the paper, the discriminator's features measure that similarity. The netwo
 group norm and a projection discriminator.
 
 It searches lambda_contra, tau and radius, and writes the best trial's samples to divco-classes.png.
+Each trial takes under three minutes on one CPU core.
 """
 
 import argparse

@@ -6,7 +6,7 @@ It has the paper's weight demodulation, noise, skip generator, residual discrimi
 style mixing, and lazy R1 and path length regularization. To suit a CPU, the networks are narrow, the mapping has two
 layers, the discriminator halves its maps by averaging, and the learning rate is higher.
 
-It writes samples to stylegan2.png.
+It takes under three minutes on one CPU core, and writes samples to stylegan2.png.
 """
 
 import argparse

@@ -1,5 +1,6 @@
 """Tests the five methods in examples/python, on a few made-up images in the format of Fashion-MNIST."""
 
+import copy
 import functools
 import gzip
 import importlib.util
@@ -51,16 +52,17 @@ def find_generator(loop):
     return loop.G if hasattr(loop, "G") else loop.model
 
 
-@pytest.mark.usefixtures("unchecked_rows")
+@pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
 class TestTraining:
     @pytest.mark.parametrize("name", NAMES)
     def test_it_trains_and_resumes_to_the_same_weights(self, name):
         whole = Trial(shrink(name))
+        untrained = copy.deepcopy(find_generator(whole.worker.step.module))
         assert whole.probed["warnings"] == []
         checkpoint = whole.train(1).save()
         resumed = Trial(shrink(name)).load(1, checkpoint).train(3)
         assert resumed.hash() == whole.train(3).hash()
-        assert_trained(find_generator(Trial(shrink(name)).worker.step.module), find_generator(whole.worker.step.module))
+        assert_trained(untrained, find_generator(whole.worker.step.module))
 
     @pytest.mark.parametrize("name", NAMES)
     def test_two_shards_keep_the_same_weights(self, name):
@@ -76,7 +78,7 @@ class TestTraining:
         def train(**arguments):
             torch.manual_seed(0)
             loop = shrink(name, **arguments)()
-            loop.train_step(next(iter(torch.utils.data.DataLoader(loop.load_data().validation.dataset, 4))))
+            loop.train_step(next(iter(loop.load_data().validation)))
             return nn.utils.parameters_to_vector(loop.G.parameters())
 
         usual = train()
@@ -98,6 +100,16 @@ class TestTraining:
                 samples = loop.sample(batch)
         assert all(math.isfinite(value) for value in metrics.values())
         assert all(images.isfinite().all() for images in samples.values())
+
+
+@pytest.mark.null_gpu
+@pytest.mark.parametrize("name", NAMES)
+def test_it_trains_and_validates_on_a_gpu(name, monkeypatch):
+    # Only one worker of a process can replace these operators.
+    monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)
+    trial = Trial(shrink(name), device="cuda").train(2, audits=())
+    assert trial.measure()
+    assert all(weight.is_cuda for weight in trial.worker.step.module.parameters())
 
 
 class TestFormulas:

@@ -1,9 +1,9 @@
 """Trains published GANs with the stand-in for the server, and compares them with their plain loops bit for bit."""
 
 import functools
-import inspect
 
 import divco
+import plain_loop
 import published
 import pytest
 import torch
@@ -17,7 +17,7 @@ from torch.utils.data import DataLoader, TensorDataset
 
 ROWS = 20
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows")
+pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
 
 
 def draw_images():
@@ -81,20 +81,6 @@ MAINS = {
 }
 
 
-def set_up(main):
-    divco.manual_seed(0)
-    return main()
-
-
-def train_plainly(main, steps):
-    loop = set_up(main)
-    takes_step = "step" in inspect.signature(loop.train_step).parameters
-    for step, batch in zip(range(steps), loop.load_data()):
-        divco.manual_seed(0, step)
-        loop.train_step(batch, **({"step": step} if takes_step else {}))
-    return loop
-
-
 @pytest.mark.parametrize("name", MAINS)
 def test_a_gan_that_resumes_from_a_checkpoint_gets_the_weights_of_its_plain_loop(name):
     main = MAINS[name]
@@ -102,9 +88,9 @@ def test_a_gan_that_resumes_from_a_checkpoint_gets_the_weights_of_its_plain_loop
     first = Trial(main).train(1)
     assert first.probed["warnings"] == []
     trained = Trial(main).load(1, first.save()).train(steps).worker.step.module
-    assert_equal(trained.state_dict(), train_plainly(main, steps).state_dict())
+    assert_equal(trained.state_dict(), plain_loop.train(main, steps).state_dict())
 
-    for network, untrained in set_up(main).named_children():
+    for network, untrained in plain_loop.train(main, steps=0).named_children():
         if network != "vgg":
             assert_trained(untrained, trained.get_submodule(network))
 
@@ -141,5 +127,5 @@ def test_a_gan_with_batch_norm_and_spectral_norm_loads_into_new_networks():
     best = divco.run(with_contrastive_loss, arguments={"name": "resnet"}, **settings).best
     loaded = [create() for create in published.GANS["resnet"]]
     best.load_into(*loaded)
-    expected = train_plainly(MAINS["resnet"], 2)
+    expected = plain_loop.train(MAINS["resnet"], 2)
     assert_equal([network.state_dict() for network in loaded], [expected.G.state_dict(), expected.D.state_dict()])
