@@ -102,6 +102,7 @@ class TestTraining:
         assert all(images.isfinite().all() for images in samples.values())
 
 
+@pytest.mark.long
 @pytest.mark.null_gpu
 @pytest.mark.parametrize("name", NAMES)
 def test_it_trains_and_validates_on_a_gpu(name, monkeypatch):
