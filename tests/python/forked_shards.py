@@ -1,4 +1,4 @@
-"""Runs the shards of an iteration as forks of this process, which replaces the server. Gloo's ranks run the same way.
+"""Runs the shards of a loop as forks of this process, which replaces the server. Gloo's ranks run the same way.
 
 The shards have the real worker, process group and link. Only ShardGroup.cs and ShardWindows.cs are imitated.
 """
@@ -54,14 +54,6 @@ class Shard(stand_in.Trial):
         send(worker.join, window_file=self._seat.window_file, shard=self._seat.shard, shards=self._seat.shards)
         return worker
 
-    def run(self, update, decays):
-        trainer = self.worker.training
-        batches = {str(self.shard): self.find_batch(self.shard)}
-        name = update["name"]
-        send(trainer.compute, step=self.step, update=name, nodes=[self.shard], batches=batches, later=[], shares=False)
-        applied = send(trainer.apply, unreached=[], rates={}, decays=decays, shares=False, changes=[])
-        self.records.append(applied["record"])
-
     def compare(self):
         """Raises StepError if the shards have drifted apart."""
         send(self.worker.state.inspect_state)
@@ -93,7 +85,7 @@ def run_shards(shards, work):
 
 
 def run_with_our_group(ranks, work):
-    """Calls `work` in each rank of an iteration's process group, without a step. Returns the results."""
+    """Calls `work` in each rank of a loop's process group, without a step. Returns the results."""
 
     def run(seat):
         collectives = Collectives(ranks, Link(seat.window_file, seat.shard, ranks, seat.announce))

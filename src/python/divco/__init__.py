@@ -1,12 +1,12 @@
 """Trains and tunes generative models, with the same weights for any number of workers and after any failure.
 
-There are two ways to train: DivCo's built-in GANs, or your own PyTorch module. docs/python.md is the guide.
+There are two ways to train: DivCo's built-in GANs, or your own PyTorch loop. docs/python.md is the guide.
 
     import divco
 
-    sweep = divco.run("photos", task="class_conditional")                                    # a built-in GAN
-    sweep = divco.run(module=main, epochs=2)                                                 # your script: see Loop
-    sweep = divco.run("photos", module=MyModule)                                             # your module
+    sweep = divco.run(data="photos", task="class_conditional")    # a built-in GAN
+    sweep = divco.run(main, epochs=2)                             # your script, whose main returns a divco.Loop
+    sweep = divco.run(MyLightningModule, epochs=2)
     trained = sweep.best.load()
 
 The command `divco` starts through this package, so it imports PyTorch, NumPy and pandas only when a function needs
@@ -37,32 +37,24 @@ __all__ = [
     "Sweep",
     "Trial",
     "WandbLogger",
-    "after",
     "int_log_uniform",
     "int_uniform",
-    "iteration",
     "load_data",
     "load_export",
     "log_uniform",
     "manual_seed",
     "no_sync",
-    "number",
     "run",
     "uniform",
-    "update",
 ]
 
-_SUBMODULES = {"data", "features", "losses", "metrics", "onnx", "steps"}
+_SUBMODULES = {"data", "features", "losses", "metrics", "onnx"}
 _IMPORTED_LATER = {
     "Loop": "._script.loop",
-    "after": ".steps",
-    "iteration": ".steps",
     "load_data": "._client.local_worker",
     "load_export": "._client.weights",
     "manual_seed": "._client.local_worker",
-    "no_sync": ".steps",
-    "number": ".steps",
-    "update": ".steps",
+    "no_sync": "._core.gradient_sync",
 }
 
 if typing.TYPE_CHECKING:
@@ -71,11 +63,10 @@ if typing.TYPE_CHECKING:
     from divco import losses as losses
     from divco import metrics as metrics
     from divco import onnx as onnx
-    from divco import steps as steps
     from divco._client.local_worker import load_data, manual_seed
     from divco._client.weights import load_export
+    from divco._core.gradient_sync import no_sync
     from divco._script.loop import Loop
-    from divco.steps import after, iteration, no_sync, number, update
 else:
 
     def __getattr__(name: str) -> object:

@@ -1,4 +1,4 @@
-"""The data of your own module. docs/modules.md is the guide."""
+"""The data of your own loop. docs/datasets.md is the guide."""
 
 import dataclasses
 import os
@@ -15,7 +15,7 @@ _WORKERS = 'divco.run(resources={"dataloader_workers": N})'
 @suggest(held_out="validation", loaders=_WORKERS, num_workers=_WORKERS, dataloader_workers=_WORKERS)
 @dataclasses.dataclass(frozen=True)
 class Data:
-    """Training and validation data. Give it to `divco.run`, or return it from the module's method `load_data`.
+    """Training and validation data. Give it to `divco.Loop`, or to `divco.run`.
 
     Loader processes read the examples during the training. Random transforms get new numbers in each epoch.
     docs/datasets.md is the guide.

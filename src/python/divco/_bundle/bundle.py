@@ -35,7 +35,7 @@ from divco._bundle.sources import BundledSources, StandIns, is_own, list_owners,
 from divco._core import messages, switches, torchrun
 from divco._core.arguments import decode_all
 from divco._core.errors import MissingError, StepError
-from divco._lightning.fit import Fit
+from divco._lightning.fit import Fit, find_package
 
 __all__ = ["Bundle", "is_own", "load"]
 
@@ -70,7 +70,7 @@ class Bundle:
     """A step's code. A process can use only one bundle, because the bundle decides what it imports.
 
     Attributes:
-        name: The name that the user knows, such as train.py:Step.
+        name: The name that the user knows, such as train.py:main.
         data: The Dataset or divco.Data that came with divco.run, or None. Valid after `create`.
         fit: The datamodule and the Trainer's arguments that came with divco.run, or None. Valid after `create`.
         reads: The files and environment variables that the step has read.
@@ -165,11 +165,6 @@ class Bundle:
         """Returns the names of the user's modules whose sources the bundle has."""
         return list(self._contents["modules"])
 
-    def forget_modules(self) -> None:
-        """Makes the next `create` import the user's modules again."""
-        for name in self.list_modules() if self._is_installed else []:
-            sys.modules.pop(name, None)
-
     def names_local_rank(self) -> bool:
         """Returns True if the user's code has that word. It may then choose a GPU by it at any time."""
         files = [name for name in self._archive.namelist() if name.startswith(("sources/", "cells/"))]
@@ -244,7 +239,7 @@ class Bundle:
             raise MissingError(
                 f"{self.name} comes from Python {self._contents['python']}, but {sys.executable} is Python {PYTHON}; "
                 "name a Python of that version in DIVCO_PYTHON or resources.python, "
-                "or put your module and its load_data into a file: module='train.py:Model'"
+                "or name your function by its file, as in divco.run('train.py:main')"
             )
         try:
             entry = _StoredEntry(self._file, self._archive.getinfo(OBJECTS))
@@ -267,7 +262,7 @@ def load(file: io.BufferedIOBase) -> Bundle:
         return Bundle(file)
     except (zipfile.BadZipFile, KeyError, ValueError) as error:
         raise StepError(
-            f"the bundle of your code is damaged ({error}); name your module as train.py:Model again"
+            f"the bundle of your code is damaged ({error}); name your function as train.py:main again"
         ) from error
 
 
@@ -297,7 +292,7 @@ def describe_goals(step: Any, name: str) -> messages.StepGoals:
 
 
 def import_target(module: str, attribute: str, name: str) -> Any:
-    """Returns the class, function or instance that a name such as train.py:Step stands for."""
+    """Returns the class, function or instance that a name such as train.py:main stands for."""
     target = importlib.import_module(module)
     for part in attribute.split("."):
         if not hasattr(target, part):
@@ -317,17 +312,28 @@ def construct(target: Any, arguments: Mapping[str, Any], name: str) -> nn.Module
             )
         return target
     if not callable(target):
-        raise StepError(f"{name} is a {type(target).__name__}; expected a torch.nn.Module, its class, or a function")
+        raise StepError(f"{name} is a {type(target).__name__}; expected a function, a module or its class")
 
     keywords = decode_all(arguments)
     _check_arguments(target, keywords, name)
     step = target(**keywords)
     if not isinstance(step, nn.Module):
         raise StepError(
-            f"{name} returns a {type(step).__name__}; expected a torch.nn.Module, "
-            "or for a script, end it with return divco.Loop(train_step, loader)"
+            f"{name} returns a {type(step).__name__}; end a script with return divco.Loop(train_step, loader). "
+            "A metric, or a network for features, must be a torch.nn.Module"
         )
     return step
+
+
+def refuse_plain_module(target: object, name: str) -> None:
+    """Raises StepError for a module, or a module's class, that is neither a loop nor a LightningModule."""
+    kind = target if isinstance(target, type) else type(target)
+    if issubclass(kind, nn.Module) and not hasattr(kind, "divco_body") and not find_package(kind, "LightningModule"):
+        raise StepError(
+            f"{name} gives divco the torch.nn.Module {kind.__name__}, which doesn't say how to train it; "
+            "give divco.run a function main that returns divco.Loop(train_step, loader), or a LightningModule. "
+            "The loop's train_step may be a method of your module; see docs/loops.md"
+        )
 
 
 def list_arguments(target: Any) -> list[str]:

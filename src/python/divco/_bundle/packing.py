@@ -1,7 +1,7 @@
 """Packs a step into a bundle, which `divco._bundle.bundle` opens, and keeps it in the user's store.
 
 Packing never constructs a step's class, and reads no row: a child does both. The store keeps equal steps only once,
-although their pickles or comments may differ. The program calls `main` to pack a step such as train.py:Step. It reads
+although their pickles or comments may differ. The program calls `main` to pack a step such as train.py:main. It reads
 one request from its standard input, and writes the answer to its standard output.
 """
 
@@ -111,6 +111,8 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             identity.modules.add(module)
             if not request.is_step:  # no check observes the weights of a metric
                 identity.add("module", bundle.construct(target, {}, name))
+        if request.is_step:
+            bundle.refuse_plain_module(unwrap(target), name)
         if request.fit:
             check_trainer(request.fit.trainer)
             identity.add("datamodule", request.fit.datamodule)
@@ -170,7 +172,7 @@ def _name(step: Any) -> str:
 
 @contextlib.contextmanager
 def _extended_path(step: Any) -> Iterator[tuple[str | None, str | None]]:
-    """Makes the module of a step such as /home/me/train.py:Step importable. Yields its name and the attribute.
+    """Makes the module of a step such as /home/me/train.py:main importable. Yields its name and the attribute.
 
     The working folder may hold a stranger's files. So it only supplies modules if the step is one of its own.
     """
@@ -285,8 +287,8 @@ def _warn_of_secrets(name: str, identity: Identity) -> str | None:
         return None
     return (
         f"warning: {name} or its data hold the value of {format_names(sorted(identity.secrets))}, so everybody who "
-        "can read the results can read it; take it from os.environ inside the method that needs it, and give the "
-        "module's class"
+        "can read the results can read it; take it from os.environ inside the function that needs it. For a "
+        "LightningModule or a metric, also give its class instead of an instance"
     )
 
 
@@ -313,8 +315,8 @@ def _write(
     if file.tell() > _MAX_BYTES:
         raise StepError(
             f"{description['name']} has {file.tell() / 2**30:.1f} GiB of weights and data, but at most "
-            f"{_MAX_BYTES >> 30} GiB can be sent to the workers; give the module's class instead, "
-            "and load large weights in its constructor, and large data in its method load_data"
+            f"{_MAX_BYTES >> 30} GiB can be sent to the workers; load large weights and data inside main. "
+            "For a LightningModule, give its class, and load the data in its method setup"
         )
 
 

@@ -51,8 +51,7 @@ def save(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
     except ERRORS as error:
         raise StepError(
             f"{name} or its data can't be sent to the workers: {error}. Create such an object, like an open file or "
-            "database, in the module's constructor or in its method load_data, and give the module's class, or its "
-            "file: module='train.py:Model'"
+            "database, inside main, or name your function by its file, as in divco.run('train.py:main')"
         ) from error
 
 
@@ -210,12 +209,12 @@ def _reduce_instance(value: object) -> str | tuple[Any, ...]:
         return _restore_cached, (value.__wrapped__, value.cache_parameters()), vars(value)
     raise StepError(
         f"{reduced}, a {type(value).__name__} of your script or notebook, can't be sent to the workers, because pickle "
-        "stores only its name; define it in a file that you import, or give the module's file: module='train.py:Model'"
+        "stores only its name; define it in a file that you import, or give divco.run that name: 'train.py:main'"
     )
 
 
 def _restore_order(kind: type, reduced: Any) -> Any:
-    """cloudpickle sorts the members of a class that no child can import. But their order is that of the updates."""
+    """cloudpickle sorts the members of a class that no child can import. But code may depend on their order."""
     match reduced:
         case (create, arguments, (dict() as members, slots), *rest):
             ordered = {name: members[name] for name in vars(kind) if name in members}

@@ -6,7 +6,7 @@ Those in `handlers` join several of the five parts. Each part uses only the part
     checks      the audit of equal bits, the summary of a step, and the search for the origin of a NaN
     evaluation  the step's methods sample and measure, own metrics, and the networks for features
     data        the rows of a user's Dataset, their loaders, and the report on them
-    training    updates, losses, optimizers, the sums of shards, the direct route, and the state of a checkpoint
+    training    the loop, its optimizers, the collectives of shards, the direct route, and the state of a checkpoint
     process     the fork server, the socket, the device, and PyTorch's flags
 
 A training needs only PyTorch.

@@ -1,6 +1,7 @@
 """The roles of a child, and the messages that create them: see SetupRole.cs.
 
-Only `apply`, `load` and `start_from` change the state. After an error, the server ends the child.
+Only `train`, `load` and an audit that keeps its step change the state.
+After an error, the server ends the child.
 """
 
 import contextlib
@@ -13,7 +14,6 @@ import torch
 from torch import Tensor
 
 from divco._bundle import bundle
-from divco._child.checks import group_users
 from divco._child.checks.rehearsals import Rehearsals
 from divco._child.data import data_loader, rank_samplers, stream_layout, streams
 from divco._child.data.host_copies import HostCopies
@@ -36,7 +36,6 @@ from divco._child.training import construction
 from divco._child.training.exchange import nccl_faults
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.exchange.direct_route import Route
-from divco._child.training.exchange.gradient_sums import Slots
 from divco._child.training.exchange.link import Announce, Link
 from divco._child.training.iterations.agreement import find_equal_generators, take_first_weights
 from divco._child.training.iterations.iteration import Iteration
@@ -44,12 +43,8 @@ from divco._child.training.optimizers import Optimizers
 from divco._child.training.positions import Positions
 from divco._child.training.seeds import Generators
 from divco._child.training.state.carried import Carried
-from divco._child.training.state.shard_states import ShardStates
 from divco._child.training.state.state import State, StoredFile
-from divco._child.training.step import Step, has_iteration
-from divco._child.training.updates.buffers import BufferChanges
-from divco._child.training.updates.losses import Losses
-from divco._child.training.updates.updates import Places, Updates
+from divco._child.training.step import Step
 from divco._child.training.whole_step import WholeStep
 from divco._core import messages, tensors
 from divco._core.batch import read_form
@@ -78,8 +73,7 @@ class _Opened:
     """The result of `open`, on which the training and the sampling build.
 
     Attributes:
-        buffers, places: Only for updates.
-        common, equal_generators: Only for an iteration with several shards.
+        common, equal_generators: Only for a loop with several shards.
         whole: Only used for a step with FSDP.
     """
 
@@ -87,12 +81,9 @@ class _Opened:
     constructor: construction.Constructor
     step: Step
     seed: int
-    is_exact: bool
     switches: Switches
     optimizers: Optimizers
     first_buffers: dict[str, Tensor]
-    buffers: BufferChanges | None
-    places: dict[str, Places]
     common: list[str]
     equal_generators: list[object]
     whole: WholeStep
@@ -113,7 +104,6 @@ class Worker(messages.Child):
         self._link: Link | None = None
         self.device = Device("cpu")
         self._opened: _Opened | None = None
-        self._group_users: list[str] = []
         self._length_calls = LengthCalls()
         self._known_reads: list[messages.StepRead] = []
         self._refusals: dict[str, str] = {}
@@ -193,12 +183,10 @@ class Worker(messages.Child):
         *,
         bundle_file: int,
         arguments: dict[str, Any],
-        numbers: dict[str, float],
         seed: int,
         steps: int | None,
         epochs: int | None,
         shards: int,
-        accumulation: int,
         batch_rows: int,
         threads: int,
         precision: messages.Precision,
@@ -216,18 +204,16 @@ class Worker(messages.Child):
         redirection = self._create_redirection()
         redirection.is_needed = source.names_other_gpu
         constructor = construction.Constructor(
-            source, arguments, numbers, seed, device, precision, is_exact, switches, redirection, Length(steps, epochs)
+            source, arguments, seed, device, switches, redirection, Length(steps, epochs)
         )
         self.collectives = Collectives(shards, self._link)
         with self.collectives.connected(), self._length_calls.watching():
-            module = self._construct(constructor)
-            if has_iteration(module) and source.names_local_rank():
+            module = constructor.create_module(seed, self.collectives)
+            if source.names_local_rank():
                 redirection.is_needed |= self.collectives.shard > 0 or not self.device.is_gpu
             data = constructor.load_data(module, needs_data=dataloader_workers is not None)
-        if has_iteration(module):
-            self._warn_of_ranks(source)
+        self._warn_of_ranks(source)
         switches.enforce()
-        defaults = construction.set_numbers(module, numbers)
 
         # Fork the loaders before CUDA starts.
         described_rows = None
@@ -238,9 +224,7 @@ class Worker(messages.Child):
                 keeps_form = not getattr(module, "named_batches", False)
                 conditions = streams.Conditions(
                     shards,
-                    accumulation,
                     batch_rows,
-                    has_iteration(module),
                     is_exact,
                     needs_length=epochs is not None,
                     may_fork=may_fork and self._may_fork_streams,
@@ -259,7 +243,7 @@ class Worker(messages.Child):
                     batches = StreamBatches(layout, seed, self.collectives.shard)
                     self._dataset = StreamDataset(rows, seed, self.device, batches, keeps_form)
                 else:
-                    self._dataset = OwnDataset(rows, seed, self.device, accumulation)
+                    self._dataset = OwnDataset(rows, seed, self.device)
                 if is_exact and self.device.is_gpu:
                     rows.keep_witness()
             described_rows = _describe_rows(rows, fingerprint)
@@ -270,35 +254,27 @@ class Worker(messages.Child):
         self.device.start(is_exact)
         with self.collectives.connected():
             constructor.start(module)
-        step = Step(module, device, shards, precision, accumulation)
-        if not step.iteration:
-            defaults |= construction.read_defaults(module)
-        Generators(device=device).seed(seed, "optimizers")
+        step = Step(module, device)
         with self.collectives.connected():
             common = take_first_weights(step, self.collectives)
             step.split.gather_checksums(self.collectives)
         with source.watch(), redirection.applying(), self.collectives.connected():
-            optimizers = self._create_optimizers(step)
+            optimizers = Optimizers(step)
         switches.enforce()
         if redirection.is_needed:
             torch.overrides._push_mode(redirection)  # for the rest of the process
         step.declare_state(optimizers.list_objects())
         with self.collectives.connected():
             equal = find_equal_generators(_list_roots(step, optimizers), device, self.collectives)
-        buffers = None if step.iteration else BufferChanges(step)
         first_buffers = copy_buffers(step)
-        places = {name: Places(step, name, buffers) for name in step.updates} if buffers else {}
         self._opened = _Opened(
             source,
             constructor,
             step,
             seed,
-            is_exact,
             switches,
             optimizers,
             first_buffers,
-            buffers,
-            places,
             common,
             equal,
             WholeStep(step, constructor, loads_data=dataloader_workers is not None),
@@ -306,11 +282,8 @@ class Worker(messages.Child):
         self.device.release_host_memory()
         versions = construction.list_versions(module, data)
         return {
-            "name": step.name,
-            "updates": [_describe_update(step, name, places.get(name)) for name in step.updates],
-            "is_iteration": bool(step.iteration),
-            "own_optimizers": optimizers.own_networks,
-            "defaults": defaults,
+            "body": step.body,
+            "networks": step.networks,
             "rows": described_rows,
             "ranges": construction.read_ranges(module),
             "dataloader_workers": dataloader_workers or 0,
@@ -336,17 +309,7 @@ class Worker(messages.Child):
             "goals": bundle.describe_goals(self.step.module, source.name),
         }
 
-    def configure(
-        self,
-        *,
-        sums_file: int,
-        batches_file: int,
-        changes_file: int,
-        slot_length: int,
-        loss_weights: dict[str, float],
-        optimizers: dict[str, messages.OptimizerSettings],
-        steps_per_epoch: int | None,
-    ) -> None:
+    def configure(self, *, batches_file: int, steps_per_epoch: int | None) -> None:
         opened = require(self._opened, after="open")
         if self._bad_row:
             raise self._bad_row
@@ -356,21 +319,18 @@ class Worker(messages.Child):
 
         def count_epochs(steps: int) -> int:
             if steps_per_epoch is None:
-                batches = steps * self.collectives.shards * step.accumulation
+                batches = steps * self.collectives.shards
                 return self.dataset.count_epochs(batches)
             return steps // steps_per_epoch
 
-        opened.optimizers.configure(optimizers, count_epochs)
-        training = self._create_training(opened, sums_file, slot_length, loss_weights, Positions(step, count_epochs))
+        training = self._create_training(opened, Positions(step, count_epochs))
         seeded = list(training.generators.by_path.values())
-        state = State(step, opened.optimizers, training.states, opened.constructor, seeded)
+        state = State(step, opened.optimizers, seeded)
         self._carried = carried = Carried(state)
         rehearsals = Rehearsals(training, carried)
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
-        self._training = Trainer(training, carried, batches, os.dup(changes_file), self.device, self.collectives)
-        self._checks = Checks(
-            self._training, state, rehearsals, opened.constructor, self.device, self._group_users, self._length_calls
-        )
+        self._training = Trainer(training, batches, self.device)
+        self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._length_calls)
         self._state = StateFiles(self._training, state, self.device, opened.whole)
 
     def begin_sampling(
@@ -462,47 +422,33 @@ class Worker(messages.Child):
         kind = AloneError if self.collectives.made_up_at and not self._link else RaisedError
         return kind(f"{last}\n{text}")
 
-    def _construct(self, constructor: construction.Constructor) -> torch.nn.Module:
-        """Returns the step. Only an iteration gets a process group, and the variables of torchrun."""
-        with group_users.watch(group_users.is_in_constructor) as users:
-            module = constructor.create_module(constructor.seed, self.collectives)
-        self._group_users = users.lines
-        has_asked_for_rank = constructor.source.reads.has_asked_for_rank
-        if has_iteration(module) or not (users.has_found_group or has_asked_for_rank):
-            return module
-
-        # Nothing showed in time that the step has updates. Its code would count on being a rank.
-        del module
-        self.collectives.made_up_at = None
-        if has_asked_for_rank:
-            constructor.source.forget_modules()
-        return constructor.create_module(constructor.seed)
-
     def _warn_of_ranks(self, source: bundle.Bundle) -> None:
         if self.collectives.made_up_at:
             user_warnings.add(
-                f"calls a collective in its constructor, at {self.collectives.made_up_at}. load() and divco generate "
-                "construct shard 0 alone, so keep the result in a buffer if samples need it"
+                f"calls a collective before the training, at {self.collectives.made_up_at}. load() and divco generate "
+                "set up shard 0 alone, so keep the result in a buffer if samples need it"
             )
         if self.collectives.shards > 1 and (place := source.find_early_rank()):
             user_warnings.add(
                 f"reads a variable of torchrun at {place}. Only your own process runs the top of your script, so all "
-                "shards get its value; read it in __init__, or name your module by its file, "
-                'as in module="train.py:Model"'
+                "shards get its value; read it in main, or name that function by its file, "
+                'as in divco.run("train.py:main")'
             )
 
-    def _create_training(
-        self, opened: _Opened, sums_file: int, slot_length: int, loss_weights: dict[str, float], positions: Positions
-    ) -> Updates | Iteration:
-        step = opened.step
-        states = ShardStates(step, opened.is_exact)
-        generators = Generators(_list_roots(step, opened.optimizers), self.device.name, opened.equal_generators)
-        parts = (step, opened.seed, opened.is_exact, opened.optimizers, states, generators, opened.switches, positions)
-        if opened.buffers is None:
-            sampler = self._dataset.rows.data.batch_sampler if self._dataset else None
-            return Iteration(*parts, self.collectives, opened.common, FixedData(sampler, may_read=True))
-        slots = Slots(sums_file, slot_length, self.device)
-        return Updates(*parts, Losses(step, loss_weights), opened.buffers, opened.places, slots)
+    def _create_training(self, opened: _Opened, positions: Positions) -> Iteration:
+        roots = _list_roots(opened.step, opened.optimizers)
+        sampler = self._dataset.rows.data.batch_sampler if self._dataset else None
+        return Iteration(
+            opened.step,
+            opened.seed,
+            opened.optimizers,
+            Generators(roots, self.device.name, opened.equal_generators),
+            opened.switches,
+            positions,
+            self.collectives,
+            opened.common,
+            FixedData(sampler, may_read=True),
+        )
 
     def _refuse_while_sampling(self) -> None:
         """A session has replaced the weights of the training."""
@@ -510,9 +456,6 @@ class Worker(messages.Child):
             raise OrderError(needed="end_sampling")
 
     # The workers in the user's own process override the following methods.
-
-    def _create_optimizers(self, step: Step) -> Optimizers:
-        return Optimizers(step)
 
     def _create_device(self, name: messages.ChildDevice) -> Device:
         return Device(name)
@@ -556,18 +499,4 @@ def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
         "fingerprint": fingerprint,
         "drawn": rows.checksum_drawn(),
         "loader": data_loader.describe(rows.data.batch_sampler, rows.batch_size) if rows.loader else None,
-    }
-
-
-def _describe_update(step: Step, name: str, places: Places | None) -> messages.UpdateDefinition:
-    """An iteration has no sum, but the server's file for it can't be empty."""
-    update = step.updates[name]
-    return {
-        "name": name,
-        "networks": list(update.networks),
-        "every": update.every,
-        "start": update.start,
-        "weights": len(step.list_weights(name)),
-        "length": places.layout.length if places else 1,
-        "has_after": bool(step.afters[name]),
     }

@@ -18,8 +18,8 @@ class Batch:
     Attributes:
         step: The step's number, counted from 1.
         names: Each example's file, its number in the data, or both. The examples of two domains are joined by " + ".
-        shards: The batch of each shard or micro-batch, in the form in which the module got it. A built-in task has one
-            dictionary with all its examples.
+        shards: The batch of each shard, in the form in which the loop got it. A built-in task has one dictionary
+            with all its examples.
         approximation: Why these may not be the step's examples. None if nothing is known to have changed.
     """
 
@@ -53,17 +53,17 @@ class Replay:
 
     Attributes:
         step: The step's number, counted from 1.
-        module: Your module, with the weights after it.
-        losses: For each update that ran, the means over the shards: its loss under its own name, and its loss terms.
-        skipped: The updates that were skipped, because they weren't finite.
+        module: Your loop, with the weights after it.
+        losses: The values that the replayed shard has returned, by their names. A single one is called "loss".
+        is_skipped: True if an optimizer's step was skipped, because its gradient wasn't finite.
         is_exact: True if the state after the step has the bits that the trial had.
         difference: Why it doesn't, or why nobody can tell. None if `is_exact`.
     """
 
     step: int
     module: Module = dataclasses.field(repr=False)
-    losses: dict[str, dict[str, float]]
-    skipped: list[str]
+    losses: dict[str, float]
+    is_skipped: bool
     is_exact: bool
     difference: str | None
 

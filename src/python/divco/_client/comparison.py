@@ -20,7 +20,7 @@ def explain_left_out(trial: str, module: nn.Module, names: list[str]) -> list[st
         return []
     return [
         f"{type(module).__name__} didn't get {format_names(names)}, which {trial} has changed. "
-        "If you need such a value, keep it in an object that __init__ assigns to self"
+        "If you need such a value, keep it in an object that exists before the training"
     ]
 
 

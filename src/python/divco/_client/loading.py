@@ -3,7 +3,6 @@
 import functools
 import warnings
 from collections.abc import Iterable
-from unittest import mock
 
 import torch
 from torch import nn
@@ -11,10 +10,8 @@ from torch import nn
 from divco._bundle import bundle
 from divco._child.evaluation.sampling import Checkpoint
 from divco._child.patches.without_fsdp import keeping_whole
-from divco._child.training.optimizers import Optimizers
 from divco._child.training.state import found_state
 from divco._child.training.state.state import StoredFile, read_found, read_tree
-from divco._child.training.step import Step
 from divco._client import comparison
 from divco._client.local_worker import LocalWorker
 from divco._core.errors import StepError, add_note
@@ -25,9 +22,7 @@ from divco._script.loop import Loop, loaded_loops
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT, StoredValues
 
-_ADVICE = (
-    "If a value comes from load_data, a clock or an unseeded generator, list it in the module's attribute replicated"
-)
+_LIGHTNING_ADVICE = "If a value comes from the data, a clock or an unseeded generator, keep it in a buffer"
 _LOOP_ADVICE = "load() has run your setup again, so a time or the folder of a log may differ without harm"
 _GPU_ADVICE = 'The CPU has stood in for a GPU, and draws other random numbers; try load(device="cuda")'
 
@@ -76,7 +71,7 @@ class _Loader(LocalWorker):
             module = self.step.module
             described = outline["attributes"]
             outline = outline | {"attributes": {path: described[path] for path in self._select_returned(described)}}
-            advice = _LOOP_ADVICE if isinstance(module, Loop) else _ADVICE
+            advice = _LOOP_ADVICE if isinstance(module, Loop) else _LIGHTNING_ADVICE
             compare = functools.partial(comparison.compare_attributes, trial, {"": module}, outline, advice)
             is_built_alike = not compare()  # loading may change attributes, or correct them
             notices = self._load_weights(trial, self._open_tensors(loading["weights"]), outline["frozen"])
@@ -100,7 +95,7 @@ class _Loader(LocalWorker):
         return comparison.compare_frozen(trial, kept, frozen)
 
     def _load_found(self, trial: str, stored: StoredValues) -> list[str]:
-        """A value that doesn't fit is no error: it may only belong to an object that load_data creates."""
+        """A value that doesn't fit is no error: it may only belong to an object that only exists with the data."""
         values, left_out = found_state.find_values(self.step, stored, self._device)
         if not values.try_install(stored.nodes, stored.read):
             left_out = list(stored.nodes)
@@ -120,14 +115,6 @@ class _Loader(LocalWorker):
 
     def _create_redirection(self) -> Redirection:
         return self._redirection
-
-    def _create_optimizers(self, step: Step) -> Optimizers:
-        """No optimizer is needed here. The user's method only runs because it may also create an average."""
-        try:
-            return Optimizers(step)
-        except Exception:  # it may need what load_data has noted, such as the length of an epoch
-            with mock.patch.object(step.module, "create_optimizers", None):
-                return Optimizers(step)
 
     def _open_tensors(self, copied: Json) -> StoredFile:
         return StoredFile(self._open_file(copied["path"]), copied["entries"])

@@ -16,7 +16,6 @@ from unittest import mock
 import torch
 import torch._dynamo
 
-from divco import steps
 from divco._bundle import bundle, stored_files
 from divco._child.process.device import Device
 from divco._child.training.exchange import process_group
@@ -80,13 +79,13 @@ class LocalWorker(Worker):
 def manual_seed(
     seed: int, at_step: int | None = None, shard: int = 0, *, module: torch.nn.Module | None = None
 ) -> None:
-    """Seeds PyTorch, NumPy and `random` as a worker does, so that a plain loop can repeat a trial of an iteration.
+    """Seeds PyTorch, NumPy and `random` as a worker does, so that a plain loop can repeat a trial.
 
     Args:
         seed: The trial's seed.
-        at_step: The number of completed steps, for the iteration that follows. None for the module's constructor.
-        module: Your module, if it has generators of its own. A worker seeds those before each iteration too.
-            Those that are equal in all shards after the constructor get the numbers of shard 0. To repeat that, call
+        at_step: The number of completed steps, for the step that follows. None for the setup, at the start of `main`.
+        module: Your module, if it has generators of its own. A worker seeds those before each step too.
+            Those that are equal in all shards after the setup get the numbers of shard 0. To repeat that, call
             this function for shard 0 with `module`, and then for your shard without it.
     """
     if at_step is None:
@@ -98,7 +97,7 @@ def manual_seed(
 
 
 def load_data(step: Any) -> Any:
-    """Returns `step.load_data()` with the random numbers that it had in all trials, such as those of a `random_split`.
+    """Returns the data of a loaded loop: what `main` has given `divco.Loop`.
 
     Use it to compute a metric by hand: `divco.load_data(trial.load()).validation`.
     Afterwards, your random generators are as before. Random transforms of single examples use those.
@@ -171,8 +170,6 @@ def preserve_process(device: str) -> Iterator[None]:
         stack.callback(_refill, sys.path_hooks, list(sys.path_hooks))
         stack.callback(_refill, sys.meta_path, list(sys.meta_path))
         stack.enter_context(mock.patch.dict(os.environ))
-        stack.enter_context(mock.patch.dict(steps.trial_numbers, clear=True))
-        stack.enter_context(mock.patch.dict(steps.created_numbers, clear=True))
         stack.callback(process_group.uninstall)
         yield
 

@@ -2,9 +2,8 @@
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
-from unittest import mock
 
 from torch import nn
 
@@ -14,12 +13,10 @@ from divco._child.handlers.stream_dataset import StreamDataset
 from divco._child.process import channel
 from divco._child.training.exchange.link import Link
 from divco._child.training.state import shard_parts, whole_files
-from divco._child.training.state.savepoint import Savepoint
-from divco._child.training.updates.updates import Updates
 from divco._client.local_worker import LocalWorker
 from divco._client.weights import read_file
 from divco._core import messages, tensors
-from divco._core.errors import format_names, require
+from divco._core.errors import format_names
 from divco._program import write_notice
 
 _EXAMINATION_SECONDS = 600
@@ -29,15 +26,14 @@ class Replayer(LocalWorker):
     """A worker that reads its rows itself, so that a debugger stops in the Dataset too.
 
     Attributes:
-        losses, skipped: See `divco.Replay`.
+        losses, is_skipped: See `divco.Replay`.
     """
 
     def __init__(self, using: Any, shard: int):
         super().__init__(using)
         self._shard = shard
-        self._start: Savepoint | None = None
-        self.losses: dict[str, dict[str, float]] = {}
-        self.skipped: list[str] = []
+        self.losses: dict[str, float] = {}
+        self.is_skipped = False
 
     def run(self, recorded: list[messages.RecordedMessage], before: Callable[[nn.Module], object] | None) -> None:
         """Handles the messages. Calls `before` when the step has its state. An exception of the step passes through."""
@@ -45,20 +41,13 @@ class Replayer(LocalWorker):
         if self._shard not in range(shards):
             raise ValueError(f"shard: expected a number below {shards}, the number of shards, but found {self._shard}")
 
-        first = next(at for at, message in enumerate(recorded) if message["name"] == "compute")
+        *setup, training = recorded
         with self.cleanup:
-            for message in recorded[:first]:
+            for message in setup:
                 self._send(message)
-
-            # Only a probe could tell which terms need their update's name as a prefix.
-            training = self.training.training
-            if isinstance(training, Updates):
-                self.cleanup.enter_context(mock.patch.object(training.losses, "name_term", lambda _, term: term))
             if before is not None:
                 before(self.step.module)
-            self._start = self.checks.rehearsals.save() if self.step.iteration else None
-            for message in recorded[first:]:
-                self._send(message)
+            self._train(**training["fields"])
 
     def join(self, *, window_file: int, shard: int, shards: int, shares_device: bool = False) -> None:
         """In a recording, the file has the window's size, and then each collective's name and result."""
@@ -92,45 +81,31 @@ class Replayer(LocalWorker):
             names += [name for name in found | stored if found.get(name) != stored.get(name)]
         return names
 
-    def _report_update(self) -> None:
-        update = self.training.latest.name
-        record = require(self.training.latest.record, after="apply").describe()
-        shards = [shard for shard in record["losses"] if shard["count"] != 0]
-        names = dict.fromkeys(name for shard in shards for name in shard["curves"])
-        self.losses[update] = {name: _average(name, shards) for name in names}
-        has_skipped_step = any(one["is_skipped"] for one in record["optimizer_steps"] or [])
-        if record["has_bad_gradient"] or record["has_bad_buffers"] or has_skipped_step:
-            self.skipped.append(update)
-            with self._before_iteration():
-                write_notice(self._explain_skip())
-
-    @contextlib.contextmanager
-    def _before_iteration(self) -> Iterator[None]:
-        """Undoes an iteration during a block, so that it can run with its own number again."""
-        if self._start is None:
-            yield
+    def _train(self, step: int, batches: dict[str, messages.TrainingBatch], later: list[messages.DatasetBatch]) -> None:
+        start = self.checks.rehearsals.save()
+        trained = self.training.train(step=step, batches=batches, later=later)
+        self.collectives.link = None
+        record = trained["record"] or self.training.read_records()[0]
+        self.losses = record["curves"]
+        skips = [one for one in record["optimizer_steps"] if one["is_skipped"]]
+        self.is_skipped = bool(skips)
+        if not skips:
             return
+
+        # Undo the step for a moment, so that it can run with its own number again.
         end = self.checks.rehearsals.save()
         try:
-            self._start.restore()
-            yield
+            start.restore()
+            write_notice(self._explain_skip(step, "+".join(skips[0]["networks"]), batches))
         finally:
             end.restore()
 
-    def _explain_skip(self) -> str:
-        """Computes the shards of the skipped update again under the tracer, until one of them shows the fault."""
-        latest = self.training.latest
-        step, update = latest.step, latest.name
-        start = f"step {step + 1} skipped the optimizer step of {update}"
-        for shard, batch in latest.batches.items():
+    def _explain_skip(self, step: int, networks: str, batches: dict[str, messages.TrainingBatch]) -> str:
+        """Computes the shards of the skipped step again under the tracer, until one of them shows the fault."""
+        start = f"step {step + 1} skipped the optimizer step of {networks}"
+        for shard, batch in batches.items():
             found = self.checks.examine(
-                step=step,
-                update=update,
-                shard=int(shard),
-                batch=batch,
-                redraw=0,
-                seconds=_EXAMINATION_SECONDS,
-                next_step=step,
+                step=step, shard=int(shard), batch=batch, redraw=0, seconds=_EXAMINATION_SECONDS, next_step=step
             )
             if found["blocker"]:
                 return f"{start}; the examination is incomplete: {found['blocker']}"
@@ -164,13 +139,9 @@ class Replayer(LocalWorker):
             channel.call(self, message["name"], message["fields"], files)
         if message["name"] == "configure":
             self.cleanup.callback(os.close, self.training.batches.file)
-            self.cleanup.callback(os.close, self.training.changes_file)
             if isinstance(self._dataset, StreamDataset):
                 self.cleanup.callback(self._dataset.batches.close)
             self.checks.learn_wrappers()
-        elif message["name"] == "apply":
-            self.collectives.link = None
-            self._report_update()
 
 
 def find_difference(replayer: Replayer, recorded: dict[str, Any]) -> str | None:
@@ -186,13 +157,3 @@ def find_difference(replayer: Replayer, recorded: dict[str, Any]) -> str | None:
     missing = " ".join(f"{name}={value}" for name, value in wanted.items() if os.environ.get(name) != value)
     advice = f"; for the trial's kernels, start Python with {missing}" if missing else ""
     return f"{format_names(names)} have other bits than in the trial{advice}"
-
-
-def _average(curve: str, shards: list[messages.ShardLosses]) -> float:
-    """Adds in the server's order. Python's `sum` would round differently."""
-    total = count = 0.0
-    for shard in shards:
-        if curve in shard["curves"]:
-            total += shard["curves"][curve] * shard["count"]
-            count += shard["count"]
-    return total / count

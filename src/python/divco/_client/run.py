@@ -110,7 +110,7 @@ def run(
             The id of a sweep continues that one, even after you have changed the code or the data.
             False always trains anew. None of them deletes anything.
         inexact: True to go on even if that gives other bits: after a failed proof, on other hardware, or from a step
-            of `start_from` that can't be recomputed exactly.
+            of a built-in task's `start_from` that can't be recomputed exactly.
         results: The folder in which the sweep gets its folder.
         devices: The devices of this machine to train on, such as "cuda:0,1" or "cpu:4".
             By default, all GPUs, or else CPU threads.
@@ -139,7 +139,7 @@ def run(
     if trainer is not None and module is None:
         raise TypeError("trainer= only applies to a LightningModule; give one as module=")
     if not isinstance(resume, (bool, str, type(None))):
-        raise TypeError(f"resume: expected True, False or an id, found {resume!r}; for a checkpoint, use start_from=")
+        raise TypeError(f"resume: expected True, False or an id, found {resume!r}")
     if server is None and not wait:
         raise ValueError("wait=False needs server=; to train in the background, start one with 'divco serve'")
     if callback is not None and not wait:

@@ -62,10 +62,7 @@ def _format(value: Any, path: str, errors: list[tuple[str, str]]) -> str:
 
     message = f"{path}: expected a number, a string, a list or a dictionary, found {type(value).__name__}"
     if callable(value):
-        message += (
-            "; your networks and losses go into a module, as in module=divco.recipes.Classes(G, D, classes). "
-            "See docs/networks.md for the recipes, and docs/modules.md for your own module"
-        )
+        message += "; your networks and losses go into the function main, which returns a divco.Loop. See docs/loops.md"
     raise TypeError(message)
 
 

@@ -330,7 +330,7 @@ class Trial:
             using: Your module as it is now, for example with another `sample` or `measure`, in any form that `run`
                 takes. By default, the code runs that was packed for the trial.
             data: The Dataset for `using`, if the trial had one. By default, the one that `run` got for this object, or
-                else the module's `load_data`.
+                else the loop's own.
             options: Those of `divco evaluate`, such as `metrics=["psnr"]` or `against="train"`.
 
         Raises RuntimeError if `using` has other trained tensors than the checkpoint.
@@ -364,9 +364,7 @@ class Trial:
     ) -> Any:
         """Returns your module as the trial has measured it: after `eval()`, with its weights and its state.
 
-        A network with `ema_decay` has the averaged weights. Apply an EMA of your own as you do in `sample`.
-
-        The code that was packed for the trial builds it in this process, with the trial's arguments, numbers and seed.
+        The code that was packed for the trial builds it in this process, with the trial's arguments and seed.
         So its classes are copies of yours. It needs no data. Afterwards, your modules, working folder, switches and
         random generators are as before. You get a warning if the module turns out differently than in the workers.
         It goes to `device`, or else to PyTorch's default device, and so does whatever its constructor puts on a GPU.
@@ -390,10 +388,9 @@ class Trial:
     ) -> None:
         """Loads the trained weights into modules that you have built. For the whole module, `load` is simpler.
 
-        Write `load_into(G)`, `load_into(G, D)` or `load_into(discriminator=D)`; for two domains, each is a pair.
-        For your own module, give all of it, its only network, or networks by their names: `load_into(G=module)`.
-        A network with `ema_decay` gets the averaged weights. For an EMA of your own, give the whole module.
-        A module also gets the state that it declares, and its extra state, numbers and small frozen tensors.
+        For a loop, give the result of `main`, its only network, or networks by their names: `load_into(G=module)`.
+        For a built-in task, write `load_into(G)`; with `ema_decay`, it gets the averaged weights.
+        A module also gets its extra state and its small frozen tensors.
         You get a warning if its other attributes or its large frozen tensors differ from those of the training, or if
         it doesn't show whether it was built with the arguments that a search has chosen.
 
@@ -413,7 +410,7 @@ class Trial:
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:
         """Returns the examples of a step, with the random crops and transforms that they had, and with their names.
 
-        Steps count from 1, so your update got `step=232` during step 233. Nothing is recomputed.
+        Steps count from 1, so your loop got `step=232` during step 233. Nothing is recomputed.
 
         Raises LookupError if the trial hasn't trained the step, and RuntimeError if the data have changed.
         """
@@ -432,17 +429,16 @@ class Trial:
         inexact: bool = False,
         trust_code: bool = False,
     ) -> Replay:
-        """Runs one step of your own module in this process, so that a debugger, a profiler or hooks can watch it.
+        """Runs one step of your own loop in this process, so that a debugger, a profiler or hooks can watch it.
 
-        Step 233 starts from the state @232, and has the examples, the random numbers and the learning rates that it
-        had in the trial. It runs each update on all shards. Afterwards, threads, switches, random generators and
-        imported modules are as before.
+        Step 233 starts from the state @232, and has the examples and the random numbers that it had in the trial.
+        Afterwards, threads, switches, random generators and imported modules are as before.
 
         Args:
-            using: Your module's class, function or instance as it is now, for example with a `breakpoint()` or a fix.
-                An instance gets the trial's weights. By default, the code runs that was packed for the trial.
-            before: Called with your module just before the first update, for example to register hooks.
-            shard: The shard of an iteration that runs here. Its collectives get the results that they had.
+            using: Your `main` or your LightningModule as it is now, for example with a `breakpoint()` or a fix.
+                By default, the code runs that was packed for the trial.
+            before: Called with your loop just before the step, for example to register hooks.
+            shard: The shard that runs here. Its collectives get the results that they had.
 
         Raises any exception of your code with its traceback, LookupError if the trial hasn't trained the step, and
         InputError for a built-in task, which has no Python code.
@@ -456,7 +452,9 @@ class Trial:
             replayer.run(recorded["messages"], before)
             difference = find_difference(replayer, recorded)
         write_notice(f"replayed step {at_step} of {self.id}: {difference or 'it has the bits that the trial had'}")
-        return Replay(at_step, replayer.step.module, replayer.losses, replayer.skipped, difference is None, difference)
+        return Replay(
+            at_step, replayer.step.module, replayer.losses, replayer.is_skipped, difference is None, difference
+        )
 
     def _address(self, at_step: int | str | None) -> str:
         """Raises RuntimeError if the id no longer means the result that this object describes."""

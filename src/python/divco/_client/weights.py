@@ -21,11 +21,10 @@ from divco._core import tensors
 from divco._core.compiled import join, name_buffers, unwrap
 from divco._core.errors import StepError, format_names
 from divco._program import AnyPath, Json
-from divco._state import descriptions
+from divco._script.loop import Loop
 from divco._state.captured import MOST_JSON_BYTES, parse_tree, refusing_damage
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT, FoundValues, StoredValues
-from divco.steps import Update
 
 FACTS = "module.json"
 
@@ -35,7 +34,7 @@ _TREE = "state.json"
 _WHOLE = ""
 """The place of a module that is the step itself. That of a network is its name."""
 
-_IN_RECIPES = {"generator": "G", "discriminator": "D"}
+_BUILT_IN_NETWORKS = ("generator", "discriminator")
 _Value = TypeVar("_Value")
 
 
@@ -76,7 +75,6 @@ class Export:
         with contextlib.ExitStack() as undo:
             for place, module in targets.items():
                 notices += self._load_tensors(module, place, undo)
-                notices += self._load_numbers(module, place, undo)
                 notices += self._load_state(module, place, undo)
             if not self._is_trusted and _TREE in self._state:
                 notices.append(
@@ -95,22 +93,21 @@ class Export:
         names = [name for name in self._files if name != _OWN_TENSORS]
         known = ", ".join(names)
         whole = {}
-        if self.facts and len(modules) == 1 and _is_step(unwrap(modules[0])):
+        if self.facts and len(modules) == 1 and isinstance(unwrap(modules[0]), Loop):
             whole[_WHOLE] = unwrap(modules[0])
             modules = []
-        elif len(modules) > len(_IN_RECIPES) or not (modules or networks):
+        elif len(modules) > len(_BUILT_IN_NETWORKS) or not (modules or networks):
             raise ValueError(f"give each module with the name of its network; those of {self._trial} are {known}")
 
         changed = [name for name in names if name in self.facts.get("changed", names)]
-        positions = changed if len(changed) == len(modules) == 1 else _IN_RECIPES
+        positions = changed if len(changed) == len(modules) == 1 else _BUILT_IN_NETWORKS
         named = dict(zip(positions, modules)) | dict(networks)
-        places = {name: name if name in names else _IN_RECIPES.get(name, name) for name in named}
-        if unknown := [name for name, place in places.items() if place not in names]:
+        if unknown := [name for name in named if name not in names]:
             raise ValueError(
                 f"{self._trial} has no {' and no '.join(unknown)}; its networks are {known}. "
                 "Give the whole module, or a network by name: load_into(NAME=module, at_step=...)"
             )
-        return whole | {place: _join(name, named[name], self._files[place]) for name, place in places.items()}
+        return whole | {name: _join(name, given, self._files[name]) for name, given in named.items()}
 
     def _read_step(self, step: nn.Module) -> dict[str, Tensor]:
         networks = {key.partition(".")[0] for key in step.state_dict()} | dict(step.named_children()).keys()
@@ -160,23 +157,6 @@ class Export:
                 f"Only in the trial: {format_names(result.unexpected_keys) or 'none'}. {advice}"
             )
         return comparison.compare_frozen(self._trial, kept, frozen)
-
-    def _load_numbers(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> list[str]:
-        """Gives each `divco.number` the trial's value. Returns a warning if a step lacks one that the trial has set."""
-        missing = dict(self.facts.get("numbers", {}))
-        numbers = self.facts.get("default_numbers", {}) | missing
-        for _, value in descriptions.walk(module):
-            if isinstance(value, Tensor) and hasattr(value, "divco_number"):
-                name, default = value.divco_number
-                missing.pop(name, None)
-                _preserve(value, undo)
-                value.fill_(numbers.get(name, default))
-        if place != _WHOLE or not missing:
-            return []
-        return [
-            f"{self._trial} has set the numbers {format_names(missing)}, but no attribute of {type(module).__name__} "
-            f"has them. {comparison.BUILD_ALIKE}"
-        ]
 
     def _load_state(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> list[str]:
         """Loads the buffers that a state_dict leaves out, the declared state and the extra state."""
@@ -244,13 +224,8 @@ def _select(named: Mapping[str, _Value], place: str) -> dict[str, _Value]:
     return {name.removeprefix(prefix): value for name, value in named.items() if name.startswith(prefix)}
 
 
-def _is_step(module: Any) -> bool:
-    members = [value for owner in (module, *type(module).__mro__) for value in getattr(owner, "__dict__", {}).values()]
-    return any(isinstance(getattr(member, "divco_method", None), Update) for member in members)
-
-
 def _join(name: str, given: Any, file: pathlib.Path) -> nn.Module:
-    """Turns the networks of two domains into one module, as `Cycle` has them. Returns a single one as it is."""
+    """Turns the networks of two domains into one module. Returns a single one as it is."""
     if isinstance(given, nn.Module):
         return given
     parts = sorted({key.partition(".")[0] for key in read_file(file)})

@@ -95,7 +95,7 @@ def create_number(step: int) -> Tensor:
 
 
 def name_values(batch: Any) -> dict[str, Any]:
-    """Returns the values of a collated batch by the names that metrics, pictures and recipes use, and its `FORM`."""
+    """Returns the values of a collated batch by the names that metrics and pictures use, and its `FORM`."""
     if type(batch) in (*_DICTIONARIES, Batch):
         return dict(batch)
     kind: Kind

@@ -12,7 +12,7 @@ from typing import TypeVar
 from divco._core import messages
 
 PRIVATE_FILES = os.path.join(os.path.dirname(os.path.dirname(__file__)), "_")
-"""The start of the paths of all private modules. Their frames tell a user nothing, unlike those of a recipe."""
+"""The start of the paths of all private modules. Their frames tell a user nothing."""
 
 _MOST_NAMED = 5
 _T = TypeVar("_T")
@@ -135,12 +135,12 @@ def suggest_fix(error: BaseException) -> str | None:
     ):
         return (
             "a batch has the form that the Dataset gives it, so unpack a pair with x, y = batch. "
-            "For the number of the step, give the method a parameter step"
+            "For the number of the step, give the function a parameter step"
         )
     if type(error).__name__ == "BdbQuit":
         return "a worker has no terminal for this debugger; use breakpoint(), and stop there with trial.replay(STEP)"
     if re.search("not compiled with CUDA|No CUDA GPUs are available|no NVIDIA driver", str(error)):
-        return 'in a module, take the device from a weight or from the data, as in batch["image"].device'
+        return 'in a loop, take the device from a weight or from the data, as in batch["image"].device'
     if re.search("invalid device (ordinal|id|index)|different devices.*cuda:[1-9]", str(error), re.IGNORECASE):
         return 'a worker sees only its own GPU, so write "cuda" without a number, and choose GPUs with --devices'
     if re.search("CUDA in forked subprocess|CUDA error: initialization error|generator but found 'cuda'", str(error)):
@@ -148,14 +148,9 @@ def suggest_fix(error: BaseException) -> str | None:
     if isinstance(error, UnboundLocalError) and (variable := re.search(r"'(\w+)'", str(error))):
         return f"if {variable[1]} belongs to the enclosing function, begin the inner one with `nonlocal {variable[1]}`"
     if re.search("Default process group has not been initialized|variable RANK expected", str(error)):
-        return "only a module with @divco.iteration has a process group, from its __init__ on"
+        return "only main and the loop's functions have a process group, and the loaders of a Dataset don't"
     if "must be enabled for async save" in str(error):
-        return "only the iteration's own thread may call collectives; use save instead of async_save"
-    if "does not require grad" in str(error) and any(frame.name == "grad" for frame in frames):
-        return (
-            "an update freezes the networks that it doesn't train, so their results need no gradient. For a gradient "
-            "penalty, call requires_grad_() on the input before you use it, as in mixed = mixed.requires_grad_()"
-        )
+        return "only the training's own thread may call collectives; use save instead of async_save"
     return None
 
 

@@ -3,7 +3,6 @@
 import ctypes
 import functools
 import hashlib
-import itertools
 import os
 import urllib.parse
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -288,6 +287,11 @@ def combine(texts: Iterable[str]) -> str:
     return hashlib.sha256("\n".join(texts).encode()).hexdigest()[:_DIGITS]
 
 
+def as_real(tensor: Tensor) -> Tensor:
+    """Returns a complex tensor as pairs of numbers, and any other as it is."""
+    return torch.view_as_real(tensor.resolve_conj()) if tensor.is_complex() else tensor
+
+
 def flatten(tensor: Tensor) -> Tensor:
     """Returns the bytes of a tensor in row-major order, on its device."""
     plain = tensor.detach().resolve_conj().resolve_neg()
@@ -331,17 +335,6 @@ def _is_plain_on_host(tensor: Tensor) -> bool:
     return is_dense and not tensor.is_conj() and not tensor.is_neg()
 
 
-def call_by_type(operator: Callable[..., None], targets: list[Tensor], sources: list[Tensor]) -> None:
-    """Calls a foreach operator for each type of the sources. Mixed types would cost a kernel for each tensor."""
-    types = [source.dtype for source in sources]
-    if len(set(types)) == 1:
-        operator(targets, sources)
-        return
-    for dtype in dict.fromkeys(types):
-        chosen = [one is dtype for one in types]
-        operator(list(itertools.compress(targets, chosen)), list(itertools.compress(sources, chosen)))
-
-
 def read_numbers(tree: Any) -> Any:
     """Returns nested lists and dictionaries with a Python number for each tensor. A GPU waits only once."""
     on_gpu: dict[torch.dtype, list[Tensor]] = {}
@@ -363,7 +356,7 @@ def read_numbers(tree: Any) -> Any:
 
 
 def _map_tensors(function: Callable[[Tensor], Any], tree: Any) -> Any:
-    """Like PyTorch's tree_map, which is too slow to run for each update."""
+    """Like PyTorch's tree_map, which is too slow to run for each step."""
     if isinstance(tree, dict):
         return {key: _map_tensors(function, value) for key, value in tree.items()}
     if isinstance(tree, list):

@@ -78,8 +78,8 @@ class Fit:
 
 
 def find_package(value: object, base: str) -> Any:
-    """Returns the package of Lightning from whose class `base` an object derives. None if there is none."""
-    for kind in type(value).__mro__:
+    """Returns the package of Lightning from whose class `base` an object or a class derives. None if there is none."""
+    for kind in (value if isinstance(value, type) else type(value)).__mro__:
         for package in _PACKAGES:
             if kind.__name__ == base and kind.__module__.startswith(f"{package}."):
                 return importlib.import_module(package)

@@ -128,7 +128,7 @@ def _pack_result(key: str, result: Any) -> dict[str, Any]:
 
 
 def _keep_digits(value: object) -> object:
-    """An iteration's plain numbers are rounded to float32."""
+    """A loop's plain numbers are rounded to float32."""
     return torch.tensor(value, dtype=torch.float64, device="cpu") if isinstance(value, (int, float)) else value
 
 

@@ -1,4 +1,4 @@
-"""The iteration that moves a real Trainer through one batch.
+"""The loop's body that moves a real Trainer through one batch.
 
 Lightning's loops call all hooks, optimizers and schedulers, and also run the validation. This file only replaces the
 `while` of those loops, and the reading of training batches. The Trainer's counters are state like any other attribute.
@@ -24,7 +24,6 @@ from divco._lightning import logs, refusals, streams
 from divco._lightning.fit import Fit, find_package
 from divco._lightning.trainer import connect, create_trainer
 from divco.data import Data
-from divco.steps import iteration
 
 
 @dataclasses.dataclass(frozen=True)
@@ -59,6 +58,8 @@ class LightningStep(nn.Module):
         is_in_trial: True in a worker that trains. Elsewhere, the code or the data may be newer than `validated`.
         validation_every: The steps between two validations. None if there are none, and until `start`.
     """
+
+    divco_body = "training_step"
 
     def __init__(self, lightning: Any, module: Any, fit: Fit, data: Data | None, length: Length, device: str):
         super().__init__()
@@ -138,7 +139,6 @@ class LightningStep(nn.Module):
         if not trainer.enable_validation:
             vars(self)["measure"] = None
 
-    @iteration
     def training_step(self, batch: Any, step: int, epoch: int, batch_idx: int, is_last_batch: bool) -> dict[str, Any]:
         """Returns the loss of the first backward pass. Shard 0 adds all that Lightning's logger would get."""
         self._check_position(batch_idx, is_last_batch)
@@ -351,7 +351,7 @@ class LightningStep(nn.Module):
         )
 
     def _move_to(self, epoch: int, batch_idx: int) -> None:
-        """Only changes the counters in a trial that starts from another one's checkpoint, or goes on after its end."""
+        """Only changes the counters in a trial that goes on after its end."""
         fit_loop = self.trainer.fit_loop
         if self.trainer.current_epoch != epoch:
             counters = fit_loop.epoch_progress.current
@@ -436,18 +436,17 @@ class LightningStep(nn.Module):
             raise
 
 
-def adapt(module: nn.Module, has_marks: bool, fit: Fit | None, data: object, length: Length, device: str) -> nn.Module:
+def adapt(module: nn.Module, fit: Fit | None, data: object, length: Length, device: str) -> nn.Module:
     """Returns the step that trains a LightningModule. Returns any other module as it is.
 
     Args:
-        has_marks: True if the module has its own updates or iteration. It then needs no Trainer.
         data: What the caller has given `divco.run`, apart from a datamodule.
     """
-    lightning = None if has_marks else find_package(module, "LightningModule")
+    lightning = find_package(module, "LightningModule")
     if lightning is None and fit:
         raise StepError(
-            f"{'trainer=' if fit.trainer else 'a LightningDataModule'} needs a LightningModule without divco's "
-            f"decorators, but your module is a {type(module).__name__}; remove it, or give such a module"
+            f"{'trainer=' if fit.trainer else 'a LightningDataModule'} needs a LightningModule, "
+            f"but your module is a {type(module).__name__}; remove it, or give such a module"
         )
     if lightning is None:
         return module

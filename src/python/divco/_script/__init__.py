@@ -1,1 +1,1 @@
-"""Turns the function `main` of a training script into a step with an iteration."""
+"""Turns the function `main` of a training script into a module that a worker can train."""

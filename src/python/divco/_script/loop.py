@@ -15,7 +15,6 @@ from torch.optim import Optimizer
 from torch.optim.lr_scheduler import LRScheduler
 from torch.utils.data import DataLoader
 
-from divco import steps
 from divco._core.errors import StepError, format_traceback, summarize
 from divco._core.keywords import suggest
 from divco._script.variables import find_variables
@@ -23,15 +22,14 @@ from divco._state import objects
 from divco.data import Data
 
 _STEP_ATTRIBUTES = frozenset(
-    {"create_optimizers", "load_data", "measure", "reduce_measures", "sample"}
-    | {"fps", "goal", "loss_weights", "named_batches", "optimizers", "ranges", "sample_rate", "tiling"}
-    | {"per_shard", "replicated", "summed"}
+    {"load_data", "measure", "per_shard", "reduce_measures", "sample"}
+    | {"fps", "goal", "named_batches", "ranges", "sample_rate", "tiling"}
 )
 """divco reads these of any step, so no variable may stand in for them."""
 
 _UNRESTORED = (
-    "load() restores no optimizer and no scheduler. To train on with their state, give divco.run start_from=; "
-    "see docs/continue.md"
+    "load() restores no optimizer and no scheduler. To train on with their state, call divco.run again with more "
+    "steps and resume=True; see docs/continue.md"
 )
 
 loaded_loops: weakref.WeakSet[nn.Module] = weakref.WeakSet()
@@ -45,6 +43,8 @@ class Loop(nn.Module):
     docs/loops.md is the guide. Checkpoints hold the variables that the functions use, also through other inner
     functions, and those that they assign with `nonlocal`. Each is an attribute of the loop, as in `trial.load().ema`.
     If a module has that attribute already, such as `train` or `parameters`, the name ends with an underscore.
+    The functions may also be methods of your own object. Its networks are then attributes of the loop, and so is the
+    object itself, as `trial.load().self`.
 
     Args:
         train_step: The loop's body, with its own `zero_grad()`, `backward()` and `step()`. It gets a batch, and any of
@@ -60,6 +60,9 @@ class Loop(nn.Module):
     Raises:
         TypeError: A function isn't callable, or `validation_data` comes without plain `data`.
     """
+
+    divco_body = "train_step"
+    """The name of the attribute that trains one step. A worker trains any module that has this name."""
 
     def __init__(
         self,
@@ -84,8 +87,8 @@ class Loop(nn.Module):
         own.update({name: method for name, method in methods.items() if method is not None})
         own[objects.CELLS] = {}
         own[objects.LOADERS] = _list_loaders(data, validation_data)
-        iteration = self._find_free_name(_name_function(train_step))
-        own[iteration] = steps.iteration(functools.partial(train_step))  # leaves the user's function unmarked
+        self.divco_body = self._find_free_name(_name_function(train_step))
+        own[self.divco_body] = functools.partial(train_step)
         self._add_variables(list(functions.values()))
         self._replace_running_trains()
 
@@ -186,6 +189,6 @@ def _list_loaders(*sources: Any) -> list[object]:
 
 
 def _name_function(function: Callable[..., Any]) -> str:
-    """Returns the name of the iteration."""
+    """Returns the name that messages give the loop's body."""
     name = getattr(function, "__name__", "")
     return name if name.isidentifier() and name.isascii() else "train_step"

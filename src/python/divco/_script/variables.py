@@ -147,7 +147,7 @@ def _join(name: str, key: object) -> str:
 
 
 def _list_children(networks: list[tuple[str, nn.Module]]) -> list[tuple[str, nn.Module]]:
-    """Returns the networks inside a module whose method is the loop. They keep their names, like those of any trainer."""
+    """Returns the networks in a module whose method is the loop. They keep their names, as in any other trainer."""
     children = [pair for name, network in networks if name == _OWNER for pair in network.named_children()]
     return sorted(children, key=lambda pair: _rank(*pair))
 

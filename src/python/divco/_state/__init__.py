@@ -1,1 +1,1 @@
-"""The state that a step declares in `per_shard` and `replicated`, or returns from `get_extra_state`."""
+"""The state of a loop outside its weights and optimizers, as JSON and tensors."""

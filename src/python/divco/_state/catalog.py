@@ -15,7 +15,7 @@ from torch import Tensor, nn
 from divco._core import split, tensors
 from divco._core.compiled import MARKS, unwrap
 from divco._state import objects, values
-from divco._state.places import PER_SHARD, REPLICATED
+from divco._state.places import PER_SHARD
 
 LAYER_INTERNALS = frozenset({*vars(nn.Module()), *MARKS})
 
@@ -87,7 +87,7 @@ class Catalog:
     def enter(self, path: str, value: Any) -> list[tuple[str, Any]]:
         """Notes the attributes and items of an object, and returns them with their paths."""
         if isinstance(value, nn.Module):
-            self.hide(value, _HOOKS | {PER_SHARD, REPLICATED, *filter(split.is_key, vars(value))})
+            self.hide(value, _HOOKS | {PER_SHARD, *filter(split.is_key, vars(value))})
         attributes = objects.read_attributes(value, self.get_hidden(value))
         parts: list[tuple[object, Any]] = list(attributes.items())
         if isinstance(value, objects.CONTAINERS):
@@ -98,8 +98,8 @@ class Catalog:
             self.add_members(part)
         return [(f"{path}.{label}", part) for label, part in parts]
 
-    def survey(self, roots: dict[str, Any], foreign: Names) -> Names:
-        """Returns the objects that some roots reach. Adds the constants and the foreign ones to the links."""
+    def survey(self, roots: dict[str, Any]) -> Names:
+        """Returns the objects that some roots reach. Adds the constants to the links."""
         originals = Names()
         waiting = collections.deque(roots.items())
         while waiting:
@@ -108,8 +108,7 @@ class Catalog:
                 value = original
             if type(value) in objects.ATOMS or type(value) in values.TYPES or id(value) in originals.by_id:
                 continue
-            is_foreign = id(value) in foreign.by_id and not isinstance(value, (tuple, frozenset))
-            if is_foreign or self._is_constant(value):
+            if self._is_constant(value):
                 self.links.add(path, value)
             elif isinstance(value, (Tensor, numpy.ndarray)):
                 if id(value) not in self.links.by_id and _is_writable(value):
@@ -122,7 +121,7 @@ class Catalog:
     def _is_constant(self, value: object) -> bool:
         if not isinstance(value, Tensor):
             return isinstance(value, (*objects.CONSTANTS, *objects.GENERATORS))  # divco seeds these before each use
-        return hasattr(value, "divco_number") or _identify_memory(value) in self._memories
+        return _identify_memory(value) in self._memories
 
 
 def _identify_memory(tensor: Tensor) -> int:

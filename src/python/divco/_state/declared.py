@@ -1,31 +1,23 @@
 """Captures and installs the state that a module declares."""
 
 import dataclasses
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 from torch import Tensor, nn
 
 from divco._core import split
 from divco._core.compiled import join, name_layers
-from divco._core.errors import ChangedError, StepError, format_names
+from divco._core.errors import ChangedError, format_names
 from divco._state import objects
 from divco._state.captured import Captured, refusing_damage
-from divco._state.catalog import LAYER_INTERNALS, Catalog, Names
+from divco._state.catalog import LAYER_INTERNALS, Catalog
 from divco._state.decoding import Decoder
 from divco._state.encoding import Encoder, UnstorableError
-from divco._state.places import ABSENT, PER_SHARD, REPLICATED, Place, read_declarations
+from divco._state.places import ABSENT, Place, read_declarations
 
 EXTRA_STATE = "get_extra_state"
-_RULES = (REPLICATED, PER_SHARD)
 _ABSENT_NODE = {"absent": True}
-
-
-def refuse_own_copies(path: str) -> StepError:
-    return StepError(
-        f"per_shard has {path!r}, but all shards share the module's weights, optimizers and schedulers; "
-        "remove it there, and change it in a method with @divco.after"
-    )
 
 
 @dataclasses.dataclass
@@ -92,7 +84,7 @@ def create_catalog(
 
 
 class DeclaredState:
-    """The attributes in `replicated` and `per_shard`, and the extra state of all layers.
+    """The attributes in `per_shard`, and the extra state of all layers.
 
     Create it before the first call of the step's methods. The objects that exist then are restored in place.
 
@@ -102,7 +94,7 @@ class DeclaredState:
         paths: Declarations to try instead of the module's. They must never come from a file.
 
     Attributes:
-        paths: The rule of each declared path.
+        paths: The declared paths.
 
     Raises StepError if a path is wrong.
     """
@@ -113,29 +105,25 @@ class DeclaredState:
         device: str = "cpu",
         optimizers: Sequence[object] | None = None,
         inside: str = "",
-        paths: Mapping[str, str] | None = None,
+        paths: Collection[str] | None = None,
     ):
-        own = read_declarations(module) if paths is None else paths
-        self.paths = {join(inside, path): rule for path, rule in own.items()}
-        layers = {join(inside, path): layer for path, layer in name_layers(module).items()}
-        self._sources: dict[str, dict[str, StoredAttribute | _Layer | _ExtraState]] = {rule: {} for rule in _RULES}
-        for path, layer in layers.items():
+        own = read_declarations(module) if paths is None else sorted(paths)
+        self.paths = [join(inside, path) for path in own]
+        self._sources: dict[str, StoredAttribute | _Layer | _ExtraState] = {}
+        for path, layer in name_layers(module).items():
             if type(layer).get_extra_state is not nn.Module.get_extra_state:
-                self._sources[REPLICATED][join(path, EXTRA_STATE)] = _ExtraState(layer)
+                self._sources[join(inside, path, EXTRA_STATE)] = _ExtraState(layer)
 
         self._catalog = create_catalog(module, device, optimizers, inside, has_state=bool(self or self.paths))
         saved = set(self._catalog.links.by_id)
-        self._places = {join(inside, path): Place(module, path.split("."), own[path]) for path in sorted(own)}
+        self._places = {join(inside, path): Place(module, path.split(".")) for path in own}
         for path, place in self._places.items():
             place.check_writable()
             self._add(path, place, saved)
-        self._originals = self._survey(saved)
+        self._originals = self._catalog.survey(self._list_roots(saved))
 
     def __bool__(self) -> bool:
-        return any(self._sources.values())
-
-    def has(self, rule: str) -> bool:
-        return bool(self._sources[rule])
+        return bool(self._sources)
 
     def explain_absent(self) -> list[str]:
         """Returns a warning for each path without a value. It's misspelled, unless a later step assigns it."""
@@ -144,42 +132,28 @@ class DeclaredState:
 
     def move_to_device(self) -> None:
         """Moves the tensors as `Module.to` moves buffers. A constructor runs before the step has a device."""
-        for originals in self._originals.values():
-            for value in originals.objects.values():
-                if isinstance(value, Tensor) and not split.is_split(value):
-                    value.data = value.data.to(self._catalog.device)
+        for value in self._originals.objects.values():
+            if isinstance(value, Tensor) and not split.is_split(value):
+                value.data = value.data.to(self._catalog.device)
 
     def capture(self) -> Captured:
-        """Returns the present values. Raises StepError if a checkpoint can't hold them."""
-        if not self:
-            return Captured({}, {})
+        """Returns the present values, with a node for each path. Raises StepError if a checkpoint can't hold them."""
         found: dict[str, Tensor] = {}
-        trees = {rule: self._encode(rule, self._create_encoder(rule, found)) for rule in _RULES}
-        return Captured(trees, found)
-
-    def capture_rule(self, rule: str) -> Captured:
-        """Returns a part of `capture`. Its tree has a node for each path."""
-        found: dict[str, Tensor] = {}
-        return Captured(self._encode(rule, self._create_encoder(rule, found)), found)
+        return Captured(self._encode(Encoder(self._catalog, self._originals, found)), found)
 
     def list_objects(self) -> list[Any]:
         """Returns the live objects whose content `capture` holds."""
-        found = []
-        for rule in _RULES:
-            encoder = self._create_encoder(rule, {})
-            self._encode(rule, encoder)
-            found += encoder.list_objects()
-        return found
+        encoder = Encoder(self._catalog, self._originals, {})
+        self._encode(encoder)
+        return encoder.list_objects()
 
     def select(self, tree: Mapping[str, Any]) -> dict[str, Any]:
         """Returns the part of a tree that the module declares. Its code may have changed since the checkpoint."""
-        stored = tree.get(REPLICATED, {}) | tree.get(PER_SHARD, {})
-        return {rule: {path: stored[path] for path in stored if path in self._sources[rule]} for rule in _RULES}
+        return {path: node for path, node in tree.items() if path in self._sources}
 
     def list_undeclared(self, tree: Mapping[str, Any]) -> list[str]:
         """Returns the paths that `select` leaves out."""
-        declared = self._sources[REPLICATED] | self._sources[PER_SHARD]
-        return [path for rule in _RULES for path in tree.get(rule, {}) if path not in declared]
+        return [path for path in tree if path not in self._sources]
 
     def install(self, tree: Mapping[str, Any], read: Callable[[str], Tensor]) -> None:
         """Reverses `capture`. Raises ChangedError if the tree is damaged, or belongs to another step.
@@ -188,28 +162,15 @@ class DeclaredState:
             read: Returns a tensor by its name.
         """
         with refusing_damage():
-            self._check_paths(tree)
-            for rule in _RULES:
-                self.install_rule(rule, tree.get(rule, {}), read)
+            if gone := self.list_undeclared(tree):
+                raise ChangedError(f"the checkpoint has {format_names(gone)}, but the module's state doesn't")
+            decoder = Decoder(self._catalog, self._originals, read)
+            for path, node in tree.items():
+                self._sources[path].decode(decoder, node)
 
-    def install_rule(self, rule: str, tree: Mapping[str, Any], read: Callable[[str], Tensor]) -> None:
-        """Reverses `capture_rule`."""
-        decoder = Decoder(self._catalog, self._originals[rule], read)
-        for path, node in tree.items():
-            self._sources[rule][path].decode(decoder, node)
-
-    def _check_paths(self, tree: Mapping[str, Any]) -> None:
-        """Raises ChangedError if a tree has state that the module doesn't declare. Other state keeps its value."""
-        for rule in _RULES:
-            if gone := [path for path in tree.get(rule, {}) if path not in self._sources[rule]]:
-                raise ChangedError(f"the checkpoint has {format_names(gone)}, but the module's {rule} state doesn't")
-
-    def _create_encoder(self, rule: str, found: dict[str, Tensor]) -> Encoder:
-        return Encoder(self._catalog, self._originals[rule], found, stacks=rule == PER_SHARD)
-
-    def _encode(self, rule: str, encoder: Encoder) -> dict[str, Any]:
+    def _encode(self, encoder: Encoder) -> dict[str, Any]:
         tree = {}
-        for path, source in self._sources[rule].items():
+        for path, source in self._sources.items():
             try:
                 tree[path] = source.encode(encoder, path)
             except RecursionError:
@@ -219,20 +180,15 @@ class DeclaredState:
     def _add(self, path: str, place: Place, saved: set[int]) -> None:
         """Call it for shorter paths first. A longer path takes its attribute out of an object that is declared too."""
         value = place.read()
-        sources = self._sources[place.rule]
         if id(value) in saved and isinstance(value, nn.Module):
-            for name, layer in {join(path, name): layer for name, layer in name_layers(value).items()}.items():
+            for name, layer in name_layers(value).items():
                 self._catalog.hide(layer, LAYER_INTERNALS)
-                for others in self._sources.values():
-                    others.pop(name, None)
-                sources[name] = _Layer(layer)
-        elif id(value) in saved and not isinstance(value, objects.CODE):
-            if place.rule == PER_SHARD and not isinstance(value, Tensor):
-                raise refuse_own_copies(path)
-        else:
+                self._sources.pop(join(path, name), None)
+                self._sources[join(path, name)] = _Layer(layer)
+        elif id(value) not in saved or isinstance(value, objects.CODE):
             if default := place.find_default():
-                sources[f"{path}.default"] = StoredAttribute(default)
-            sources[path] = StoredAttribute(place)
+                self._sources[f"{path}.default"] = StoredAttribute(default)
+            self._sources[path] = StoredAttribute(place)
             self._catalog.hide(place.holder, frozenset(place.keys[-1:]))
             self._link_holders(path, place)
 
@@ -245,15 +201,9 @@ class DeclaredState:
                 return
             self._catalog.links.add(name, holder)
 
-    def _survey(self, saved: set[int]) -> dict[str, Names]:
-        """An object that both rules reach is replicated, unless `per_shard` names it."""
-        roots: dict[str, dict[str, Any]] = {rule: {} for rule in _RULES}
-        for rule, sources in self._sources.items():
-            for path, source in sources.items():
-                values = source.list_values(path, self._catalog)
-                roots[rule] |= {name: value for name, value in values.items() if id(value) not in saved}
-        named = Names()
-        for path, value in roots[PER_SHARD].items():
-            named.add(path, value)
-        replicated = self._catalog.survey(roots[REPLICATED], foreign=named)
-        return {REPLICATED: replicated, PER_SHARD: self._catalog.survey(roots[PER_SHARD], foreign=replicated)}
+    def _list_roots(self, saved: set[int]) -> dict[str, Any]:
+        roots: dict[str, Any] = {}
+        for path, source in self._sources.items():
+            values = source.list_values(path, self._catalog)
+            roots |= {name: value for name, value in values.items() if id(value) not in saved}
+        return roots

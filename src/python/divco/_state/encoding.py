@@ -44,8 +44,8 @@ class UnstorableError(StepError):
     def __init__(self, path: str, found: str):
         super().__init__(
             f"{path} is {found}, which divco can't store. A checkpoint holds data: numbers, strings, tensors, arrays, "
-            "lists, tuples, sets and dictionaries. Create other objects in __init__, and change only their data. "
-            "Or list only the attributes that change, or convert them in get_extra_state"
+            "lists, tuples, sets and dictionaries. Create other objects before the training, and change only their "
+            "data. Or list only the attributes that change, or convert them in get_extra_state"
         )
 
 
@@ -57,7 +57,7 @@ class Encoder:
         stacks: True to pack tensors of any size, which copies them. Otherwise, only single numbers are packed.
     """
 
-    def __init__(self, catalog: Catalog, originals: Names, found: dict[str, Tensor], stacks: bool):
+    def __init__(self, catalog: Catalog, originals: Names, found: dict[str, Tensor], stacks: bool = True):
         self._catalog = catalog
         self._originals = originals
         self._tensors = found
@@ -111,7 +111,7 @@ class Encoder:
 
     def encode_copy(self, value: Any, path: str) -> Any:
         """Encodes the result of `get_extra_state`. Even its live objects are decoded to new ones."""
-        return Encoder(self._catalog, Names(), self._tensors, self._stacks).encode(value, path)
+        return Encoder(self._catalog, Names(), self._tensors, stacks=False).encode(value, path)
 
     def _find_reference(self, value: object) -> Node | None:
         key = id(value)
@@ -134,7 +134,7 @@ class Encoder:
         kind: type = type(value)
         name = objects.name_class(kind)
         if kind not in objects.DATA_CLASSES and id(value) not in self._originals.by_id:
-            raise UnstorableError(path, f"a {name} that __init__ hasn't put there")
+            raise UnstorableError(path, f"a {name} that wasn't there before the training")
         if not objects.is_plain(kind):
             raise UnstorableError(path, f"a {name}")
 

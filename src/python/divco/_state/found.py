@@ -20,11 +20,11 @@ from divco._core.compiled import unwrap
 from divco._core.errors import ChangedError, StepError
 from divco._state import objects
 from divco._state.captured import Captured, format_tree, parse_tree, refusing_damage
-from divco._state.catalog import LAYER_INTERNALS, Names
+from divco._state.catalog import LAYER_INTERNALS
 from divco._state.declared import StoredAttribute, create_catalog
 from divco._state.decoding import Decoder
 from divco._state.encoding import PREFIX, Encoder
-from divco._state.places import PER_SHARD, REPLICATED, Place
+from divco._state.places import PER_SHARD, Place
 
 ROOT = "self"
 """The name of the user's module in all paths."""
@@ -37,7 +37,7 @@ CACHE_NAMES = "_non_persistent_buffers_set"
 Scopes = Mapping[str, object]
 """The objects at which names begin: the step, and perhaps the variables of modules, classes and closures."""
 
-_CLOSED = LAYER_INTERNALS - {"training", CACHE_NAMES} | {PER_SHARD, REPLICATED, objects.CELLS}
+_CLOSED = LAYER_INTERNALS - {"training", CACHE_NAMES} | {PER_SHARD, objects.CELLS}
 
 
 @dataclasses.dataclass
@@ -90,7 +90,7 @@ def locate(scopes: Scopes, name: str, is_buffer: bool = False) -> Home | None:
             place = _find_content(cell)
         else:
             table = _find_variables(owner, key) if is_variable else _find_table(owner, key, is_buffer)
-            place = Place(table, [key], REPLICATED)
+            place = Place(table, [key])
         if place.root is None or key.startswith("__"):
             return None
         owners = (home.owners if home else {}) | {path: owner}
@@ -100,7 +100,7 @@ def locate(scopes: Scopes, name: str, is_buffer: bool = False) -> Home | None:
 
 
 def _find_content(cell: types.CellType) -> Place:
-    return Place(cell, ["cell_contents"], REPLICATED)
+    return Place(cell, ["cell_contents"])
 
 
 def _find_variables(scope: Any, key: str) -> object:
@@ -161,7 +161,7 @@ class FoundValues:
         for name, attribute in self._attributes.items():
             roots |= attribute.list_values(name, catalog)
         unlinked = {name: value for name, value in roots.items() if id(value) not in catalog.links.by_id}
-        self._originals = catalog.survey(unlinked, foreign=Names())
+        self._originals = catalog.survey(unlinked)
 
     def encode(self) -> tuple[Captured, list[Any]]:
         """Returns a node for each value that's data, and the objects whose content these hold.
@@ -169,7 +169,7 @@ class FoundValues:
         If a name gets no node, the others may be incomplete.
         """
         values = Captured({}, {})
-        encoder = Encoder(self._catalog, self._originals, values.tensors, stacks=True)
+        encoder = Encoder(self._catalog, self._originals, values.tensors)
         for name, attribute in self._attributes.items():
             with contextlib.suppress(StepError, RecursionError):
                 values.tree[name] = attribute.encode(encoder, name)

@@ -1,4 +1,4 @@
-"""The dotted paths that modules list in `per_shard` and `replicated`, and the places that they name."""
+"""The dotted paths that modules list in `per_shard`, and the places that they name."""
 
 import dataclasses
 import difflib
@@ -14,34 +14,24 @@ from divco._core.errors import StepError
 from divco._state import objects
 
 PER_SHARD = "per_shard"
-REPLICATED = "replicated"
 ABSENT = object()
 
 
-def read_listed(layer: nn.Module, rule: str) -> list[str]:
-    """Returns the paths in an attribute such as `per_shard`. The module may use that name for something else."""
-    listed = getattr(layer, rule, ())
+def read_listed(layer: nn.Module) -> list[str]:
+    """Returns the paths in a layer's attribute `per_shard`. The layer may use that name for something else."""
+    listed = getattr(layer, PER_SHARD, ())
     paths = [listed] if isinstance(listed, str) else listed
     if not isinstance(paths, (list, tuple, set, frozenset)):
         return []
     for path in paths:
         if not isinstance(path, str) or not join(path):
-            raise StepError(
-                f"{type(layer).__name__}.{rule} has {path!r:.60}; "
-                f'expected the names of attributes, as in {rule} = ("model.pool",)'
-            )
+            raise StepError(f'{PER_SHARD} has {path!r:.60}; expected names, as in {PER_SHARD}=("model", "model.pool")')
     return sorted(paths)
 
 
-def read_declarations(module: nn.Module) -> dict[str, str]:
-    """Returns the rule for each path that one of the module's layers lists."""
-    rules: dict[str, str] = {}
-    for prefix, layer in module.named_modules():
-        for rule in (REPLICATED, PER_SHARD):
-            for path in read_listed(layer, rule):
-                if rules.setdefault(join(prefix, path), rule) != rule:
-                    raise StepError(f"{path} is listed in both replicated and per_shard; remove it from one of them")
-    return rules
+def read_declarations(module: nn.Module) -> list[str]:
+    """Returns the paths that the module's layers list, in sorted order."""
+    return sorted({join(prefix, path) for prefix, layer in module.named_modules() for path in read_listed(layer)})
 
 
 @dataclasses.dataclass
@@ -50,7 +40,6 @@ class Place:
 
     root: Any
     keys: list[str]
-    rule: str
 
     @property
     def holder(self) -> Any:
@@ -74,7 +63,7 @@ class Place:
         owner = next((kind for kind in type(self.holder).__mro__ if key in vars(kind)), None)
         if owner is None or hasattr(type(vars(owner)[key]), "__get__"):
             return None
-        return Place(owner, [key], self.rule)
+        return Place(owner, [key])
 
     def read(self) -> Any:
         """Returns ABSENT if the holder has no value of its own."""
@@ -110,19 +99,21 @@ class Place:
         if is_item or is_native:
             return
         if inspect.isfunction(member) and not is_own:
-            raise StepError(f"{self.rule} has {join(*self.keys)!r}, a method; list the attributes that it changes")
+            raise StepError(f"{PER_SHARD} has {join(*self.keys)!r}, a method; list the attributes that it changes")
         is_forwarded = member is None and not is_own and self.read() is not ABSENT
         if inspect.isdatadescriptor(member) or is_forwarded:
             raise StepError(
-                f"{self.rule} has {join(*self.keys)!r}, which a property or __getattr__ computes; "
+                f"{PER_SHARD} has {join(*self.keys)!r}, which a property or __getattr__ computes; "
                 "list the attributes that it reads"
             )
 
     def explain_absence(self, holder: Any, key: str) -> str:
         known = list(map(str, holder)) if isinstance(holder, dict) else dir(holder)
         similar = difflib.get_close_matches(key, set(known) - {key}, n=1)
-        advice = f"did you mean {similar[0]!r}?" if similar else "correct the path, or give it a value in __init__"
-        return f"{self.rule} has {join(*self.keys)!r}, but {type(holder).__name__} has no {key!r}; {advice}"
+        advice = (
+            f"did you mean {similar[0]!r}?" if similar else "correct the path, or give it a first value"
+        )
+        return f"{PER_SHARD} has {join(*self.keys)!r}, but {type(holder).__name__} has no {key!r}; {advice}"
 
 
 def _find_item(holder: Any, key: str) -> Any:

@@ -4,24 +4,24 @@ Different bits fail the audit. Otherwise it compares the Python objects: saved o
 caches become equal in both rehearsals, and whatever stays different is carried from step to step. If it helps to save
 more or less of the found state, the audit corrects that choice and begins again.
 
-With one shard, and in an iteration, this child's rehearsal computes just what the real step would. So if the audit
-finds nothing, it may keep that rehearsal as the step.
+This child's rehearsal computes just what the real step would. So if the audit finds nothing, it may keep that
+rehearsal as the step.
 
-An iteration's shards run both rehearsals together. Only if one of them finds something, each records the collectives of
+Several shards run both rehearsals together. Only if one of them finds something, each records the collectives of
 a third rehearsal, and looks for the cause alone.
 """
 
 import contextlib
 import dataclasses
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 
 from torch import Tensor
 
-from divco._child.checks.rehearsals import Call, Plan, Rehearsals, muting
+from divco._child.checks.rehearsals import Plan, Rehearsals, muting
 from divco._child.checks.spared_files import sparing_files
 from divco._child.process.device import Device
 from divco._child.training.exchange.collectives import Collectives, RollCall
-from divco._child.training.results import Outcome, Record, download_records
+from divco._child.training.results import Record, download_records
 from divco._child.training.state import found_state, object_graph
 from divco._child.training.state.attributes import Attribute, Content, create_attribute
 from divco._child.training.state.carried import find_needed
@@ -37,7 +37,7 @@ class _Result:
     """The observations of one rehearsal. It has either a proof or an error.
 
     Attributes:
-        curves: The checksum of each term, by its update and its name.
+        curves: The checksum of each returned value, by its name.
         contents: Those of each watched attribute, at the start and after each call.
         rewound: The changes that it has undone to be a new child.
         saved: The contents of the found state at its end.
@@ -45,9 +45,8 @@ class _Result:
 
     proof: messages.StateProof | None = None
     error: Exception | None = None
-    last_call: Call | None = None
-    records: list[Record] = dataclasses.field(default_factory=list)
-    curves: dict[tuple[str, str], str] = dataclasses.field(default_factory=dict)
+    record: Record | None = None
+    curves: dict[str, str] = dataclasses.field(default_factory=dict)
     contents: dict[Attribute, list[Content]] = dataclasses.field(default_factory=dict)
     rewound: list[object_graph.Change] = dataclasses.field(default_factory=list)
     saved: dict[Attribute, Content] = dataclasses.field(default_factory=dict)
@@ -63,16 +62,14 @@ class Audit:
         self._changes = rehearsals.carried.changes
         self._found = rehearsals.carried.state.found
         self._device = device
-        self._plan = dataclasses.replace(plan, checks_writes=False)
-        self._repeating = dataclasses.replace(self._plan, repeats=rehearsals.training.step.shards > 1)
-        self._checking = dataclasses.replace(self._repeating, checks_writes=True)
+        self._plan = plan
         self._savepoint = rehearsals.save()
 
     def run(self, may_train: bool, expected: messages.StateProof | None) -> messages.AuditResult:
         """Names the carried state, and returns the proof. Raises StepError if a new child would compute other bits.
 
         Args:
-            may_train: True if the plan is the whole next step. After an exception, the state is the old one anyway.
+            may_train: True if the plan is the next step. After an exception, the state is the old one anyway.
             expected: A new child's proof of this step, if it's known already.
         """
         changes = self._changes.list_all()
@@ -88,7 +85,7 @@ class Audit:
         elif may_train and not has_memo:
             return self._train(suspects, None if suspects else expected)
         with muting(), sparing_files():
-            return self._judge(self._rehearse(self._checking, watched=suspects), None, suspects)
+            return self._judge(self._rehearse(self._plan, watched=suspects), None, suspects)
 
     def _compare_together(
         self, roll_call: RollCall, suspects: list[Attribute], may_train: bool
@@ -101,10 +98,10 @@ class Audit:
                 with muting(), sparing_files():
                     new = self._rehearse(self._plan, kept=[], watched=suspects)
                 with contextlib.nullcontext() if may_train else sparing_files():
-                    old = self._run_step(self._checking, watched=suspects)
+                    old = self._run_step(self._plan, watched=suspects)
                 self._carried.caches |= _find_refilled(old, new)
                 if old.proof and _are_alike(old, new):
-                    result = self._accept(old.proof, old.records if may_train else None)
+                    result = self._accept(old.proof, old.record if may_train else None)
             except StepError as error:
                 # Its subclasses are faults of a row or of this machine. Any other comes again, with its explanation.
                 if type(error) is not StepError:
@@ -123,10 +120,10 @@ class Audit:
         with muting() as output:
             with contextlib.ExitStack() as undo:
                 undo.callback(self._savepoint.restore)
-                old = self._run_step(self._checking, watched=suspects)
+                old = self._run_step(self._plan, watched=suspects)
                 self._carried.caches |= _find_refilled(old, new) if new else {}
                 if old.proof and (_are_alike(old, new) if new else old.proof == expected and not old.saved):
-                    result = self._accept(old.proof, old.records)
+                    result = self._accept(old.proof, old.record)
                     output.release()
                     undo.pop_all()
                     return result
@@ -141,59 +138,50 @@ class Audit:
         carried.name(carried.list_irreversible())
         carried.caches |= _find_refilled(old, new)
         assert old.proof is not None
-        missing: list[Attribute] = []
-        compared = new
         if new.proof != old.proof:
-            if log := self._find_log(old, new):
-                missing, compared = log
-            elif self._found.add(self._find_guilty(old, new)) or self._found.drop(self._find_harmful(old)):
+            if self._found.add(self._find_guilty(old, new)) or self._found.drop(self._find_harmful(old)):
                 return self._judge_again(suspects)
-            else:
-                raise self._explain(old, new)
+            raise self._explain(old, new)
 
         # A time looks like state in the steps that leave it alone.
         idle = [
             one for one, contents in old.contents.items() if contents[0] == contents[-1] and self._found.is_dropped(one)
         ]
-        missing += self._find_carried([one for one in _list_unequal(old, new) if one not in idle], kept=[])
-        missing += self._find_cycling([one for one in carried.list_suspects(new.rewound) if one not in suspects])
-        if new.proof and new.curves != old.curves:
+        missing = self._find_carried([one for one in _list_unequal(old, new) if one not in idle], kept=[])
+        if new.curves != old.curves:
             missing += self._find_logged(old, new, missing)
-        if self._found.add(missing) or self._found.drop(_list_drifting(old, compared)):
+        if self._found.add(missing) or self._found.drop(_list_drifting(old, new)):
             return self._judge_again(suspects)
 
         # An unused cache looks like state. Only this child knows its caches, so they must not change a checkpoint.
         unused = _list_unused(carried.caches, old, new)
         carried.name([one for one in missing if one not in unused])
-        return self._conclude(old.proof, records=None)
+        return self._conclude(old.proof, record=None)
 
     def _judge_again(self, suspects: list[Attribute]) -> messages.AuditResult:
-        return self._judge(self._rehearse(self._repeating, watched=suspects), None, suspects)
+        return self._judge(self._rehearse(self._plan, watched=suspects), None, suspects)
 
-    def _accept(self, proof: messages.StateProof, records: list[Record] | None) -> messages.AuditResult:
-        """Returns the result of rehearsals that are alike. `records` is None unless the last one is kept."""
+    def _accept(self, proof: messages.StateProof, record: Record | None) -> messages.AuditResult:
+        """Returns the result of rehearsals that are alike. `record` is None unless the last one is kept."""
         self._carried.name(self._carried.list_irreversible())
-        described = None if records is None else [one.describe() for one in download_records(records)]
+        described = None if record is None else download_records([record])[0].describe()
         return self._conclude(proof, described)
 
-    def _conclude(self, proof: messages.StateProof, records: list[messages.ChildRecord] | None) -> messages.AuditResult:
-        self._carried.state.check_constants()
+    def _conclude(self, proof: messages.StateProof, record: messages.ChildRecord | None) -> messages.AuditResult:
         carried = self._carried.describe()
         self._device.check()  # while the step can still be undone
-        return {"proof": proof, "failure": None, "carried": carried, "records": records}
+        return {"proof": proof, "failure": None, "carried": carried, "record": record}
 
     def _rehearse(
         self,
         plan: Plan,
         kept: Collection[Attribute] | None = None,
         watched: Collection[Attribute] = (),
-        is_renewed_once: bool = False,
-        stale: Collection[Attribute] = (),
         lacking: Collection[Attribute] = (),
     ) -> _Result:
         """Calls `_run_step`, and undoes it."""
         try:
-            return self._run_step(plan, kept, watched, is_renewed_once, stale, lacking)
+            return self._run_step(plan, kept, watched, lacking)
         finally:
             self._savepoint.restore()
 
@@ -202,16 +190,12 @@ class Audit:
         plan: Plan,
         kept: Collection[Attribute] | None = None,
         watched: Collection[Attribute] = (),
-        is_renewed_once: bool = False,
-        stale: Collection[Attribute] = (),
         lacking: Collection[Attribute] = (),
     ) -> _Result:
         """Runs a step on one shard.
 
         Args:
-            kept: None to be this child. Otherwise each call gets a new child, which only takes over these attributes.
-            is_renewed_once: True if the first call's new child also makes the other calls.
-            stale: The attributes that each call gets as the last real step has left them.
+            kept: None to be this child. Otherwise the step gets a new child, which only takes over these attributes.
             lacking: The parts of the found state that a new child doesn't get.
         """
         result = _Result(contents={attribute: [] for attribute in watched})
@@ -220,28 +204,17 @@ class Audit:
             for attribute, content in self._changes.read(watched).items():
                 result.contents[attribute].append(content)
 
-        def observe(update: str, outcome: Outcome) -> None:
-            result.curves |= tensors.checksum_each({(update, term): mean for term, mean in outcome.means.items()})
+        def prepare() -> None:
+            if kept is not None:
+                result.rewound = self._renew(kept, lacking)
+            look()
 
-        @contextlib.contextmanager
-        def surround(call: Call) -> Iterator[None]:
-            is_first = result.last_call is None
-            result.last_call = call
-            if kept is not None and (is_first or not is_renewed_once):
-                result.rewound += self._renew(kept, lacking, follows_update=call.is_applying)
-            for change in self._savepoint.objects.list_changes() if stale else []:
-                if any(attribute.covers(change.name) for attribute in stale):
-                    change.undo()
-            if is_first:
-                look()
-            watching = self._changes.examining_update if plan.checks_writes else self._changes.watching_update
-            with contextlib.nullcontext() if call.is_applying else watching():
-                yield
-            if not call.is_repeated:
-                look()
+        def observe(record: Record) -> None:
+            result.curves |= tensors.checksum_each(record.curves)
+            look()
 
         try:
-            result.proof, result.records = self._rehearsals.run(plan, observe, surround)
+            result.proof, result.record = self._rehearsals.run(plan, observe, prepare)
         except Exception as error:
             if isinstance(error, (StepError, OSError)) or self._device.explain(error):
                 raise
@@ -250,17 +223,12 @@ class Audit:
             result.saved = self._changes.read(self._found.capture().attributes)
         return result
 
-    def _renew(
-        self, kept: Collection[Attribute], lacking: Collection[Attribute], follows_update: bool
-    ) -> list[object_graph.Change]:
+    def _renew(self, kept: Collection[Attribute], lacking: Collection[Attribute]) -> list[object_graph.Change]:
         """Rewinds Python's objects to those of a new child, and loads the present state into them."""
         state = self._carried.state
         captured = state.capture()
         saved = self._found.capture(without=[*kept, *lacking])
         changes = leave_out(self._changes.list_all(kept), saved.tensors.values())
-        if follows_update:
-            unsaved = [one for one in self._changes.find_attributes(changes) if one not in saved.attributes]
-            self._changes.written.update(one.name for one in unsaved)
         for change in changes:
             change.undo()
         found_state.install(state.step, saved.values)
@@ -272,28 +240,19 @@ class Audit:
         if not suspects:
             return []
         old = self._rehearse(self._plan, watched=suspects).contents
-        new = self._rehearse(self._plan, kept, suspects, is_renewed_once=True).contents
+        new = self._rehearse(self._plan, kept, suspects).contents
         unequal = [one for one in suspects if not _become_equal(old[one], new[one]) and old[one][-1] != new[one][-1]]
         tables = _list_grown_tables({one: old[one] for one in unequal}, new)
         unequal = [one for one in unequal if one not in tables]
         if not unequal:
             return []
 
-        two_steps = dataclasses.replace(self._plan, updates=self._plan.updates * 2, decays=None)
-        twice = self._rehearse(two_steps, kept, unequal, is_renewed_once=True)
+        two_steps = dataclasses.replace(self._plan, calls=2)
+        twice = self._rehearse(two_steps, kept, unequal)
         if twice.error:
             return unequal
         self._carried.unrepeatable.update(one.name for one in unequal if new[one][-1] not in twice.contents[one])
         return [one for one in unequal if not _is_harmless(old[one], new[one], twice.contents[one])]
-
-    def _find_cycling(self, unchanged: list[Attribute]) -> list[Attribute]:
-        """Returns those that only have their first values because all shards together lead back there, as a toggle."""
-        if not unchanged or not self._repeating.repeats or self._plan.updates[0]["step"] == 0:
-            return []
-        once, again, repeated = (
-            self._rehearse(plan, watched=unchanged).contents for plan in (self._plan, self._plan, self._repeating)
-        )
-        return [one for one in unchanged if once[one][-1] == again[one][-1] != repeated[one][-1]]
 
     def _find_logged(self, old: _Result, new: _Result, missing: list[Attribute]) -> list[Attribute]:
         """Returns the attributes on which only curves depend. A curve that never repeats, such as a time, has none."""
@@ -301,34 +260,20 @@ class Audit:
         suspects = [
             one for one in self._carried.drop_named(self._changes.find_attributes(new.rewound)) if one not in missing
         ]
-        repeatable = old.curves.items() & self._rehearse(self._repeating, named + suspects).curves.items()
+        repeatable = old.curves.items() & self._rehearse(self._plan, named + suspects).curves.items()
         if repeatable <= new.curves.items():
             return []
 
         def is_enough(kept: list[Attribute]) -> bool:
-            return repeatable <= self._rehearse(self._repeating, named + kept).curves.items()
+            return repeatable <= self._rehearse(self._plan, named + kept).curves.items()
 
         return find_needed(suspects, is_enough)
-
-    def _find_log(self, old: _Result, new: _Result) -> tuple[list[Attribute], _Result] | None:
-        """Returns what a method with @divco.after needs from its updates, and a rehearsal with older values of that.
-
-        None unless it's only for a log. A worker that applies an update has also computed it, so such a list is never
-        empty in a real step.
-        """
-        if not (new.error and new.last_call and new.last_call.is_applying):
-            return None
-        if self._rehearse(self._plan, kept=[], is_renewed_once=True).proof != old.proof:
-            return None
-        needed = self._find_guilty(old, new)
-        stale = self._rehearse(self._plan, stale=needed)
-        return (needed, stale) if stale.proof in (None, old.proof) else None
 
     def _find_harmful(self, old: _Result) -> list[Attribute]:
         """Returns the found state that a new child must compute itself, such as a flag for a cache that isn't data."""
         if not old.saved:
             return []
-        bare = self._rehearse(self._plan, kept=[], is_renewed_once=True, lacking=old.saved)
+        bare = self._rehearse(self._plan, kept=[], lacking=old.saved)
         computed = [one for one in old.saved if bare.saved.get(one) == old.saved[one]]
 
         def is_enough(lacking: list[Attribute]) -> bool:
@@ -338,7 +283,7 @@ class Audit:
 
     def _explain(self, old: _Result, new: _Result) -> Exception:
         carried = self._carried
-        again = self._rehearse(self._repeating)
+        again = self._rehearse(self._plan)
         if again.proof == old.proof:
             if new.error and not self._rehearse(self._plan, kept=[]).error:
                 return new.error  # it has passed, so it says nothing about the state
@@ -353,17 +298,15 @@ class Audit:
         else:
             # A functools.cache that the new child has emptied stays so.
             memos = [change for change in new.rewound if object_graph.is_memo(change.holder)]
-            is_repeatable = again.proof == self._rehearse(self._repeating).proof
+            is_repeatable = again.proof == self._rehearse(self._plan).proof
             guilty = self._changes.find_attributes(memos if is_repeatable else []) or carried.list_irreversible()
             cause = "something without a name, such as the time, an iterator, or a generator without a seed"
 
-        advice = "Keep what changes in an attribute of the module, or compute it from the parameter step"
+        advice = "Keep what changes in a variable of main, or compute it from the parameter step"
         if guilty:
             cause = f"{format_names(carried.name(guilty))}, which a checkpoint doesn't hold"
             advice = carried.advise()
-        iteration = self._rehearsals.training.step.iteration
-        part = f"{iteration}()" if iteration else _name_difference(old, new)
-        start = f"step {self._plan.updates[0]['step']}: {part}"
+        start = f"step {self._plan.step}: {self._rehearsals.training.step.body}()"
         if new.error:
             return StepError(
                 f"{start} needs {cause}. A new worker would fail there with {summarize(new.error)}. {advice}. "
@@ -375,15 +318,13 @@ class Audit:
         )
 
     def _find_declared_clocks(self) -> list[str]:
-        """Returns the declared attributes that differ between two rehearsals with equal gradients."""
+        """Returns the declared attributes that differ between two rehearsals with equal curves."""
         step = self._rehearsals.training.step
         declared = [create_attribute(step.module, path) for path in step.declared.paths]
         if not declared:
             return []
         first, second = (self._rehearse(self._plan, watched=declared) for _ in range(2))
-        if not first.proof or not second.proof or first.proof["updates"] != second.proof["updates"]:
-            return []
-        if step.iteration and first.curves != second.curves:  # its proof has no gradients
+        if not first.proof or not second.proof or first.curves != second.curves:
             return []
         return [one.name for one in declared if first.contents[one][-1] != second.contents[one][-1]]
 
@@ -398,8 +339,8 @@ class Audit:
             if not more:
                 return []
             suspects += more
-            result = self._rehearse(self._repeating, suspects)
-        return find_needed(suspects, lambda kept: self._rehearse(self._repeating, kept).proof == old.proof)
+            result = self._rehearse(self._plan, suspects)
+        return find_needed(suspects, lambda kept: self._rehearse(self._plan, kept).proof == old.proof)
 
 
 def _are_alike(old: _Result, new: _Result) -> bool:
@@ -426,7 +367,7 @@ def _list_unused(caches: Mapping[Attribute, Content], old: _Result, new: _Result
 
 def _list_drifting(old: _Result, new: _Result) -> list[Attribute]:
     """Returns the found state that depends on something else than a checkpoint, such as the time."""
-    return [one for one in old.saved | new.saved if old.saved.get(one) != new.saved.get(one)] if new.proof else []
+    return [one for one in old.saved | new.saved if old.saved.get(one) != new.saved.get(one)]
 
 
 def _list_unequal(old: _Result, new: _Result) -> list[Attribute]:
@@ -469,16 +410,3 @@ def _starts_with(long: object, short: object) -> bool:
         return False
     start = long[tuple(map(slice, short.shape))]
     return long.shape != short.shape == start.shape and start.allclose(short.to(start))
-
-
-def _name_difference(old: _Result, new: _Result) -> str:
-    """Returns the first part of a step that has failed, or has given other bits."""
-    if old.proof and new.proof:
-        if new.proof["rows"] != old.proof["rows"]:
-            return "the step"
-        for name, checksum in old.proof["updates"].items():
-            if new.proof["updates"][name] != checksum:
-                return f"the update {name}"
-    elif new.last_call and not new.last_call.is_applying:
-        return f"the update {new.last_call.update}"
-    return "an optimizer, the declared state or a method with @divco.after"

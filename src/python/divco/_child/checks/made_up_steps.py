@@ -62,20 +62,17 @@ class MadeUpSteps:
                     for weight in alike:
                         del rounded[weight]
 
-        def advise(precision: str) -> str:
-            mixed = "use torch.autocast" if self._training.step.iteration else f"set precision: {precision}"
-            return f"Convert them with float(), and {mixed}; frozen weights may keep 16 bits"
-
+        advice = "Convert them with float(), and use torch.autocast; frozen weights may keep 16 bits"
         if names := [name for weight, name in rounded.items() if weight.dtype == torch.float16]:
             raise StepError(
                 f"the trained weights {format_names(names)} are float16, in which small gradients and their squares "
-                f"become 0, so updates get lost or explode. {advise('fp16')}"
+                f"become 0, so updates get lost or explode. {advice}"
             )
         if not rounded:
             return []
         return [
             f"the trained weights {format_names(rounded.values())} are bfloat16, so an update below about 0.3 % of a "
-            f"weight is lost. {advise('bf16')}. Or use an optimizer with stochastic rounding or float32 master weights"
+            f"weight is lost. {advice}. Or use an optimizer with stochastic rounding or float32 master weights"
         ]
 
     @torch.no_grad()

@@ -70,7 +70,6 @@ class Origin:
         event: A clause such as "aten.div made a NaN from 0 / 0".
         places: The user's line, that of a library, and the layer. For the backward pass, of the forward operator.
         is_mask: True for infinities that the code has asked for. They are only blamed if nothing else is.
-        callers: The names of the running functions, except for PyTorch's.
     """
 
     kind: messages.FaultKind
@@ -78,7 +77,6 @@ class Origin:
     is_backward: bool = False
     places: tuple[str, ...] = ()
     is_mask: bool = False
-    callers: frozenset[str] = frozenset()
 
     def __str__(self) -> str:
         start = "in the backward pass, " * self.is_backward
@@ -104,7 +102,6 @@ class _Place:
     library: _Line | None = None
     layer: str | None = None
     is_recomputed: bool = False
-    callers: frozenset[str] = frozenset()
 
     def describe(self) -> tuple[str, ...]:
         lines = [self.own and str(self.own), self.library and f"in a library: {self.library}", self.layer]
@@ -204,7 +201,7 @@ class Tracer(TorchDispatchMode):
                 if is_mask:
                     kind, event = "undefined", f"was given {_describe_level(level, largest)}"
                 subject = f"{operator.overloadpacket} of {node.name()}" if is_backward else operator.overloadpacket
-                origin = Origin(kind, f"{subject} {event}", is_backward, place.describe(), is_mask, place.callers)
+                origin = Origin(kind, f"{subject} {event}", is_backward, place.describe(), is_mask)
             elif not origin.places and not origin.is_mask:
                 origin = dataclasses.replace(origin, places=place.describe())
             self._origins[tensor.untyped_storage()] = origin
@@ -245,7 +242,6 @@ class Tracer(TorchDispatchMode):
                     place.layer = self._layers.get(id(frame.f_locals.get("self")))
             elif not file.startswith(PRIVATE_FILES):
                 line = _Line(file, frame.f_lineno, frame.f_code.co_name)
-                place.callers |= {line.function}
                 if is_own(file):
                     place.own = place.own or line
                 elif place.own is None and not file.startswith("<"):

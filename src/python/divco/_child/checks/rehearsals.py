@@ -16,14 +16,13 @@ from torch import Tensor
 
 from divco._child.data.rows import checksum_batch
 from divco._child.training.iterations.iteration import Iteration
-from divco._child.training.results import Outcome, Record
+from divco._child.training.results import Record
 from divco._child.training.state.carried import Carried
 from divco._child.training.state.object_graph import TensorCopy, is_writable
 from divco._child.training.state.savepoint import Savepoint
 from divco._child.training.state.state import StoredFile
-from divco._child.training.updates.updates import Computed, Updates, refuse_write
 from divco._core import messages, tensors
-from divco._core.errors import LostStateError, StepError
+from divco._core.errors import StepError
 
 _MOST_HELD_WRITES = 100_000
 _WRITES_BEFORE_ERROR = 200
@@ -31,45 +30,29 @@ _WRITES_BEFORE_ERROR = 200
 
 @dataclasses.dataclass(frozen=True)
 class Plan:
-    """The updates of a rehearsal.
+    """The step that a rehearsal trains.
 
     Attributes:
-        decays: Those of `Optimizers.end_step`. None to leave out the end of the step.
-        read_rows: Yields new tensors for each micro-batch of the shard.
-        repeats: True to compute each update twice, as a worker with several shards does.
-        checks_writes: False if an earlier rehearsal has shown that no update writes to a weight.
-        is_ending: Only for an iteration after the trial's last step. Returns True for an error that only ends the
-            rehearsal early. Its proof then has the state at that point.
+        step: The number of completed steps.
+        read_rows: Returns new tensors with the shard's batch.
+        calls: How often the loop's body runs. Each call gets the same rows and random numbers, but the next step.
+        is_ending: Only after the trial's last step. Returns True for an error that only ends the rehearsal early.
+            Its proof then has the state at that point.
     """
 
-    updates: list[messages.RehearsedUpdate]
-    decays: Mapping[str, float] | None
-    read_rows: Callable[[], Iterator[Mapping[str, Any]]]
-    repeats: bool = False
-    checks_writes: bool = True
+    step: int
+    read_rows: Callable[[], Mapping[str, Any]]
+    calls: int = 1
     is_ending: Callable[[Exception], bool] | None = None
 
-    def checksum_rows(self) -> str:
-        return tensors.combine(map(checksum_batch, self.read_rows()))
 
-
-@dataclasses.dataclass(frozen=True)
-class Call:
-    """A part of a rehearsal that runs the user's code: it computes an update, or applies one."""
-
-    update: str
-    is_applying: bool = False
-    is_repeated: bool = False
-
-
-Observe = Callable[[str, Outcome], None]
-Surround = Callable[[Call], contextlib.AbstractContextManager[None]]
+Observe = Callable[[Record], None]
 
 
 class Rehearsals:
     """Runs the step's code without a trace in the training."""
 
-    def __init__(self, training: Updates | Iteration, carried: Carried):
+    def __init__(self, training: Iteration, carried: Carried):
         self.training = training
         self.carried = carried
         self._state = carried.state
@@ -78,39 +61,31 @@ class Rehearsals:
 
     @contextlib.contextmanager
     def experiment(self) -> Iterator[None]:
-        """Undoes and mutes a block that computes updates, but applies none. Exact updates need no copy.
-
-        Raises LostStateError if one leaves other weights, as SAM's does if it fails before it has moved them back.
-        """
-        step = self.training.step
-        is_exact = self.training.is_exact and not step.iteration
-        savepoint = Savepoint(step, self.carried.take_snapshot) if is_exact else self.save()
-        uncopied = step.trained | step.frozen if is_exact else {}
-        checksums = tensors.checksum_each(uncopied)
+        """Undoes and mutes a block that runs the user's code."""
+        savepoint = self.save()
         try:
             with contextlib.redirect_stdout(MutedOutput()):
                 yield
         finally:
-            if tensors.checksum_each(uncopied) != checksums:
-                raise LostStateError("the module wrote to a weight while a skip was examined")
             savepoint.restore()
 
     def rehearse(
-        self, plan: Plan, observe: Observe = lambda *_: None, surround: Surround = lambda _: contextlib.nullcontext()
+        self, plan: Plan, observe: Observe = lambda _: None, prepare: Callable[[], None] = lambda: None
     ) -> messages.StateProof:
-        """Returns checksums of the rows, of each update's gradients, and of the state after the step.
+        """Returns checksums of the rows, and of the state after the step.
 
         Args:
-            surround: Returns a context for each call of the user's code.
+            observe: Runs after each call of the loop's body.
+            prepare: Runs before the first call, when its rows have been read.
         """
         with muting():
             savepoint = self.save()
             try:
-                proof, _ = self.run(plan, observe, surround)
+                proof, _ = self.run(plan, observe, prepare)
             except Exception as error:
                 if not (plan.is_ending and plan.is_ending(error)):
                     raise
-                proof = {"rows": plan.checksum_rows(), "updates": {}, "state": self._checksum_state()}
+                proof = {"rows": checksum_batch(plan.read_rows()), "state": self._checksum_state()}
             finally:
                 savepoint.restore()
         return proof
@@ -120,8 +95,7 @@ class Rehearsals:
         state = self._state
         self._keep_originals()
         changing = {name: tensor for name, tensor in state.mutable.items() if name not in self._originals}
-        groups = [changing, state.capture().tensors, self.training.optimizers.averages]
-        written = [tensor for group in groups for tensor in group.values()]
+        written = [*changing.values(), *state.capture().tensors.values()]
         originals = [(copy, state.initial[name]) for name, copy in self._originals.items()]
         return Savepoint(self.training.step, self.carried.take_snapshot, written, originals, state.lent.copy)
 
@@ -129,67 +103,25 @@ class Rehearsals:
         """Returns the untrained weights that the step may change, but hasn't."""
         step = self.training.step
         mutable = self._state.mutable
-        untrained = [name for name in step.frozen if name in mutable]
-        unchanged = self._state.list_unchanged([name for name in untrained if is_writable(mutable[name])])
+        unchanged = self._state.list_unchanged([name for name in step.frozen if is_writable(mutable[name])])
         return {name: mutable[name] for name in unchanged}
 
     def borrow_originals(self, file: StoredFile) -> None:
         """Uses a file with some of `list_originals` instead of own copies. The file must stay open."""
         self._originals |= {name: TensorCopy(self._state.mutable[name], file.locate(name)) for name in file.entries}
 
-    def run(self, plan: Plan, observe: Observe, surround: Surround) -> tuple[messages.StateProof, list[Record]]:
-        """Like `rehearse`, but undoes nothing. With one shard, and in an iteration, that's a real step."""
+    def run(self, plan: Plan, observe: Observe, prepare: Callable[[], None]) -> tuple[messages.StateProof, Record]:
+        """Like `rehearse`, but undoes nothing, so that it's a real step. Also returns the last call's record."""
         training = self.training
-        rows = plan.checksum_rows()
-        updates: dict[str, str] = {}
-        if isinstance(training, Iteration):
-            records = self._run_iterations(training, plan, observe, surround)
-        else:
-            updates, records = self._run_updates(training, plan, observe, surround)
-        if plan.decays is not None:
-            training.optimizers.end_step(plan.updates[0]["step"], plan.decays)
-        return {"rows": rows, "updates": updates, "state": self._checksum_state()}, records
-
-    def _run_iterations(self, iteration: Iteration, plan: Plan, observe: Observe, surround: Surround) -> list[Record]:
-        """A repeated iteration gets the same rows and random numbers. But the weights have moved, so its step does."""
-        records = []
-        for repeats, update in enumerate(plan.updates):
-            [rows] = plan.read_rows()
-            with surround(Call(iteration.name, is_applying=True)):
-                iteration.draw_for(update["step"], iteration.collectives.shard)
-                outcome, record = iteration.run(update["step"] + repeats, rows, is_past_end=bool(plan.is_ending))
-                observe(iteration.name, outcome)
-            records.append(record)
-        return records
-
-    def _run_updates(
-        self, training: Updates, plan: Plan, observe: Observe, surround: Surround
-    ) -> tuple[dict[str, str], list[Record]]:
-        """Returns the checksum and the record of each update."""
-
-        def compute(step: int, call: Call) -> Computed:
-            with surround(call):
-                name = call.update
-                return training.compute(step, name, [0], lambda _: plan.read_rows(), lambda one: observe(name, one))
-
-        updates = {}
-        records = []
-        for update in plan.updates:
-            name = update["name"]
-            with self._refusing_writes(name, plan.checks_writes):
-                computed = compute(update["step"], Call(name))
-                if plan.repeats:
-                    computed = compute(update["step"], Call(name, is_repeated=True))
-            updates[name] = self._checksum_update(training, computed)
-            with surround(Call(name, is_applying=True)):
-                records.append(training.apply(computed, 1, computed.unreached, update["rates"]))
-        return updates, records
-
-    def _checksum_update(self, training: Updates, computed: Computed) -> str:
-        places = training.places[computed.update]
-        gradients = tensors.checksum(training.slots[0][places.start : places.end])
-        buffers = training.buffers.checksum_changes(places.layout.split(training.slots[0]), places.buffers)
-        return tensors.combine([gradients, buffers])
+        checksum = checksum_batch(plan.read_rows())
+        for step in range(plan.step, plan.step + plan.calls):
+            rows = plan.read_rows()
+            if step == plan.step:
+                prepare()
+            training.draw_for(plan.step, training.collectives.shard)
+            record = training.run(step, rows, is_past_end=bool(plan.is_ending))
+            observe(record)
+        return {"rows": checksum, "state": self._checksum_state()}, record
 
     def _checksum_state(self) -> str:
         now = tensors.checksum_each(self._state.mutable)
@@ -200,20 +132,6 @@ class Rehearsals:
         """Copies each of `_originals` only for the first rehearsal, and drops those that the training has changed."""
         unchanged = self.list_originals().items()
         self._originals = {name: self._originals.get(name) or TensorCopy(weight) for name, weight in unchanged}
-
-    @contextlib.contextmanager
-    def _refusing_writes(self, update: str, is_checked: bool) -> Iterator[None]:
-        """Raises StepError if an update changes a weight, which only `apply` may do."""
-        if not is_checked or not self.training.is_exact:
-            yield
-            return
-        watched = self._state.mutable
-        before = tensors.checksum_each(watched)
-        yield
-        self.training.step.check_parameters(update)
-        for name, checksum in tensors.checksum_each(watched).items():
-            if checksum != before[name]:
-                raise refuse_write(update, name)
 
 
 class MutedOutput(io.TextIOBase):

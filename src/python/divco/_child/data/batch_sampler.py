@@ -105,13 +105,9 @@ class SampledBatches:
 
     Args:
         may_fork: False to call `read_page` in this process, so that it must also give earlier pages.
-        ranks: The number of ranks whose batches take turns in the pages.
-        accumulation: The number of micro-batches in a shard.
     """
 
-    def __init__(self, read_page: Callable[[PageRequest], Page], may_fork: bool, ranks: int = 1, accumulation: int = 1):
-        self._ranks = ranks
-        self._accumulation = accumulation
+    def __init__(self, read_page: Callable[[PageRequest], Page], may_fork: bool):
         self._process = Loaders(read_page, int(may_fork), find_position=lambda request: request.number)
         self._kept: dict[int, Page] = {}
         self._starts = [0]
@@ -120,7 +116,6 @@ class SampledBatches:
 
     def get(self, number: int) -> messages.DatasetBatch:
         """Returns a batch. Each row has a draw of its own, because a sampler may repeat a row within an epoch."""
-        number = self._find_turn(number)
         self._reach(number + 1)
         page_number = bisect.bisect_right(self._starts, number) - 1
         page = self._read(page_number)
@@ -135,12 +130,6 @@ class SampledBatches:
 
     def close(self) -> None:
         self._process.close()
-
-    def _find_turn(self, number: int) -> int:
-        """Returns a batch's place in the pages. The server numbers all micro-batches of a shard before the next one."""
-        step, part = divmod(number, self._ranks * self._accumulation)
-        rank, micro_batch = divmod(part, self._accumulation)
-        return (step * self._accumulation + micro_batch) * self._ranks + rank
 
     def _reach(self, batches: int) -> None:
         while self._starts[-1] < batches:
@@ -185,6 +174,6 @@ def _check_batch(given: Any) -> list[Any]:
         )
     indexes = list(map(to_index, itertools.islice(batch, _MOST_BATCH_ROWS + 1)))
     if not 0 < len(indexes) <= _MOST_BATCH_ROWS:
-        found = "more; split it, and raise gradient_accumulation" if indexes else "none; leave it out"
+        found = "more; split it" if indexes else "none; leave it out"
         raise StepError(f"batch_sampler: expected 1 to {_MOST_BATCH_ROWS} examples in a batch, found {found}")
     return indexes

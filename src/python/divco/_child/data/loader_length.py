@@ -38,17 +38,16 @@ class LengthCalls:
         with mock.patch.object(DataLoader, "__len__", count_and_note):
             yield
 
-    def list_warnings(self, shards: int, accumulation: int) -> list[str]:
+    def list_warnings(self, shards: int) -> list[str]:
         if id(self.trained) not in self._calls:
             return []
         _, length, place = self._calls[id(self.trained)]
-        dealt = shards // count_ranks(self.trained)
-        batches = dealt * accumulation
+        batches = shards // count_ranks(self.trained)
         if batches <= 1:
             return []
-        sampler = ". With a DistributedSampler, len(loader) is the number of steps, as under torchrun"
         return [
             f"len(loader) at {place} is {length}, but each step takes {batches} of those batches, so an epoch has "
             f"{length / batches:g} steps. Check that your code allows for that: a schedule for the whole training "
-            f"has math.ceil(epochs * len(loader) / {batches}) steps{sampler if accumulation == 1 else ''}"
+            f"has math.ceil(epochs * len(loader) / {batches}) steps. "
+            "With a DistributedSampler, len(loader) is the number of steps, as under torchrun"
         ]

@@ -30,7 +30,7 @@ _current_row: mmap.mmap | bytearray = bytearray(_NUMBER.size)
 
 
 class PackedBatch:
-    """A batch in a memory file. Each `unpack` gives new objects, so an update may change them.
+    """A batch in a memory file. Each `unpack` gives new objects, so a step may change them.
 
     The file has the position of a pickle, the bytes of the tensors, and then the pickle. Such files need no room in
     /dev/shm, which containers limit.

@@ -1,6 +1,6 @@
 """Runs a sampler that knows its rank, such as DistributedSampler, for all ranks.
 
-So each process knows the batches of all shards. It needs those for updates, for NaNs and for `trial.batch`.
+So each process knows the batches of all shards. It needs those for NaNs and for `trial.batch`.
 A sampler may keep its rank in some other way. Its shards then list different batches, which PythonStepFit.cs refuses.
 """
 

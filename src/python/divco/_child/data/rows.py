@@ -87,8 +87,8 @@ class Rows:
     Args:
         may_fork: False to do everything in this process, also the checks.
         copies: None if the data can't have been written for a GPU.
-        batch_rows: The rows of a micro-batch, unless a `batch_sampler` decides.
-        keeps_form: False if the step gets each batch as a dictionary, as a recipe does.
+        batch_rows: The rows of a shard's batch, unless a `batch_sampler` decides.
+        keeps_form: False if the step gets each batch as a dictionary.
         is_replay: True if a recording has the batches, and only one step is read. The sampler isn't copied then.
 
     Attributes:
@@ -170,12 +170,11 @@ class Rows:
         """The batch size of the validation loader. Without one, that of the training."""
         return (self.validation_loader and self.validation_loader.batch_size) or self._batch_rows
 
-    def open_sampler(self, seed: int, accumulation: int = 1) -> SampledBatches | None:
+    def open_sampler(self, seed: int) -> SampledBatches | None:
         """Returns the batches of a trial. None if there is no `batch_sampler`."""
         if not self.has_sampler:
             return None
-        ranks = rank_samplers.count_ranks(self._data.batch_sampler)
-        return SampledBatches(self._open_pages(seed), self.may_fork, ranks, accumulation)
+        return SampledBatches(self._open_pages(seed), self.may_fork)
 
     @property
     def declared_files(self) -> list[str | os.PathLike[str]]:
@@ -412,7 +411,7 @@ class Rows:
         if first != self.run_apart(self._create_pages(seed=0).read, PageRequest(0)):
             raise StepError(
                 "batch_sampler: two processes list other batches, but all workers need the same ones. Draw from a "
-                "global generator, from one that __init__ creates, or from one with a seed"
+                "global generator, from one that the sampler holds, or from one with a seed"
             )
         return first.batches
 
@@ -477,7 +476,7 @@ class Rows:
         return StepError(
             f"an example of the Dataset depends on more than its index, so the weights would depend on the number of "
             f"workers: {cause}. Cache examples only before their random transforms, draw from a global generator or "
-            "from one that __init__ creates, or set exact: false"
+            "from one that the Dataset holds, or set exact: false"
         )
 
     def _describe(self, request: Request, place: int | None) -> str:

@@ -162,7 +162,7 @@ class _Reader:
 
 
 class StreamBatches:
-    """The batches of one trial, by the server's numbers: through all micro-batches, shards and steps.
+    """The batches of one trial, by the server's numbers: through all shards and steps.
 
     Args:
         shard: This process's shard. If ranks have their own batches, each also has its own epochs.
@@ -234,12 +234,8 @@ class StreamBatches:
             self._close(reader)
 
     def _locate(self, number: int) -> Place:
-        conditions = self.layout.stream.conditions
-        if self.layout.ranks == 1:
-            return Place(0, number)
-        step, part = divmod(number, conditions.shards * conditions.accumulation)
-        rank, micro_batch = divmod(part, conditions.accumulation)
-        return Place(rank, step * conditions.accumulation + micro_batch)
+        step, rank = divmod(number, self.layout.ranks)
+        return Place(rank, step)
 
     def _learn_ends(self, count: int) -> None:
         """Reads a batch of the step that ends after `count` batches, or a later one that's under way already."""

@@ -62,8 +62,7 @@ class Layout:
 
     @property
     def step_batches(self) -> int:
-        conditions = self.stream.conditions
-        return conditions.shards * conditions.accumulation // self.ranks
+        return self.stream.conditions.shards // self.ranks
 
     def describe(self, kept: messages.RowsDefinition) -> messages.RowsDefinition:
         """Adds to the description of the kept examples. To the server, the batches are those of a sampler."""
@@ -213,7 +212,7 @@ def _warn_of_other_ranks(stream: Stream) -> None:
 def refuse_unrepeatable(stream: Stream, batches: str) -> StepError:
     return StepError(
         f"{stream.field}: a second start of {stream.name} gives other examples in {batches}, so the results would "
-        "depend on failures. Draw from a global generator, from one that __init__ creates, or from one with a seed "
+        "depend on failures. Draw from a global generator, from one that the stream holds, or from one with a seed "
         "such as get_worker_info().seed. Don't use the clock, racing threads or global lists. Or set exact: false"
     )
 
@@ -236,18 +235,16 @@ def _count_ranks(stream: Stream) -> int:
     if shards == 1:
         return 1
 
-    # A worker for updates has any shards, but all workers must see the same ends of epochs.
-    if stream.conditions.is_iteration or web_datasets.count_resampled_batches(stream.loader):
-        try:
-            first, second = (_read_beginning(stream, _COMPARED_ROWS, rank=rank, ranks=shards) for rank in range(2))
-            if first.batches and second.batches and not first.begins_like(second):
-                return shards
-        except RowError as error:
-            if not web_datasets.lacks_node_splitter(error):
-                raise
+    try:
+        first, second = (_read_beginning(stream, _COMPARED_ROWS, rank=rank, ranks=shards) for rank in range(2))
+        if first.batches and second.batches and not first.begins_like(second):
+            return shards
+    except RowError as error:
+        if not web_datasets.lacks_node_splitter(error):
+            raise
     user_warnings.add(
         f"deals the batches of {stream.name} out to its {shards} shards, so each worker reads all of them. "
-        "In an iteration, a stream that splits its examples by rank avoids that"
+        "A stream that splits its examples by rank avoids that"
     )
     return 1
 

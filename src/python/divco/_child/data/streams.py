@@ -38,15 +38,13 @@ class Conditions:
     """The facts about a trial and its process that streams need.
 
     Attributes:
-        batch_rows: The rows of a micro-batch, unless a DataLoader decides.
+        batch_rows: The rows of a shard's batch, unless a DataLoader decides.
         needs_length: True if the trial's length is given in epochs.
         on_host: Marks a block in which the data's tensors are on the host.
     """
 
     shards: int = 1
-    accumulation: int = 1
     batch_rows: int = 1
-    is_iteration: bool = True
     is_exact: bool = True
     needs_length: bool = False
     may_fork: bool = True

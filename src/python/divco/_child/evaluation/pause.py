@@ -57,7 +57,7 @@ class Pause:
         if self._has_begun:
             self._savepoint.restore()
         self._has_begun = True
-        self._step.prepare(None)
+        self._step.reset_gradients()
         for change in self._carried.changes.list_all(kept) if self._carried else []:
             if not object_graph.is_memo(change.holder):  # nothing could fill it again
                 change.undo()

@@ -79,13 +79,11 @@ class Checkpoint:
     optimizer: StoredFile | None = None
     lost: Collection[str] = ()
 
-    def check(self, step: Step, carried: Carried | None = None) -> None:
+    def check(self, step: Step) -> None:
         """Raises ChangedError unless the checkpoint and the step together have all tensors of the training."""
         live = step.tensors
         frozen = {name: one for name, one in self.frozen.items() if name in live and name not in self.weights}
         if changed := _list_changed({**live, **self.first_buffers}, frozen):
-            if carried:
-                carried.state.check_constants()  # the training may have gone on since, without an audit
             raise ChangedError(
                 f"the frozen tensors {format_names(changed)} aren't those of the training, and a checkpoint doesn't "
                 "hold them; restore the files that the module loads them from, or the PyTorch that has created them"
@@ -111,7 +109,7 @@ class Checkpoint:
 
 
 def copy_buffers(step: Step) -> dict[str, Tensor]:
-    """Returns a copy on the host of each buffer that an update may change."""
+    """Returns a copy on the host of each buffer that the training may change."""
     changing = [buffer for buffer in step.buffers.values() if buffer.rule != CONSTANT]
     return {buffer.name: buffer.tensor.detach().to("cpu", copy=True) for buffer in changing}
 
@@ -148,7 +146,7 @@ class Session(messages.SamplingRole):
         self._call = functools.partial(_call_method, step, switches)
         with contextlib.ExitStack() as undo:
             if checkpoint:
-                checkpoint.check(step, carried)
+                checkpoint.check(step)
                 optimizer = checkpoint.optimizer and checkpoint.optimizer.keep_open(undo)
                 weights = checkpoint.weights.keep_open(undo)
                 checkpoint = dataclasses.replace(checkpoint, weights=weights, optimizer=optimizer)

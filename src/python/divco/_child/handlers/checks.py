@@ -2,33 +2,30 @@
 
 import contextlib
 import dataclasses
-import functools
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 import torch
 from torch import Tensor
 
-from divco._child.checks import group_users
+from divco._child.checks import step_summary
 from divco._child.checks.audit import Audit
 from divco._child.checks.made_up_steps import MadeUpSteps
-from divco._child.checks.nan_experiments import StateWatch, examine_iteration, examine_shard, redrawing
+from divco._child.checks.nan_experiments import StateWatch, examine_step, redrawing
 from divco._child.checks.nan_tracing import TimeLimitError
-from divco._child.checks.rehearsals import Call, Plan, Rehearsals
+from divco._child.checks.rehearsals import Plan, Rehearsals
 from divco._child.checks.spared_files import sparing_files
-from divco._child.checks.step_summary import Summary
 from divco._child.data.loader_length import LengthCalls
 from divco._child.handlers.training import Trainer
 from divco._child.process import breakpoints, forks, host_memory
 from divco._child.process.device import Device
 from divco._child.training.construction import Constructor
-from divco._child.training.iterations.iteration import Iteration
 from divco._child.training.optimizers import Entry
+from divco._child.training.results import Record
 from divco._child.training.state import whole_files
 from divco._child.training.state.object_graph import find_view
 from divco._child.training.state.state import State, StoredFile
-from divco._child.training.updates.updates import Updates
 from divco._core import messages, tensors
 from divco._core.batch import describe_form
 from divco._core.errors import LostStateError, StepError, require, summarize
@@ -39,7 +36,6 @@ class Checks(messages.ChecksRole):
     """The rehearsals of a training, and the experiments on its NaNs.
 
     Attributes:
-        group_users: The lines that have asked for a process group while the step was constructed.
         first_proof: The proof of the probe, if that can stand for the new child in the audit of the first step.
     """
 
@@ -48,7 +44,6 @@ class Checks(messages.ChecksRole):
     rehearsals: Rehearsals
     constructor: Constructor
     device: Device
-    group_users: list[str]
     length_calls: LengthCalls
     first_proof: messages.StateProof | None = None
     _originals_file: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack)
@@ -73,7 +68,7 @@ class Checks(messages.ChecksRole):
     def measure_memory(self) -> messages.ChildMemory:
         self.device.release_host_memory()
         step = self.state.step
-        has_wrapper = step.leftovers and step.leftovers.has_wrapper
+        has_wrapper = step.leftovers.has_wrapper
         averaged = [weight for name, weight in step.trained.items() if not has_wrapper and name not in step.separate]
         whole = step.parameters if step.split else {}
         return {
@@ -85,59 +80,47 @@ class Checks(messages.ChecksRole):
             "inherited": host_memory.measure_inherited(),
         }
 
-    def probe(
-        self, *, updates: list[messages.RehearsedUpdate], batch: list[messages.TrainingBatch], steps: int
-    ) -> messages.ProbeResult:
-        summary = Summary()
+    def probe(self, *, batch: messages.TrainingBatch) -> messages.ProbeResult:
         training = self.trainer.training
         row: list[messages.TensorForm] = []
         forms: list[messages.BatchForm | None] = [None]
+        curves: list[str] = []
         files: list[list[messages.TensorForm]] = []
         absent: list[str] = []
         idle: list[Entry] = []
         made_up = MadeUpSteps(self.rehearsals, self.device)
-        is_first_step = all(update["step"] == 0 for update in updates)
-        is_new_child = is_first_step and training.step.shards == 1
+        is_new_child = False
 
-        def read() -> Iterator[dict[str, Any]]:
-            for rows in self.trainer.batches.read(batch):
-                row[:] = row or _describe_row(rows)
-                forms[0] = describe_form(rows)
-                yield rows
+        def read() -> dict[str, Any]:
+            rows = self.trainer.batches.read(batch)
+            row[:] = row or _describe_row(rows)
+            forms[0] = describe_form(rows)
+            return rows
 
-        @contextlib.contextmanager
-        def surround(call: Call) -> Iterator[None]:
+        def prepare() -> None:
             nonlocal is_new_child
-            is_new_child = is_new_child and self.state.changes.is_as_constructed()
-            yield
-            if call == Call(updates[-1]["name"], is_applying=True):
-                files[:] = map(tensors.describe_each, whole_files.list_forms(self.state))
-                absent[:] = training.step.declared.explain_absent()
-                idle[:] = made_up.list_idle()
+            is_new_child = self.state.changes.is_as_constructed()
+
+        def observe(record: Record) -> None:
+            curves[:] = record.curves
+            files[:] = map(tensors.describe_each, whole_files.list_forms(self.state))
+            absent[:] = training.step.declared.explain_absent()
+            idle[:] = made_up.list_idle()
 
         with sparing_files(), self.length_calls.watching():
-            with group_users.watch() as users, self.constructor.source.reads.watch_variables():
+            with self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
-                plan = Plan(updates, {} if is_first_step else None, read)
-                proof = self.rehearsals.rehearse(plan, functools.partial(summary.observe, training), surround)
+                proof = self.rehearsals.rehearse(Plan(0, read), observe, prepare)
             for entry in idle:
                 made_up.check_state(entry)
             self.state.wrappers.is_complete = True
             self.first_proof = proof if is_new_child else None
             self.device.check()
-        outcomes = summary.outcomes.items()
-        if isinstance(training, Iteration):
-            curves = list(summary.outcomes[training.name].means)
-        else:
-            training.losses.learn_names(summary.outcomes)
-            curves = [name for update, outcome in outcomes for name in training.losses.list_curves(update, outcome)]
-        warnings = summary.list_warnings(training, steps, self.group_users + users.lines)
-        warnings += self.length_calls.list_warnings(self.trainer.collectives.shards, training.step.accumulation)
+        lengths = self.length_calls.list_warnings(self.trainer.collectives.shards)
         return {
-            "terms": {update: outcome.trained for update, outcome in outcomes},
             "curves": curves,
-            "summary": summary.describe(training) + self.constructor.describe(),
-            "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *warnings],
+            "summary": step_summary.describe(training) + self.constructor.describe(),
+            "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *lengths],
             "proof": proof,
             "row": row,
             "form": forms[0],
@@ -151,37 +134,23 @@ class Checks(messages.ChecksRole):
         for entry in made_up.list_idle():
             made_up.check_state(entry)
 
-    def prove(
-        self,
-        *,
-        updates: list[messages.RehearsedUpdate],
-        decays: dict[str, float] | None,
-        batch: list[messages.TrainingBatch],
-    ) -> messages.StateProof:
+    def prove(self, *, step: int, is_past_end: bool, batch: messages.TrainingBatch) -> messages.StateProof:
         with self.device.checking(), sparing_files():
-            return self.rehearsals.rehearse(self._plan(updates, decays, batch))
+            return self.rehearsals.rehearse(self._plan(step, is_past_end, batch))
 
     def audit(
-        self,
-        *,
-        updates: list[messages.RehearsedUpdate],
-        decays: dict[str, float] | None,
-        batch: list[messages.TrainingBatch],
-        may_train: bool,
+        self, *, step: int, is_past_end: bool, batch: messages.TrainingBatch, may_train: bool
     ) -> messages.AuditResult:
-        step = updates[0]["step"]
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
-        may_train = may_train and not self.trainer.watch  # that only traces the trainer's updates
+        may_train = may_train and not self.trainer.watch  # that only traces the trainer's steps
         if may_train:
             self.trainer.training.optimizers.check_rates(step)
-        plan = self._plan(updates, decays, batch)
+        plan = self._plan(step, is_past_end, batch)
         collectives = self.trainer.collectives
         with collectives.rehearsing() as transcript:
             try:
-                self.trainer.batches.audit(batch[0])
-                if isinstance(self.trainer.training, Updates):
-                    self.trainer.training.losses.check_defaults()
+                self.trainer.batches.audit(batch)
                 with self.device.checking():
                     return Audit(self.rehearsals, plan, self.device, collectives).run(may_train, expected)
             except StepError as error:
@@ -189,24 +158,23 @@ class Checks(messages.ChecksRole):
                 if type(error) is not StepError or not transcript.is_complete:
                     raise
                 carried = self.rehearsals.carried.describe()
-                return {"proof": None, "failure": str(error), "carried": carried, "records": None}
+                return {"proof": None, "failure": str(error), "carried": carried, "record": None}
             except Exception as error:
                 if not (plan.is_ending and plan.is_ending(error)):
                     raise
             with self.device.checking(), sparing_files():
                 proof = self.rehearsals.rehearse(plan)
-            return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe(), "records": None}
+            return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe(), "record": None}
 
     def examine(
         self,
         *,
         step: int,
-        update: str,
         shard: int,
-        batch: list[messages.TrainingBatch],
+        batch: messages.TrainingBatch,
         redraw: int,
         seconds: float | None,
-        next_step: int | None = None,
+        next_step: int,
     ) -> messages.ExaminedShard:
         trainer = self.trainer
         training = trainer.training
@@ -215,10 +183,7 @@ class Checks(messages.ChecksRole):
         def compute(limit: float | None) -> messages.ChildFinding | None:
             rows = trainer.batches.read(batch)
             with redrawing(training, redraw):
-                if isinstance(training, Iteration):
-                    assert next_step is not None
-                    return examine_iteration(training, self.rehearsals, step, next_step, shard, next(rows), limit)
-                return examine_shard(training, self.state, self.rehearsals, step, update, shard, rows, limit)
+                return examine_step(training, self.rehearsals, step, next_step, shard, rows, limit)
 
         with self.device.checking(), trainer.collectives.rehearsing() as transcript, sparing_files():
             try:
@@ -232,8 +197,7 @@ class Checks(messages.ChecksRole):
                     raise
                 blocker = f"computing it again has raised {summarize(error)}"
             finally:
-                for micro_batch in batch:
-                    trainer.batches.forget(micro_batch)
+                trainer.batches.forget(batch)
                 self.device.release_host_memory()
         return {"fault": fault, "blocker": blocker, "finite_calls": transcript.finite_calls}
 
@@ -244,18 +208,12 @@ class Checks(messages.ChecksRole):
     def read_watched_state(self) -> messages.WatchedState:
         return require(self.trainer.watch, after="watch_state").found
 
-    def _plan(
-        self,
-        updates: list[messages.RehearsedUpdate],
-        decays: dict[str, float] | None,
-        batch: list[messages.TrainingBatch],
-    ) -> Plan:
-        is_past_end = decays is None and self.state.step.iteration
+    def _plan(self, step: int, is_past_end: bool, batch: messages.TrainingBatch) -> Plan:
         is_ending = self._is_ending if is_past_end else None
-        return Plan(updates, decays, lambda: self.trainer.batches.read(batch), is_ending=is_ending)
+        return Plan(step, lambda: self.trainer.batches.read(batch), is_ending=is_ending)
 
     def _is_ending(self, error: Exception) -> bool:
-        """After the last step, an iteration's own schedule or table may be used up. That can raise any error."""
+        """After the last step, a loop's own schedule or table may be used up. That can raise any error."""
         return not isinstance(error, (StepError, OSError)) and not self.device.explain(error)
 
 

@@ -24,10 +24,9 @@ class OwnDataset(messages.DatasetRole):
     rows: Rows
     seed: int
     device: Device
-    accumulation: int = 1
 
     def __post_init__(self) -> None:
-        self.sampler = self.rows.open_sampler(self.seed, self.accumulation)
+        self.sampler = self.rows.open_sampler(self.seed)
 
     def survey_rows(self, *, rows: int, seconds: float) -> messages.DataSurvey:
         return survey(self.rows, rows, seconds)

@@ -10,7 +10,6 @@ from divco._child.process.device import Device
 from divco._child.training.iterations.agreement import refuse_drift
 from divco._child.training.state import whole_files
 from divco._child.training.state.shard_parts import Comparison
-from divco._child.training.state.start_from import Source, compare, start_from
 from divco._child.training.state.state import State, StoredFile
 from divco._child.training.whole_step import WholeStep
 from divco._core import messages, tensors
@@ -99,39 +98,13 @@ class StateFiles(messages.StateRole):
         self.live.lent.close()
         self._device.release_host_memory()
 
-    def load(
-        self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries, starts: dict[str, int]
-    ) -> None:
-        self._trainer.training.optimizers.set_starts(starts)
+    def load(self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> None:
         self._trainer.unread.clear()
         self.live.changes.first.restore()
-        weights, optimizer = self._select_own(weights_file, optimizer_file, entries)
+        files = StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"])
+        weights, optimizer = StoredFile.select_shard(*files, self._collectives.shard)
         step = self.live.step
         self.live.load(whole_files.select_weights(step, weights), whole_files.select_optimizer(step, optimizer))
-
-    def list_tensors(self, *, optimizer_file: int, entries: list[messages.TensorEntry]) -> list[messages.TensorShape]:
-        return compare(self.live, StoredFile(optimizer_file, entries))
-
-    def start_from(
-        self,
-        *,
-        weights_file: int,
-        optimizer_file: int,
-        entries: messages.StateEntries,
-        starts: dict[str, int],
-        step: int,
-        taken: messages.TakenTensors,
-    ) -> messages.StartedState:
-        self._trainer.training.optimizers.set_starts(starts)
-        weights, optimizer = self._select_own(weights_file, optimizer_file, entries)
-        own = set(self.live.step.split.list_wholes(self.live.step.tensors))
-        rows = {name: one for name, one in taken["rows"].items() if name in own and name in weights}
-        return start_from(self.live, weights, optimizer, Source(step, rows, taken["new"], taken["is_fork"]))
-
-    def _select_own(self, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> list[StoredFile]:
-        weights = StoredFile(weights_file, entries["weights"])
-        optimizer = StoredFile(optimizer_file, entries["optimizer"])
-        return StoredFile.select_shard(weights, optimizer, self._collectives.shard)
 
     def _take_wholes(self, files: whole_files.Files) -> whole_files.Wholes:
         """Without `gather_shards`, the server only wants to know the sizes, unless this is the only shard."""

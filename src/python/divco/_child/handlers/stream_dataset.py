@@ -26,7 +26,7 @@ class StreamDataset(OwnDataset):
     each index stands for the rows at its place, counted in a circle.
 
     Args:
-        keeps_form: False if the step gets each batch as a dictionary, as a recipe does.
+        keeps_form: False if the step gets each batch as a dictionary.
     """
 
     def __init__(self, rows: Rows, seed: int, device: Device, batches: StreamBatches, keeps_form: bool = True):

@@ -167,9 +167,9 @@ class Units:
         if pending:
             raise StepError(
                 f"{method} ends while FSDP keeps gradients of {format_names(pending)} that it hasn't reduced to the "
-                "weights' parts and types, and no checkpoint holds those. Let the last backward() of each iteration "
+                "weights' parts and types, and no checkpoint holds those. Let the last backward() of each step "
                 "run outside no_sync, with set_requires_gradient_sync(True), and without keep_low_precision_grads. "
-                "The reduced gradients may still add up over several iterations"
+                "The reduced gradients may still add up over several steps"
             )
         for path, wrapper in self.wrappers.items():
             first = self._attributes[path]

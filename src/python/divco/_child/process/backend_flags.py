@@ -64,7 +64,7 @@ class Switches:
             name = next(name for name in new if new[name] != old[name])
             raise StepError(
                 f"{method} changes {name} from {old[name]} to {new[name]}, so the weights would depend on "
-                "the number of workers; move that line or import into __init__, or set exact: false"
+                "the number of workers; move that line or import into main, or set exact: false"
             )
 
 

@@ -33,7 +33,7 @@ class Recompilations:
         self._has_warned = False
 
     def check(self, step: int) -> None:
-        """Call it after each update."""
+        """Call it after each step."""
         for code, failures in guard_failures.items():
             if self._has_warned or len(failures) == self._failures.get(code):
                 continue
@@ -49,10 +49,10 @@ def explain_limit(error: BaseException) -> StepError | None:
     if not isinstance(error, FailOnRecompileLimitHit):
         return None
     code = max(guard_failures, key=lambda one: len(guard_failures[one]), default=None)
-    cause = _explain(code) if code else "a function. Call torch.compile only in __init__, and give it dynamic=True"
+    cause = _explain(code) if code else "a function. Call torch.compile only once, in main, and give it dynamic=True"
     return StepError(
         f"torch.compile has reached its limit of compilations for {cause}. "
-        f"To allow more, raise torch._dynamo.config.recompile_limit in __init__\n{format_traceback(error)}"
+        f"To allow more, raise torch._dynamo.config.recompile_limit in main\n{format_traceback(error)}"
     )
 
 

@@ -102,7 +102,7 @@ class Device:
         return tensor.to(self.name, non_blocking=True)
 
     def pin(self, shared: Tensor) -> None:
-        """Lets a GPU copy from and to shared memory directly, until `unpin`. Otherwise, copies are only slower."""
+        """Lets a GPU copy from and to shared memory directly. Otherwise, copies are only slower."""
         runtime = torch.cuda.cudart()
         code = runtime.cudaHostRegister(shared.data_ptr(), shared.nbytes, 0)
         if code == runtime.cudaError.success:
@@ -113,12 +113,6 @@ class Device:
         with contextlib.suppress(RuntimeError):
             torch.ones(1, device=self.name)
         self._do_without_pinning(f"CUDA error: {runtime.cudaGetErrorString(code)}")
-
-    def unpin(self, shared: Tensor) -> None:
-        self.wait()
-        if shared.data_ptr() in self._pinned:
-            self._pinned.remove(shared.data_ptr())
-            torch.cuda.check_error(torch.cuda.cudart().cudaHostUnregister(shared.data_ptr()))
 
     def release_host_memory(self) -> None:
         """Gives up the host's memory that copies of tensors have used. A CPU keeps it, because each step needs it."""
@@ -182,7 +176,7 @@ class Device:
         if _BUSY in reason:
             return DeviceError(
                 f"{reason}; if the GPU is in exclusive mode, it admits only one process: give each shard of an "
-                "iteration its own GPU, start servers with --python-only, or run nvidia-smi --compute-mode=DEFAULT"
+                "loop its own GPU, start servers with --python-only, or run nvidia-smi --compute-mode=DEFAULT"
             )
         if loss:
             return DeviceError(reason)
@@ -230,7 +224,7 @@ def _describe_pytorch() -> str:
 
 
 def _explain_oom(error: BaseException) -> OutOfMemoryError:
-    """Names the user's method too: the advice differs for an update and for `sample`."""
+    """Names the user's method too: the advice differs for the training and for `sample`."""
     text = _describe_oom(str(error).strip().partition("\n")[0])
     for frame in traceback.extract_tb(error.__traceback__):
         if not frame.filename.startswith(_CALLING_FILES):

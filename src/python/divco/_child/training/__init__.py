@@ -1,1 +1,1 @@
-"""A step's updates, its optimizers and its state."""
+"""A loop, its optimizers and its state."""

@@ -11,7 +11,6 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from divco import steps
 from divco._bundle import bundle, digests
 from divco._child.process import user_warnings
 from divco._child.process.backend_flags import Switches
@@ -19,7 +18,6 @@ from divco._child.training.exchange import process_group
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.seeds import Generators, seed_construction, seed_data
 from divco._child.training.state import object_graph
-from divco._child.training.step import has_iteration, may_be_iteration
 from divco._core import messages, switches
 from divco._core.compiled import unwrap
 from divco._core.errors import (
@@ -32,7 +30,6 @@ from divco._core.errors import (
 from divco._core.placement import Redirection
 from divco._lightning.step import Length, LightningStep, adapt
 from divco._script.calls import read_field
-from divco._state.found import ROOT
 
 
 @dataclasses.dataclass(frozen=True)
@@ -41,11 +38,8 @@ class Constructor:
 
     source: bundle.Bundle
     arguments: dict[str, Any]
-    numbers: dict[str, float]
     seed: int
     device: messages.ChildDevice
-    precision: messages.Precision
-    is_exact: bool
     switches: Switches
     redirection: Redirection
     length: Length
@@ -55,40 +49,31 @@ class Constructor:
         with switches.preserve():
             module = self.create_module(seed)
         self.switches.enforce()
-        set_numbers(module, self.numbers)
         return module
 
     def create_module(self, seed: int, group: Collectives | None = None) -> nn.Module:
         """Imports and constructs the user's module.
 
         Args:
-            group: The process runs as one of its ranks, until the step is known to have updates.
+            group: The process runs as one of its ranks.
         """
-        reads = self.source.reads
         called = None
 
         def prepare(target: object) -> None:
             nonlocal called
             called = target
             self.switches.enforce()
-            reads.has_asked_for_rank |= process_group.is_installed()
-            if group and (may_be_iteration(target) or reads.has_asked_for_rank):
+            if group:
                 process_group.install(group, self.redirection.device)
-            elif group:
-                process_group.uninstall()
 
         if group:
             process_group.launch(group, self.redirection.device)
-        steps.trial_numbers.update(self.numbers)
         seed_construction(seed)
         with self.redirection.applying():
-            module = _check_module(self.source.create(self.arguments, self.redirection.device, prepare))
-            has_marks = has_iteration(module) or not may_be_iteration(module)
-            module = adapt(module, has_marks, self.source.fit, self.source.data, self.length, self.device)
+            module = _unwrap_step(self.source.create(self.arguments, self.redirection.device, prepare))
+            bundle.refuse_plain_module(module, self.source.name)
+            module = adapt(module, self.source.fit, self.source.data, self.length, self.device)
         self._compare_length(called)
-        reads.has_asked_for_rank &= process_group.is_installed()  # otherwise, the constructor has found no rank
-        if not has_iteration(module):
-            process_group.uninstall()
         return module
 
     def load_data(self, module: nn.Module, needs_data: bool) -> Any:
@@ -128,14 +113,12 @@ class Constructor:
                 )
 
 
-def _check_module(module: object) -> nn.Module:
+def _unwrap_step(module: nn.Module) -> nn.Module:
     """Returns the step, without a wrapper of torch.compile."""
-    if not isinstance(module, nn.Module):
-        raise StepError(f"module: expected a torch.nn.Module, found {module!r:.60}")
     if unwrap(module) is not module:
         user_warnings.add(
             "gains nothing from torch.compile around the whole module, because its methods never call that wrapper; "
-            "compile its networks or its methods in __init__"
+            "compile its networks instead"
         )
     return unwrap(module)
 
@@ -144,8 +127,8 @@ def _load_data(module: nn.Module, source: bundle.Bundle) -> Any:
     load_data = getattr(module, "load_data", None)
     if load_data is None:
         raise StepError(
-            f"{type(module).__name__} has no data; give it a method load_data that returns a Dataset, "
-            "pass one to divco.run, or name a folder in dataset.path"
+            "the loop has no data; write divco.Loop(train_step, loader), "
+            "or give divco.run a DataLoader, a Dataset or a folder of images as data="
         )
 
     seed_data()
@@ -156,7 +139,7 @@ def _load_data(module: nn.Module, source: bundle.Bundle) -> Any:
         raise
     except Exception as error:
         # Libraries report missing data in many ways, such as torchvision with a RuntimeError.
-        message = f"load_data has failed with {summarize(error)}\n{format_traceback(error)}"
+        message = f"loading the data has failed with {summarize(error)}\n{format_traceback(error)}"
         raise explain_lack(error) or MissingError(message) from error
 
 
@@ -167,35 +150,6 @@ def list_unused_weights(module: nn.Module, data: object) -> list[Tensor]:
     used = {*map(id, reached), *(id(weight) for layer in layers for weight in layer.parameters())}
     plain = [weight for weight in module.parameters() if weight.is_cpu and object_graph.find_view(weight)]
     return [weight for weight in plain if id(weight) not in used and not weight.is_inference()]
-
-
-def set_numbers(module: nn.Module, given: Mapping[str, float]) -> dict[str, Any]:
-    """Gives each `divco.number` the trial's value. Returns their defaults, by their fields."""
-    numbers = dict(steps.created_numbers)
-    for _, value in object_graph.walk({ROOT: module}):
-        if isinstance(value, Tensor) and hasattr(value, "divco_number"):
-            name, default = value.divco_number
-            numbers[name] = default
-            value.fill_(given.get(name, default))
-    return {f"numbers.{name}": default for name, default in numbers.items()}
-
-
-def read_defaults(module: nn.Module) -> dict[str, Any]:
-    """Returns the attributes `loss_weights` and `optimizers` by their fields. The server checks them."""
-    defaults: dict[str, Any] = {}
-
-    def add(path: str, value: object) -> None:
-        if isinstance(value, Mapping):
-            for name, inner in value.items():
-                add(f"{path}.{name}", inner)
-        elif value is not None:
-            plain = value.item() if hasattr(value, "item") else value
-            defaults[path] = plain if isinstance(plain, (int, float, str)) else repr(plain)
-
-    for group in ("loss_weights", "optimizers"):
-        if isinstance(getattr(module, group, None), Mapping):  # the module may use the name for something else
-            add(group, getattr(module, group))
-    return defaults
 
 
 def read_ranges(module: nn.Module) -> dict[str, list[float]]:

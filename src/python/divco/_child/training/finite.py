@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 import torch
 from torch import Tensor
 
-from divco._child.training.exchange.gradient_sums import as_real
+from divco._core.tensors import as_real
 
 FINITE, INFINITE, NAN = 0, 1, 2
 """The grades of a tensor. It may keep the grade that it started with, such as the infinities of a mask."""

@@ -1,4 +1,4 @@
-"""Tells a step's methods where the training is, through parameters such as `epoch`."""
+"""Tells a loop's functions where the training is, through parameters such as `epoch`."""
 
 import bisect
 import inspect
@@ -16,16 +16,16 @@ class Positions:
     Args:
         count_epochs: Returns the number of epochs that are complete after so many steps.
 
-    Raises StepError if a method has a parameter that would get no value.
+    Raises StepError if the loop's body has a parameter that would get no value.
     """
 
     def __init__(self, step: Step, count_epochs: Callable[[int], int]):
         self._count_epochs = count_epochs
-        self._wanted = {method: list_wanted(step, method, _NAMES) for method in step.updates}
+        self._wanted = list_wanted(step, step.body, _NAMES)
 
-    def find(self, method: str, step: int) -> dict[str, int]:
+    def find(self, step: int) -> dict[str, int]:
         """Returns the keywords for a call after `step` completed steps. It may run a sampler, which draws numbers."""
-        return {name: self._find_value(name, step) for name in self._wanted[method]}
+        return {name: self._find_value(name, step) for name in self._wanted}
 
     def _find_value(self, name: str, step: int) -> int:
         if name == "step":
@@ -44,7 +44,7 @@ def list_wanted(step: Step, method: str, offered: Sequence[str]) -> list[str]:
     named = [one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
     if unknown := [one.name for one in named if one.name not in offered and one.default is one.empty]:
         raise StepError(
-            f"{step.name}.{method} has the parameter {unknown[0]}, for which divco has no value; after the batch, "
+            f"{method} has the parameter {unknown[0]}, for which divco has no value; after the batch, "
             f"use any of {', '.join(offered)}, or give it a default"
         )
     return [one.name for one in named if one.name in offered]

@@ -124,7 +124,7 @@ class SplitWeights:
         if moved := [name for name, address in self._read_addresses().items() if address != self._addresses[name]]:
             raise StepError(
                 f"{method} gives the split weight {moved[0]} new memory, as to() and to_empty() do, which nothing "
-                "would save; do that in __init__, and change its values in place"
+                "would save; do that in main, and change its values in place"
             )
 
     @contextlib.contextmanager

@@ -1,11 +1,10 @@
-"""The parts of a user's step: its updates, its networks, and the rule for each of its tensors."""
+"""The parts of a user's loop: its networks, and the rule for each of its tensors."""
 
 import contextlib
 import dataclasses
-import functools
+import json
 import math
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Mapping
 
 import torch
 from torch import Tensor, nn
@@ -14,19 +13,17 @@ from divco._child.patches.fsdp import Units
 from divco._child.training.split_weights import SplitWeights
 from divco._child.training.state import object_graph
 from divco._child.training.state.leftovers import Leftovers
-from divco._core import messages, tensors
+from divco._core import tensors
 from divco._core.compiled import join, name_buffers, name_parameters, unwrap
 from divco._core.errors import StepError, format_names
-from divco._state.declared import DeclaredState, refuse_own_copies
+from divco._lightning.step import LightningStep
+from divco._state.declared import DeclaredState
 from divco._state.found import ROOT
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
-from divco.steps import After, Iteration, Update
 
 FIRST = "first"
-SUMMED = "summed"
 CONSTANT = "constant"
 
-_AUTOCAST_TYPES: dict[messages.Precision, torch.dtype] = {"bf16": torch.bfloat16, "fp16": torch.float16}
 _LARGEST_WATCHED = 1 << 16
 """Larger buffers of layers in eval(), and larger quantized ones, are constants unless the step lists them."""
 
@@ -83,68 +80,40 @@ class Buffer:
 
 
 class Step:
-    """A user's module on its device.
+    """A `Loop`, or the adapter of a LightningModule, on its device.
 
     Attributes:
-        shards: The number of shards that may take turns on this module. An iteration has a process for each.
-        accumulation: The number of micro-batches in each shard.
-        updates: The updates by the names of their methods, in the order in which they run.
-        iteration: The name of the method with @divco.iteration, which is then the only update. Otherwise None.
-        afters: The names of the methods that follow each update.
-        parameters, buffers: By their names in checkpoints. A tensor with several names has the one in a network.
-        networks: The trained weights of each network that an update names.
-        unnamed: The weights that the user hasn't frozen, but that no update names.
-        separate: The names of the tensors of which each shard has its own. For updates, only buffers can be.
+        body: The name of the function that trains one step.
+        parameters, buffers: By their names in checkpoints. A tensor with several names has the first.
+        separate: The names of the tensors of which each shard has its own.
         split: The parameters of which FSDP gives each shard only a part. `tensors` has those parts.
+        networks: The names of the trained networks. They exist after `derive_networks`, like `trained` and `leftovers`.
+        trained: The weights of those networks.
         declared: The state outside the module's tensors. It exists after `declare_state`.
         steppers: The optimizers, schedulers and scalers. They exist after `declare_state`.
-        leftovers: None unless the step has an iteration.
     """
 
+    networks: list[str]
+    trained: dict[str, Tensor]
+    leftovers: Leftovers
     declared: DeclaredState
     steppers: list[object]
 
-    def __init__(
-        self, module: nn.Module, device: str, shards: int, precision: messages.Precision, accumulation: int = 1
-    ):
+    def __init__(self, module: nn.Module, device: str):
         self.module = module
         self.name = type(module).__name__
+        self.body = str(module.divco_body)
         self.device = device
-        self.accumulation = accumulation
-        self.autocast_type = _AUTOCAST_TYPES.get(precision)
-        self.updates, self.afters = self._list_methods()
-        self.iteration = self._find_iteration()
-        self.shards = 1 if self.iteration else shards
-        self.leftovers: Leftovers | None = None
         self._refuse_lazy_tensors()
-        units = Units(object_graph.walk({ROOT: module}) if self.iteration else [])
+        units = Units(object_graph.walk({ROOT: module}))
         module.to(device)
 
-        trained = list(dict.fromkeys(network for update in self.updates.values() for network in update.networks))
-        self.parameters = _name(name_parameters(module), trained)
+        self.parameters = _drop_aliases(name_parameters(module))
         self.split = SplitWeights(module, self.parameters, units)
-        listed = self._read_listed_rules()
-        self.buffers = self._list_buffers(trained, listed)
+        listed = self._find_listed_tensors()
+        self.buffers = self._list_buffers(listed)
         self.separate = {name for name, buffer in self.buffers.items() if buffer.rule == PER_SHARD}
-        if self.iteration:
-            self.separate |= {name for name, weight in self.parameters.items() if listed.get(id(weight)) == PER_SHARD}
-        self._set_networks({network: self._list_weights(network) for network in trained})
-
-    def _set_networks(self, networks: dict[str, dict[str, Tensor]]) -> None:
-        self.networks = networks
-        self.trained = {name: weight for weights in self.networks.values() for name, weight in weights.items()}
-        if wrappers := [name for name, weight in self.trained.items() if tensors.is_wrapper(weight)]:
-            raise StepError(
-                f"the trained weights {format_names(wrappers)} are of the class "
-                f"{type(self.trained[wrappers[0]]).__name__}, but divco only trains plain tensors; "
-                "freeze them and train adapters such as LoRA, or don't quantize them"
-            )
-        self.unnamed = {name for name, weight in self.parameters.items() if weight.requires_grad} - self.trained.keys()
-        self._frozen = {name: weight for name, weight in self.parameters.items() if name not in self.trained}
-        self._flags: dict[str | None, list[tuple[Tensor, bool]]] = {None: self._choose_flags(self.trained)}
-        self._flags |= {name: self._choose_flags(self.list_weights(name)) for name in self.updates}
-        if not self.iteration:
-            self.prepare(None)
+        self.separate |= {name for name, weight in self.parameters.items() if id(weight) in listed}
 
     @property
     def tensors(self) -> dict[str, Tensor]:
@@ -154,7 +123,7 @@ class Step:
     @property
     def frozen(self) -> dict[str, Tensor]:
         """Those of `tensors` that belong to untrained parameters."""
-        return tensors.unwrap(self._frozen)
+        return tensors.unwrap({name: one for name, one in self.parameters.items() if name not in self.trained})
 
     def count_whole(self, name: str) -> int:
         """Returns the elements of a parameter, with those that FSDP has given to other shards."""
@@ -162,16 +131,18 @@ class Step:
         return sum(math.prod(piece.shape) for piece in pieces) if pieces else self.parameters[name].numel()
 
     def derive_networks(self, optimized: list[list[str]]) -> None:
-        """Gives an iteration its networks, from the names of each optimizer's weights. Without any, all count."""
+        """Finds the trained networks, given the names of each optimizer's weights. Without any, all weights count."""
         networks: dict[str, dict[str, Tensor]] = {}
         for names in optimized or [list(self.parameters)]:
             thawed = {name for name in names if self.parameters[name].requires_grad} or set(names)
             for network, own in group_by_network(names, optimized).items():
                 networks.setdefault(network, {}).update({name: self.parameters[name] for name in own if name in thawed})
         if not networks:
-            raise StepError(f"{self.name} has no weights; assign its networks to self in __init__")
-        self.updates = {name: dataclasses.replace(one, networks=tuple(networks)) for name, one in self.updates.items()}
-        self._set_networks(networks)
+            raise StepError(f"{self.body} reaches no weights; create its networks before the training, in main")
+        self.networks = list(networks)
+        self.trained = {name: weight for weights in networks.values() for name, weight in weights.items()}
+        self._refuse_quantized_weights()
+        self._first_flags = [(weight, weight.requires_grad) for weight in self.parameters.values()]
         self.leftovers = Leftovers(self.module, self.parameters, self.split.units)
 
     def keep_assigned_buffers(self) -> None:
@@ -182,185 +153,79 @@ class Step:
             tensor.detach().copy_(value)
 
     def declare_state(self, optimizers: list[object]) -> None:
-        """Call it after create_optimizers, which may assign attributes too, with its optimizers and schedulers."""
+        """Call it with all optimizers, schedulers and scalers."""
         self.steppers = optimizers
         self.declared = DeclaredState(self.module, self.device, optimizers)
         self.declared.move_to_device()
 
-    def list_weights(self, update: str) -> dict[str, Tensor]:
-        """Returns the weights that an update trains."""
-        networks = self.updates[update].networks
-        return {name: weight for network in networks for name, weight in self.networks[network].items()}
+    def reset_gradients(self) -> None:
+        """Removes all gradients, and gives the weights their first `requires_grad`. Both are part of the state."""
+        for weight, flag in self._first_flags:
+            weight.grad = None
+            if weight.requires_grad != flag:
+                weight.requires_grad_(flag)
 
-    def prepare(self, update: str | None) -> None:
-        """Lets only the weights of an update require gradients, or those of all updates. Removes all gradients.
-
-        An iteration gets the flags of its construction, so this discards a part of its state.
-        """
-        for parameter in self.parameters.values():
-            parameter.grad = None
-        self.set_flags(update)
-
-    def set_flags(self, update: str | None) -> None:
-        """Like `prepare`, but keeps the gradients."""
-        for parameter, is_trained in self._flags[update]:
-            if parameter.requires_grad != is_trained:
-                parameter.requires_grad_(is_trained)
-
-    def autocast(self) -> contextlib.AbstractContextManager[Any]:
-        """Returns the context for the trial's precision."""
-        if self.autocast_type is None:
-            return contextlib.nullcontext()
-
-        # The cache would keep a weight that was cast under no_grad, and so cut its gradient.
-        return torch.autocast(self.device, self.autocast_type, cache_enabled=False)
-
-    def check_parameters(self, method: str) -> None:
-        """Raises StepError if a method has added or replaced a parameter."""
+    def check_parameters(self) -> None:
+        """Raises StepError if the training has added or replaced a parameter."""
         known = set(map(id, self.parameters.values()))
         if new := [join(name) for name, parameter in self.module.named_parameters() if id(parameter) not in known]:
             raise StepError(
-                f"{method} or an earlier method creates the parameter {new[0]}, which nothing would train or save; "
-                "create it in __init__, and renew it with .data.copy_(values), or a whole network with load_state_dict"
+                f"{self.body} creates the parameter {new[0]}, which nothing would train or save; create it before "
+                "the training, and renew it with .data.copy_(values), or a whole network with load_state_dict"
             )
-
-    def check_thawed(self, update: str) -> None:
-        """Raises StepError if an update has thawed a weight that nothing trains, and used it or left it so."""
-
-        def is_left_thawed(name: str, weight: Tensor) -> bool:
-            return weight.requires_grad and any(is_inside(name, network) for network in self.networks)
-
-        frozen = self._frozen.items()
-        if thawed := [name for name, weight in frozen if weight.grad is not None or is_left_thawed(name, weight)]:
-            raise StepError(
-                f"{update} thaws {format_names(thawed)}, which no update trains. To train them, call requires_grad_() "
-                "on them at the end of __init__, and name their network in @divco.update; an update may then freeze "
-                "them in any of its calls. Otherwise, leave them frozen"
-            )
-
-    def check_flags(self, method: str) -> None:
-        """Raises StepError if a method that follows an update has frozen or thawed weights, which wouldn't last."""
-        if changed := [name for name, one in self.parameters.items() if one.requires_grad != (name in self.trained)]:
-            raise StepError(
-                f"{method} changes requires_grad of {format_names(changed)}, but each update starts with the flags "
-                "of __init__. Let them require gradients there, and decide in each call of the update, as in "
-                "self.encoder.requires_grad_(step >= 1000), with the parameter step"
-            )
-
-    def _choose_flags(self, trained: Mapping[str, Tensor]) -> list[tuple[Tensor, bool]]:
-        if self.iteration:
-            return [(parameter, parameter.requires_grad) for parameter in self.parameters.values()]
-        return [(parameter, name in trained) for name, parameter in self.parameters.items()]
-
-    def _list_methods(self) -> tuple[dict[str, Update], dict[str, list[str]]]:
-        marks = _list_marks(self.module)
-
-        declared = [name for name, mark in marks.items() if isinstance(mark, Update)]
-        present = {name: mark for name, mark in marks.items() if getattr(self.module, name) is not None}
-        updates = {name: mark for name, mark in present.items() if isinstance(mark, Update)}
-        afters = {name: mark.update for name, mark in present.items() if isinstance(mark, After)}
-        if not updates:
-            raise StepError(
-                f'{self.name} has no update; mark a method with @divco.update("G"), to train self.G, '
-                "or the body of your own loop with @divco.iteration"
-            )
-        for name, update in afters.items():
-            if update not in declared:
-                raise StepError(f"{self.name}.{name}: {update!r} is no update; use one of {', '.join(updates)}")
-        return updates, {update: [name for name in afters if afters[name] == update] for update in updates}
-
-    def _find_iteration(self) -> str | None:
-        iteration = next((name for name, mark in self.updates.items() if isinstance(mark, Iteration)), None)
-        if iteration and (others := [name for name in self.updates if name != iteration]):
-            raise StepError(
-                f"{self.name}.{iteration} is a whole iteration, so nothing else can train beside it; "
-                f"remove the mark from {format_names(others)}, and call that from {iteration}"
-            )
-        if iteration and (afters := self.afters[iteration]):
-            raise StepError(
-                f"{self.name}.{iteration} runs as it's written, so nothing follows it; "
-                f"remove @divco.after from {format_names(afters)}, and call that at the end of {iteration}"
-            )
-        return iteration
 
     def _refuse_lazy_tensors(self) -> None:
         for name, tensor in (name_parameters(self.module) | name_buffers(self.module)).items():
             if nn.parameter.is_lazy(tensor):
-                raise StepError(f"{name} of {self.name} has no shape yet; call its network once in __init__")
+                raise StepError(f"{name} has no shape yet; call its network once before the training")
             if tensor.is_meta:
-                raise StepError(f"{name} of {self.name} is on the device meta; give it values in __init__")
+                raise StepError(f"{name} is on the device meta; give it values before the training")
 
-    def _list_weights(self, network: str) -> dict[str, Tensor]:
-        named = name_parameters(self.module).items()
-        own = {id(weight) for name, weight in named if is_inside(name, network) and weight.requires_grad}
-        if not own:
-            names = (find_attribute(name) for name, weight in self.module.named_parameters() if weight.requires_grad)
+    def _refuse_quantized_weights(self) -> None:
+        if wrappers := [name for name, weight in self.trained.items() if tensors.is_wrapper(weight)]:
             raise StepError(
-                f"{self.name} has no attribute {network!r} with weights that require gradients; "
-                f"those with such weights are: {', '.join(dict.fromkeys(names)) or 'none'}"
+                f"the trained weights {format_names(wrappers)} are of the class "
+                f"{type(self.trained[wrappers[0]]).__name__}, but divco only trains plain tensors; "
+                "freeze them and train adapters such as LoRA, or don't quantize them"
             )
-        return {name: weight for name, weight in self.parameters.items() if id(weight) in own}
 
-    def _list_buffers(self, networks: list[str], listed: Mapping[int, str]) -> dict[str, Buffer]:
+    def _list_buffers(self, listed: set[int]) -> dict[str, Buffer]:
         places: dict[int, list[tuple[nn.Module, str]]] = {}
         for layer in self.module.modules():
             for key, tensor in layer._buffers.items():
                 places.setdefault(id(tensor), []).append((layer, key))
 
         buffers = {}
-        for name, tensor in _name(name_buffers(self.module), networks).items():
-            rule = listed.get(id(tensor)) or _choose_rule(tensor, places[id(tensor)])
+        for name, tensor in _drop_aliases(name_buffers(self.module)).items():
+            rule = PER_SHARD if id(tensor) in listed else _choose_rule(tensor, places[id(tensor)])
             if rule is not None:
                 buffers[name] = Buffer(name, tensor, rule, places[id(tensor)])
         return buffers
 
-    def _read_listed_rules(self) -> dict[int, str]:
-        """Returns the rules that modules give tensors in the attributes replicated, per_shard and summed."""
-        declared = []
-        for path, rule in sorted(read_declarations(self.module).items()):
+    def _find_listed_tensors(self) -> set[int]:
+        """Returns the ids of the tensors that `per_shard` names, or that are inside the networks that it names."""
+        values = []
+        for path in read_declarations(self.module):
             with contextlib.suppress(StepError):  # declare_state checks the paths
-                declared.append((path, rule, Place(self.module, path.split("."), rule).read()))
+                values.append(Place(self.module, path.split(".")).read())
 
         # An average may hold the network that it follows, which all shards still train together.
-        common = _list_outside(self.module, {id(unwrap(value)) for _, rule, value in declared if rule == PER_SHARD})
-        rules: dict[int, str] = {}
-        named = set()
-        for path, rule, value in declared:
-            if rule == PER_SHARD and not self.iteration and any(value is one for one in self.parameters.values()):
-                raise refuse_own_copies(path)
-            named.add(id(value))
-            inside = [*value.parameters(), *value.buffers()] if isinstance(value, nn.Module) else [value]
-            if rule == PER_SHARD and isinstance(value, nn.Module):
-                inside = [tensor for tensor in inside if id(tensor) not in common]
-            rules |= {id(tensor): PER_SHARD if rule == PER_SHARD else FIRST for tensor in inside}
-        for layer in self.module.modules():
-            for name, tensor in _list_summed(layer):
-                if id(tensor) in named and rules[id(tensor)] == PER_SHARD:
-                    raise StepError(f"{name} is listed in both summed and per_shard; remove it from one of them")
-                rules[id(tensor)] = SUMMED
-        return rules
+        common = _list_outside(self.module, {id(unwrap(value)) for value in values})
+        layers = [value for value in values if isinstance(value, nn.Module)]
+        inside = {id(tensor) for layer in layers for tensor in (*layer.parameters(), *layer.buffers())}
+        return (inside - common) | set(map(id, values))
 
 
-def has_iteration(module: nn.Module) -> bool:
-    return any(isinstance(mark, Iteration) and getattr(module, name) for name, mark in _list_marks(module).items())
-
-
-def may_be_iteration(target: object) -> bool:
-    """Returns False for a class or an instance with updates. Nothing shows yet what a function will return."""
-    target = unwrap(target.func if isinstance(target, functools.partial) else target)
-    marks = set(map(type, _list_marks(target).values()))
-    return Iteration in marks or Update not in marks
-
-
-def _list_marks(target: object) -> dict[str, Update | After]:
-    """Returns the marks of the methods that a class or an instance has, by their names."""
-    kind = target if isinstance(target, type) else type(target)
-    marks = {}
-    for owner in [*reversed(kind.__mro__), target]:
-        for name, value in getattr(owner, "__dict__", {}).items():
-            if isinstance(mark := getattr(value, "divco_method", None), (Update, After)):
-                marks[name] = mark
-    return marks
+def advise_per_shard(step: Step, paths: list[str]) -> str:
+    """Returns a clause that says how to add some paths to `per_shard`."""
+    is_lightning = isinstance(step.module, LightningStep)
+    owner = step.module.get_submodule("module") if is_lightning else step.module
+    added = [path.removeprefix("module.") for path in paths] if is_lightning else paths
+    quoted = [json.dumps(path, ensure_ascii=False) for path in dict.fromkeys([*read_listed(owner), *added])]
+    listed = f"({', '.join(quoted)}{',' if len(quoted) == 1 else ''})"
+    if is_lightning:
+        return f"give {step.name} the attribute `{PER_SHARD} = {listed}`"
+    return f"give divco.Loop `{PER_SHARD}={listed}`"
 
 
 def find_attribute(name: str) -> str:
@@ -390,15 +255,12 @@ def is_inside(name: str, network: str) -> bool:
     return name == network or name.startswith(f"{network}.")
 
 
-def _name(named: Mapping[str, Tensor], networks: list[str]) -> dict[str, Tensor]:
-    names: dict[Tensor, list[str]] = {}
+def _drop_aliases(named: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Returns each tensor under its first name."""
+    names: dict[Tensor, str] = {}
     for name, tensor in named.items():
-        names.setdefault(tensor, []).append(name)
-
-    def is_outside(name: str) -> bool:
-        return not any(is_inside(name, network) for network in networks)
-
-    return {min(aliases, key=is_outside): tensor for tensor, aliases in names.items()}
+        names.setdefault(tensor, name)
+    return {name: tensor for tensor, name in names.items()}
 
 
 def _list_outside(module: nn.Module, excluded: set[int]) -> set[int]:
@@ -410,15 +272,6 @@ def _list_outside(module: nn.Module, excluded: set[int]) -> set[int]:
         seen |= new.keys()
         layers += new.values()
     return {id(one) for layer in layers for one in [*layer.parameters(recurse=False), *layer.buffers(recurse=False)]}
-
-
-def _list_summed(layer: nn.Module) -> Iterator[tuple[str, Tensor]]:
-    for name in read_listed(layer, SUMMED):
-        buffers = name_buffers(layer)
-        if name not in buffers:
-            known = format_names(buffers) or "none; call register_buffer"
-            raise StepError(f"{type(layer).__name__}.summed: {name!r} is no buffer; it has {known}")
-        yield name, buffers[name]
 
 
 def _choose_rule(tensor: Tensor, places: list[tuple[nn.Module, str]]) -> str | None:

@@ -10,14 +10,13 @@ from torch import Tensor
 from divco._child.patches.without_fsdp import keeping_whole
 from divco._child.training import construction
 from divco._child.training.optimizers import Optimizers
-from divco._child.training.seeds import Generators
 from divco._child.training.state import object_graph
 from divco._child.training.step import Step
 from divco._core import oom, switches, tensors
 from divco._core.errors import StepError, format_names, format_traceback, summarize
 from divco._state.found import ROOT
 
-_PURPOSE = "for samples and load(), divco runs the constructor with FSDP switched off"
+_PURPOSE = "for samples and load(), divco runs your setup with FSDP switched off"
 
 
 class WholeStep:
@@ -69,7 +68,7 @@ class WholeStep:
         if step.split.pieces:
             raise StepError(
                 f"{_PURPOSE}, but {format_names(step.split.pieces)} are still split. Create and wrap the networks in "
-                "the constructor, not at the top of a file, and use no tensor parallelism"
+                "main, not at the top of a file, and use no tensor parallelism"
             )
         _move_weights(step, "cpu")
         return step
@@ -80,8 +79,7 @@ class WholeStep:
         module = constructor.create(constructor.seed)
         constructor.load_data(module, self._loads_data)
         constructor.start(module)
-        step = Step(module, constructor.device, shards=1, precision=constructor.precision)
-        Generators(device=step.device).seed(constructor.seed, "optimizers")
+        step = Step(module, constructor.device)
         with constructor.source.watch(), constructor.redirection.applying():
             step.declare_state(Optimizers(step).list_objects())
         return step

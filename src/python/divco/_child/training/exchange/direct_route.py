@@ -31,39 +31,28 @@ class Route(messages.RouteRole):
     def __init__(self, device: Device, membership: messages.RouteMembership):
         self._device = device
         self._rank = membership["rank"]
-        self._counts = membership["counts"]
+        self._size = len(membership["hosts"])
         self._order = membership["order"]
         self._library = Nccl(membership) if device.is_gpu else Gloo(membership)
         self._thread = concurrent.futures.ThreadPoolExecutor(1, "route")
         self._is_closed = False
-        self._has_lent_sums = False
         self._fault: str | None = None
         self._writing = threading.Lock()
         self._start(self._open)
 
-    @property
-    def count(self) -> int:
-        """The number of sums that this rank has."""
-        return self._counts[self._rank]
-
     def connect_route(self, *, invitation: str) -> None:
         self._start(lambda: self._library.join(invitation))
 
-    def prove_route(self, *, file: int, length: int) -> None:
-        shared = torch.frombuffer(mmap.mmap(file, 0), dtype=torch.float32).view(-1, length)
+    def prove_route(self, *, file: int) -> None:
+        shared = torch.frombuffer(mmap.mmap(file, 0), dtype=torch.float32)
         self._start(lambda: self._prove(shared))
-
-    def add_up(self, sums: Sequence[Tensor]) -> None:
-        """Starts to replace the first of this rank's float32 vectors with the total of all ranks."""
-        self._has_lent_sums = self._device.is_gpu
-        self._start(lambda: self._add_up(sums))
 
     def carries(self, tensor: Tensor) -> bool:
         return tensor.is_cuda == self._device.is_gpu
 
     def queue_gather(self, data: Tensor) -> Tensor:
         """Returns the bytes [ranks, length] of all ranks. Like `queue_sum`, it runs on the caller's thread."""
-        gathered = data.new_empty(len(self._counts), len(data))
+        gathered = data.new_empty(self._size, len(data))
         _follow(self._library.group._allgather_base(gathered.view(-1), data))
         return gathered
 
@@ -82,10 +71,6 @@ class Route(messages.RouteRole):
             self._is_closed = True
         closing = threading.Thread(target=self._disconnect, name="route-closing", daemon=True)
         closing.start()
-
-        # NCCL writes into the caller's vector. If the abort doesn't stop it, the server's deadline ends this child.
-        if self._has_lent_sums:
-            concurrent.futures.wait([self._task])
         closing.join(_CLOSING_SECONDS)
 
     def _start(self, task: Callable[[], str | None]) -> None:
@@ -120,29 +105,29 @@ class Route(messages.RouteRole):
             self._library.release()
 
     def _prove(self, shared: Tensor) -> None:
-        sums = [vector.to(self._device.name, copy=True) for vector in shared]
-        self._add_up(sums)
-        self._library.seal()
-        shared[0].copy_(sums[0])
-
-    def _add_up(self, sums: Sequence[Tensor]) -> None:
-        self.queue_sum(sums)
+        vector = shared.to(self._device.name, copy=True)
+        self.queue_sum(vector)
         self._device.wait()
+        self._library.seal()
+        shared.copy_(vector)
 
-    def queue_sum(self, sums: Sequence[Tensor]) -> None:
-        """Adds up one piece while the next one travels. On a GPU, only the current stream waits for the total."""
-        width = _RECEIVED // (sum(self._counts) * _ALIGNMENT) * _ALIGNMENT
-        piece, *later = zip(*(vector.split(width * len(self._counts)) for vector in sums))
+    def queue_sum(self, vector: Tensor) -> None:
+        """Replaces a float32 vector with the total of all ranks. On a GPU, only the current stream waits for that.
+
+        It adds up one piece while the next one travels.
+        """
+        width = _RECEIVED // (self._size * _ALIGNMENT) * _ALIGNMENT
+        piece, *later = vector.split(width * self._size)
         with self._swapping(piece) as parts:
             pass
         for next_piece in later:
             with self._swapping(next_piece) as next_parts:
-                self._gather(_add(self._order, parts), piece[0])
+                self._gather(_add(self._order, parts), piece)
             piece, parts = next_piece, next_parts
-        self._gather(_add(self._order, parts), piece[0])
+        self._gather(_add(self._order, parts), piece)
 
     def queue_scattered_sum(self, parts: Tensor, own: Tensor) -> None:
-        """The first half of `queue_sum`, for one sum in each rank. The values travel in their own type.
+        """The first half of `queue_sum`. The values travel in their own type.
 
         Args:
             parts: [ranks, length], this rank's share of the result of each rank.
@@ -158,26 +143,21 @@ class Route(messages.RouteRole):
 
     def _list_widths(self, length: int) -> list[int]:
         """Returns the length of each rank's part of a piece."""
-        size = len(self._counts)
-        width = -(-length // (size * _ALIGNMENT)) * _ALIGNMENT
-        return [min(width, max(0, length - rank * width)) for rank in range(size)]
+        width = -(-length // (self._size * _ALIGNMENT)) * _ALIGNMENT
+        return [min(width, max(0, length - rank * width)) for rank in range(self._size)]
 
     @contextlib.contextmanager
-    def _swapping(self, sums: Sequence[Tensor]) -> Iterator[list[Tensor]]:
-        """Sends each rank its part of this rank's sums. Yields this rank's parts, which are ready after the block."""
-        counts = self._counts
-        widths = self._list_widths(len(sums[0]))
-        rounds = []
-        with contextlib.ExitStack() as arrivals:
-            for slot in range(max(counts)):
-                sent, sent_widths = (sums[slot], widths) if slot < len(sums) else (sums[0][:0], [0] * len(counts))
-                received_widths = [widths[self._rank] if slot < count else 0 for count in counts]
-                received = sent.new_empty(sum(received_widths))
-                options = distributed.AllToAllOptions()
-                work = self._library.group.alltoall_base(received, sent, received_widths, sent_widths, options)
-                arrivals.callback(_follow, work)
-                rounds.append(received.split(received_widths))
-            yield [rounds[slot][rank] for rank, count in enumerate(counts) for slot in range(count)]
+    def _swapping(self, piece: Tensor) -> Iterator[Sequence[Tensor]]:
+        """Sends each rank its part of a piece. Yields this rank's part from each, which is ready after the block."""
+        widths = self._list_widths(len(piece))
+        received_widths = [widths[self._rank]] * self._size
+        received = piece.new_empty(sum(received_widths))
+        options = distributed.AllToAllOptions()
+        work = self._library.group.alltoall_base(received, piece, received_widths, widths, options)
+        try:
+            yield received.split(received_widths)
+        finally:
+            _follow(work)
 
     def _gather(self, part: Tensor, total: Tensor) -> None:
         """Fills a piece of the caller's vector with the finished parts of all ranks."""

@@ -44,7 +44,7 @@ class Link:
         """Replaces a float32 vector with the sum of all shards. On the direct route, only a GPU's stream waits."""
         if self.route and self.route.carries(vector):
             with self._going_direct(self.route, name):
-                self.route.queue_sum([vector])
+                self.route.queue_sum(vector)
             return
 
         window = self._get_window(vector).view(torch.float32)

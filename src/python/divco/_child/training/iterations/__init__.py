@@ -1,1 +1,1 @@
-"""A method with @divco.iteration: each shard is a process, and runs it as it is written."""
+"""One step of a loop: each shard is a process, and runs the body as it is written."""

@@ -1,6 +1,5 @@
 """Makes the shards of an iteration start as one model, and finds those that have drifted apart."""
 
-import json
 from collections.abc import Mapping, Sequence
 
 from torch import Tensor
@@ -8,12 +7,10 @@ from torch import Tensor
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.seeds import Generators
 from divco._child.training.state.leftovers import Leftovers, find_wrappers
-from divco._child.training.step import CONSTANT, Step, is_inside
+from divco._child.training.step import CONSTANT, Step, advise_per_shard, is_inside
 from divco._core import tensors
 from divco._core.compiled import name_buffers, name_layers
-from divco._core.errors import StepError, format_names, require
-from divco._script.loop import Loop
-from divco._state.places import PER_SHARD, REPLICATED, read_listed
+from divco._core.errors import StepError, format_names
 
 
 def take_first_weights(step: Step, collectives: Collectives) -> list[str]:
@@ -25,7 +22,7 @@ def take_first_weights(step: Step, collectives: Collectives) -> list[str]:
         return []
 
     own = {name: tensor for name, tensor in step.tensors.items() if name not in step.separate}
-    first, *others = collectives.gather_json("the end of __init__", tensors.hash_each(own))
+    first, *others = collectives.gather_json("the comparison of the initial weights", tensors.hash_each(own))
     common = [name for name in first if all(name in hashes for hashes in others)]
     for name in common:
         if any(hashes[name] != first[name] for hashes in others):
@@ -51,7 +48,7 @@ def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:
     Args:
         is_finite: False if this shard's state has a NaN. That ends the trial too, with a better explanation.
     """
-    leftovers = require(step.leftovers, after="open")
+    leftovers = step.leftovers
     weights = {name: weight for name, weight in step.parameters.items() if name not in step.separate}
     weights = {name: weight for name, weight in weights.items() if name not in step.split.pieces}
     unsent = {} if leftovers.has_wrapper else _list_unsent(step)
@@ -73,8 +70,8 @@ def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:
     if names:
         raise StepError(
             f"the shards have different values of the buffer {format_names(names)}, which divco took for a constant "
-            f"or a cache. If each should keep its own, list it in per_shard. To give all of them the values of shard "
-            f"0, as DDP does, {_advise(step, REPLICATED, names)}"
+            "or a cache. To give all of them the values of shard 0, as DDP does, call broadcast on it. "
+            f"If each should keep its own, {advise_per_shard(step, names)}"
         )
 
 
@@ -121,12 +118,12 @@ def _refuse_weights(step: Step, leftovers: Leftovers, names: list[str]) -> StepE
         )
     elif step.parameters[first] in wrapped:
         cause = (
-            "The iteration probably bypasses its DistributedDataParallel, as a call of its attribute module does, "
+            "The loop probably bypasses its DistributedDataParallel, as a call of its attribute module does, "
             "or steps the optimizer after no_sync. Call the wrapper itself"
         )
     elif leftovers.has_wrapper:
         cause = (
-            "It's in no DistributedDataParallel or FSDP, and divco averages nothing in a module that has one. "
+            "It's in no DistributedDataParallel or FSDP, and divco averages nothing in a loop that has one. "
             "Wrap its network too, or call all_reduce on its gradient"
         )
     else:
@@ -138,7 +135,7 @@ def _refuse_weights(step: Step, leftovers: Leftovers, names: list[str]) -> StepE
     paths = list(dict.fromkeys(_find_owner(step, leftovers, name, names) for name in names))
     return StepError(
         f"the shards have different values of {first}, so each has a model of its own. {cause}. If each shard should "
-        f"have its own values, or only average them now and then, {_advise(step, PER_SHARD, paths)}"
+        f"have its own values, or only average them now and then, {advise_per_shard(step, paths)}"
     )
 
 
@@ -149,13 +146,3 @@ def _find_owner(step: Step, leftovers: Leftovers, name: str, drifted: list[str])
     keys = name.split(".")
     paths = (".".join(keys[:count]) for count in range(1, len(keys)))
     return next((path for path in paths if not any(is_inside(other, path) for other in excluded)), name)
-
-
-def _advise(step: Step, rule: str, paths: list[str]) -> str:
-    quoted = [json.dumps(path, ensure_ascii=False) for path in [*read_listed(step.module, rule), *paths]]
-    line = f"{rule} = ({', '.join(quoted)}{',' if len(quoted) == 1 else ''})"
-    if isinstance(step.module, Loop):
-        return f"give divco.Loop `{line}`" if rule == PER_SHARD else f"set `loop.{line}` before you return the loop"
-    if rule in vars(step.module):
-        return f"end {step.name}.__init__ with the line `self.{line}`"
-    return f"give the class {step.name} the line `{line}`"

@@ -11,11 +11,10 @@ from typing import Any
 import torch
 from torch import nn
 
-from divco import steps
 from divco._child.training.exchange.collectives import Collectives, untraced
 from divco._child.training.state.leftovers import Leftovers
 from divco._child.training.step import CONSTANT, Buffer, Step
-from divco._core import tensors
+from divco._core import gradient_sync, tensors
 from divco._core.placement import prevent_compiling
 
 _CALL = "_compiled_call_impl"
@@ -58,7 +57,7 @@ class BufferBroadcast:
         for network, is_due in self._is_due.items():
             is_taken |= {buffer.name: is_due for buffer in self._networks[network]}
         kept = {name for name in is_taken if not is_taken[name]}
-        self._broadcast("the broadcast of the buffers after the iteration", self._buffers, kept)
+        self._broadcast("the broadcast of the buffers after the step", self._buffers, kept)
 
     def _wrap(self, name: str, network: nn.Module) -> Callable[..., object]:
         original: Callable[..., object] = vars(network).get(_CALL) or network._call_impl
@@ -75,7 +74,7 @@ class BufferBroadcast:
     def _begin_pass(self, name: str, network: nn.Module) -> None:
         buffers = self._networks[network]
         was_due = self._is_due.get(network, False)
-        self._is_due[network] = is_due = torch.is_grad_enabled() and steps.syncs_gradients
+        self._is_due[network] = is_due = torch.is_grad_enabled() and gradient_sync.is_on
         can_wait = is_due and all(map(_is_only_written, buffers))
         if was_due and not can_wait and not _is_inside_pytorch():
             self._broadcast(f"the broadcast of the buffers of {name}", buffers, kept=set())

@@ -14,9 +14,9 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco import steps
 from divco._child.training.exchange.collectives import Collectives, untraced
 from divco._child.training.state.leftovers import Leftovers
+from divco._core import gradient_sync
 
 _NAME = "backward()"
 _BUCKET_BYTES = 25 << 20  # as in DDP
@@ -98,13 +98,13 @@ class GradientMean:
 
     def _run_pass(self, run: Callable[[], None], roots: Iterable[object]) -> None:
         stamps = {name: _Stamp(weight) for weight, name in self._names.items()}
-        overlaps = steps.syncs_gradients and self._collectives.can_overlap
+        overlaps = gradient_sync.is_on and self._collectives.can_overlap
         with self._sending_early(self._agree_on_order(roots) if overlaps else {}) as sent:
             run()
 
         reached = self._leftovers.unsynced | {name for name, stamp in stamps.items() if stamp.has_changed()}
-        self._leftovers.unsynced = set() if steps.syncs_gradients else reached
-        if steps.syncs_gradients:
+        self._leftovers.unsynced = set() if gradient_sync.is_on else reached
+        if gradient_sync.is_on:
             with untraced():
                 self._finish(self._gather_flags(reached, sent), sent)
 

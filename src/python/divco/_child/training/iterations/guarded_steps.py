@@ -38,10 +38,7 @@ class GuardedSteps:
 
     def create_record(self, curves: Mapping[str, Tensor]) -> Record:
         return Record(
-            has_bad_gradient=False,
-            has_bad_buffers=False,
-            has_overflowed=False,
-            losses=[{"curves": curves, "count": 1.0}],
+            curves=curves,
             norms={name: functools.reduce(torch.hypot, parts.values()) for name, parts in self._norms.items()},
             rates=self._rates,
             loss_scale=self._scale,

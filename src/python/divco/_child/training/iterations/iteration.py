@@ -1,4 +1,4 @@
-"""Runs a method with @divco.iteration on this process's shard, as it's written."""
+"""Runs a loop's body on this process's shard, as it's written."""
 
 import dataclasses
 from collections.abc import Mapping
@@ -7,22 +7,26 @@ from typing import Any
 import torch
 
 from divco._child.process import interruption
+from divco._child.process.backend_flags import Switches
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.iterations.buffer_broadcast import BufferBroadcast
 from divco._child.training.iterations.gradient_mean import GradientMean
 from divco._child.training.iterations.guarded_steps import GuardedSteps
 from divco._child.training.iterations.step_calls import OnStep, StepCalls
-from divco._child.training.results import Outcome, Record, average, name_terms
-from divco._child.training.training import Training
+from divco._child.training.optimizers import Optimizers
+from divco._child.training.positions import Positions
+from divco._child.training.results import Curves, Record, read_curves
+from divco._child.training.seeds import Generators
+from divco._child.training.step import Step
 from divco._core import split
 from divco._core.batch import create_batch
-from divco._core.errors import StepError, require
+from divco._core.errors import StepError
 from divco._core.fixed_data import FixedData
 
 
 @dataclasses.dataclass
-class Iteration(Training):
-    """The training of a step with @divco.iteration. Each call changes the state, and a failure loses that state.
+class Iteration:
+    """A loop's body with all that it needs to train. Each call changes the state, and a failure loses that state.
 
     A step with DDP or FSDP decides by itself what its shards exchange. Any other gets all that DDP would do.
 
@@ -31,12 +35,17 @@ class Iteration(Training):
         fixed_data: Watches the sampler. A change of the Dataset fails the next audit instead.
     """
 
+    step: Step
+    seed: int
+    optimizers: Optimizers
+    generators: Generators
+    switches: Switches
+    positions: Positions
     collectives: Collectives
     common: list[str]
     fixed_data: FixedData
 
     def __post_init__(self) -> None:
-        [self.name] = self.step.updates
         self._calls = StepCalls(self.step, self.optimizers)
         for entry in self.optimizers.entries:
             if entry.is_schedule_free and not self.step.split.pieces.keys().isdisjoint(entry.weights):
@@ -44,62 +53,50 @@ class Iteration(Training):
                     f"the optimizer of {entry.name} has other weights for evaluation, which divco can't save while "
                     "FSDP splits them; use another optimizer"
                 )
-        leftovers = require(self.step.leftovers, after="open")
-        shared = [] if leftovers.has_wrapper else self.common  # create_optimizers may have added a wrapper
+        leftovers = self.step.leftovers
+        shared = [] if leftovers.has_wrapper else self.common
         weights = {name: self.step.parameters[name] for name in shared if name in self.step.parameters}
         buffers = [self.step.buffers[name] for name in shared if name in self.step.buffers]
         self._mean = GradientMean(weights, self.collectives, leftovers)
         self._broadcast = BufferBroadcast(self.step, buffers, self.collectives, leftovers)
 
-    def run(self, step: int, rows: Mapping[str, Any], is_past_end: bool = False) -> tuple[Outcome, Record]:
+    def run(self, step: int, rows: Mapping[str, Any], is_past_end: bool = False) -> Record:
         """Trains one step with the random numbers that `draw_for` has chosen."""
         steps = GuardedSteps(self.step.split, self.collectives)
-        outcome = self.call(step, rows, steps, is_past_end)
-        return outcome, steps.create_record(outcome.means)
+        return steps.create_record(self.call(step, rows, steps, is_past_end))
 
     def draw_for(self, step: int, shard: int) -> None:
         """Gives the next call the random numbers of a step and a shard."""
-        self.positions.find(self.name, step)  # it may run a sampler, which must not draw after this
+        self.positions.find(step)  # it may run a sampler, which must not draw after this
         self.generators.seed_iteration(self.seed, step, shard)
 
-    def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool = False) -> Outcome:
-        """Calls the user's method.
+    def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool = False) -> Curves:
+        """Calls the user's function.
 
         Args:
-            step: The number that the method gets. It may save its model under that number, so the weights must not
+            step: The number that the function gets. It may save its model under that number, so the weights must not
                 have had this step yet.
             on_step: Gets each step of an optimizer.
-            is_past_end: True if the method may fail in some shards, so that the others must not wait for those.
+            is_past_end: True if the function may fail in some shards, so that the others must not wait for those.
         """
-        position = self.positions.find(self.name, step)
+        position = self.positions.find(step)
         with self.collectives.stepping(), interruption.allowed():
             with (
-                self.step.split.settling(self.name),
+                self.step.split.settling(self.step.body),
                 torch.enable_grad(),
-                self.fixed_data.checking(self.name),
+                self.fixed_data.checking(self.step.body),
                 self._mean.following_passes(),
                 self._broadcast.following_networks(),
                 self._calls.intercepting(on_step),
             ):
-                result = getattr(self.step.module, self.name)(create_batch(rows, step), **position)
-            self.switches.check(self.name)
-            self.step.check_parameters(self.name)
+                result = getattr(self.step.module, self.step.body)(create_batch(rows, step), **position)
+            self.switches.check(self.step.body)
+            self.step.check_parameters()
             self.step.keep_assigned_buffers()
             if not is_past_end:
                 self._broadcast.end_iteration()
             result = _gather(result) if self.step.split else result
-        return self._read_outcome(result)
-
-    @torch.no_grad()
-    def _read_outcome(self, result: Any) -> Outcome:
-        """The terms are only for curves. The loss comes first: a single result, or the term with the method's name."""
-        terms = name_terms(self.name, result)
-        loss = self.name
-        if terms and not isinstance(result, Mapping):
-            loss = "loss"
-            terms = {loss: result}
-        means = {name: average(terms[name]) for name in sorted(terms, key=lambda name: name != loss)}
-        return Outcome({}, means, [], [], means.get(loss))
+        return read_curves(self.step.body, result)
 
 
 def _gather(result: Any) -> Any:

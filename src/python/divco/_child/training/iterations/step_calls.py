@@ -104,7 +104,7 @@ class StepCalls:
             self._unknown.add(optimizer)
         elif self._on_step is not None and not is_wrapper(optimizer):
             raise StepError(
-                f"{self._step.iteration} steps the optimizer of {entry.name} through a method that it has stored "
+                f"{self._step.body} steps the optimizer of {entry.name} through a method that it has stored "
                 "earlier, so divco can't check its gradient; call optimizer.step() itself"
             )
 
@@ -116,15 +116,16 @@ class StepCalls:
             own = set(map(id, list_weights(optimizer)))
             names = [name for name, weight in self._step.parameters.items() if id(weight) in own]
             raise StepError(
-                f"{self._step.iteration} steps the {type(optimizer).__name__} of "
-                f"{format_names(names) or 'tensors outside the step'}, which checkpoints don't hold. Create it in "
-                "__init__, and assign it to self. If each iteration needs a new one, keep that in a local variable"
+                f"{self._step.body} steps the {type(optimizer).__name__} of "
+                f"{format_names(names) or 'tensors outside the step'}, which checkpoints don't hold. Create it "
+                "before the training, in main. If each step needs a new one, keep that in a local variable"
             )
 
     def _check_groups(self) -> None:
         for entry in self._entries.values():
             if sum(len(group["params"]) for group in entry.optimizer.param_groups) != len(entry.weights):
                 raise StepError(
-                    f"{self._step.iteration} changes which weights the optimizer of {entry.name} has, so a new worker "
-                    "couldn't load its state. Give it all of them in __init__, and switch their requires_grad instead"
+                    f"{self._step.body} changes which weights the optimizer of {entry.name} has, so a new worker "
+                    "couldn't load its state. Give it all of them from the start, and switch their requires_grad"
+                    " instead"
                 )

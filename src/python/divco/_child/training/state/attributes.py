@@ -1,24 +1,21 @@
-"""The attributes in which a step keeps Python values: their paths, their contents, and who writes to them."""
+"""The attributes in which a step keeps Python values: their paths and their contents."""
 
 import collections
-import contextlib
 import dataclasses
 import enum
 import functools
-import itertools
 import numbers
-import operator
 import pathlib
 import types
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 from typing import Any
 
 import torch
-from torch import Tensor, nn
+from torch import nn
 
 from divco._child.training.state import object_graph
 from divco._child.training.state.object_graph import ABSENT, ARRAYS, GENERATORS
-from divco._child.training.step import Step, is_inside
+from divco._child.training.step import is_inside
 from divco._core.compiled import unwrap
 from divco._state.found import ROOT
 
@@ -26,8 +23,6 @@ _SEQUENCES = (list, tuple, collections.deque)
 _CONTAINERS = (dict, set, *_SEQUENCES)
 _CODE = (type, types.FunctionType, types.ModuleType)
 _PRINTABLE = (numbers.Number, str, bytes, bytearray, range, enum.Enum, pathlib.PurePath, torch.dtype, torch.device)
-_MOST_WATCHED = 64
-_LONGEST_WATCHED = 256
 
 
 @dataclasses.dataclass(frozen=True)
@@ -129,49 +124,3 @@ def _list_parts(value: Any) -> dict[Any, object]:
     if kind is functools.partial:
         return {"func": value.func, "args": value.args, "keywords": value.keywords}
     return {} if issubclass(kind, (*_CODE, *_PRINTABLE)) else object_graph.read_attributes(value)
-
-
-class WriteWatch:
-    """Notes writes to the objects nearest to the step. It's cheap enough for each update, so it also sees rare ones."""
-
-    def __init__(self, step: Step):
-        skipped = set(map(id, step.tensors.values()))
-        skipped.update(id(vars(weight)) for weight in step.parameters.values())
-        tables = vars(nn.Module()).keys() - {"_buffers"}
-        for layer in step.module.modules():
-            own = vars(layer)
-            is_pytorchs = type(layer).__module__.startswith("torch.")
-            skipped.update(map(id, [own, *own.values()] if is_pytorchs else map(own.get, tables)))
-        kinds = (dict, list, set, collections.deque, *ARRAYS)
-        holders = (
-            (path, value)
-            for path, value in object_graph.walk({ROOT: step.module})
-            if is_inside(path, ROOT) and issubclass(type(value), kinds) and id(value) not in skipped
-        )
-        self._holders = list(itertools.islice(holders, _MOST_WATCHED))
-
-    @contextlib.contextmanager
-    def noting(self, written: set[str]) -> Iterator[None]:
-        """Adds the paths of what a block changes."""
-        before = [_glance(holder) for _, holder in self._holders]
-        yield
-        for (path, holder), old in zip(self._holders, before):
-            new = _glance(holder)
-            if type(old) is not dict or type(new) is not dict:
-                if old != new:
-                    written.add(path)
-            elif len(old) != len(new) or not all(map(operator.is_, old.values(), new.values())):
-                keys = [key for key in old | new if old.get(key, ABSENT) is not new.get(key, ABSENT)]
-                written.update(f"{path}.{object_graph.name_key(key)}" for key in keys)
-
-
-def _glance(holder: Any) -> object:
-    """Returns the items of a short container by their keys, and otherwise a value that most writes change."""
-    if isinstance(holder, Tensor):
-        return 0 if holder.is_inference() else holder._version
-    array: Any = holder
-    if issubclass(type(holder), ARRAYS):
-        return array.flat[:_LONGEST_WATCHED].tobytes()
-    if len(holder) > _LONGEST_WATCHED:
-        return len(holder)
-    return dict(dict.items(holder) if isinstance(holder, dict) else enumerate(holder))

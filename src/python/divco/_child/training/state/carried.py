@@ -1,7 +1,6 @@
 """The state that a step carries although no checkpoint holds it, and the advice on how to save it."""
 
 import collections
-import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from torch import Tensor, nn
@@ -10,13 +9,12 @@ from divco._child.training.state import attributes, object_graph
 from divco._child.training.state.attributes import Attribute, Content
 from divco._child.training.state.object_graph import Change, Snapshot
 from divco._child.training.state.state import State
-from divco._child.training.step import is_inside
+from divco._child.training.step import advise_per_shard, is_inside
 from divco._core import messages
 from divco._core.compiled import name_layers
 from divco._core.errors import StepError, format_names
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT
-from divco._state.places import PER_SHARD, REPLICATED
 
 _MOST_TRIES = 32
 
@@ -93,28 +91,24 @@ class Carried:
         names = [attribute.name for attribute in self.named]
         warning = (
             f"carries {format_names(names)} from step to step, which checkpoints don't hold: "
-            f"loading and a continued training get the values of __init__. {self.advise()}"
+            f"loading and a continued training get their initial values. {self.advise()}"
         )
         return {"names": names, "warning": warning}
 
     def advise(self) -> str:
         """Returns the sentences that say how to save all named attributes."""
-        listed: dict[str, list[str]] = {PER_SHARD: [], REPLICATED: []}
+        listed: list[str] = []
         others: dict[str, list[str]] = {}
         saved = self.state.found.capture().attributes
         for attribute in self.named:
             if fix := self._find_fix(attribute, is_saved=attribute in saved):
                 others.setdefault(fix, []).append(attribute.name)
             elif attribute.path is not None:
-                listed[self._choose_rule(attribute)].append(attribute.path)
+                listed.append(attribute.path)
 
         sentences = [f"To save {format_names(names)}, {fix}" for fix, names in others.items()]
-        if rules := [rule for rule, paths in listed.items() if paths]:
-            is_of_instance = any(rule in vars(self._step.module) for rule in rules)
-            place = f"end {self._step.name}.__init__ with" if is_of_instance else f"give the class {self._step.name}"
-            prefix = "self." if is_of_instance else ""
-            line = "; ".join(prefix + self._format_declaration(rule, listed[rule]) for rule in rules)
-            sentences.append(f"To save {'the rest' if others else 'that'}, {place} the line `{line}`")
+        if listed:
+            sentences.append(f"To save {'the rest' if others else 'that'}, {advise_per_shard(self._step, listed)}")
         return ". ".join(sentences)
 
     def _find_fix(self, attribute: Attribute, is_saved: bool) -> str | None:
@@ -124,22 +118,13 @@ class Carried:
         if any(map(attribute.covers, self.unrepeatable)):
             return "leave out its values that never repeat, such as times"
         if attribute.path is None:
-            return "keep it as numbers or tensors, in an attribute that __init__ assigns to self"
+            return "keep it as numbers or tensors, in a variable of main, or in an attribute of an object there"
         layer = name_layers(self._step.module).get(attribute.path)
         if layer is not None and id(layer) not in self.changes.trained:
-            return "create all its modules in __init__, and choose one by the step's number or a flag"
+            return "create all its modules before the training, and choose one by the step's number or a flag"
         if not self._can_declare(attribute.path):
-            return "create its objects in __init__, and keep what changes as numbers or tensors"
+            return "create its objects before the training, and keep what changes as numbers or tensors"
         return None
-
-    def _format_declaration(self, rule: str, paths: list[str]) -> str:
-        declared = getattr(self._step.module, rule, ())
-        old = [declared] if isinstance(declared, str) else declared
-        quoted = [json.dumps(path, ensure_ascii=False) for path in dict.fromkeys([*old, *paths])]
-        return f"{rule} = ({', '.join(quoted)}{',' if len(quoted) == 1 else ''})"
-
-    def _choose_rule(self, attribute: Attribute) -> str:
-        return PER_SHARD if self.changes.may_be_written(attribute) else REPLICATED
 
     def _find_changed(self, changes: Iterable[Change]) -> list[Attribute]:
         return self.changes.find_attributes(one for one in changes if not object_graph.is_memo(one.holder))
@@ -157,16 +142,15 @@ class Carried:
             is_unit = hasattr(type(value), "state_dict") and id(value) not in self.changes.trained
             if len(branches) == 1 and not is_unit:
                 continue
-            has_one_rule = all(self._choose_rule(one) == self._choose_rule(owner) for one in inside)
             overlaps = any(is_inside(one, path) or is_inside(path, one) for one in declared.paths)
-            if has_one_rule and not overlaps and self._is_separate(owner) and self._can_declare(path):
+            if not overlaps and self._is_separate(owner) and self._can_declare(path):
                 yield owner
 
     def _can_declare(self, path: str) -> bool:
         step = self._step
         try:
             with self.changes.first.visiting():
-                declared = DeclaredState(step.module, step.device, step.steppers, paths={path: PER_SHARD})
+                declared = DeclaredState(step.module, step.device, step.steppers, paths=[path])
             declared.capture()
         except StepError:
             return False

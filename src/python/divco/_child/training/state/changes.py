@@ -4,16 +4,15 @@ A child remembers its objects as the constructor has left them. Rewinding them, 
 child would have.
 """
 
-import contextlib
 import functools
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 
 from torch import Tensor
 
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.state import attributes, object_graph
-from divco._child.training.state.attributes import Attribute, Content, WriteWatch
+from divco._child.training.state.attributes import Attribute, Content
 from divco._child.training.state.object_graph import Change, Snapshot
 from divco._child.training.step import Step, is_inside
 from divco._state.found import ROOT, locate
@@ -33,7 +32,6 @@ class Changes:
         first: The objects as the constructor has left them.
         optimizers: The optimizers, schedulers and scalers, by the names that changes in them get.
         trained: The ids of those, and of the step's layers and tensors.
-        written: The paths of the values that updates have been seen to change.
     """
 
     def __init__(
@@ -43,8 +41,6 @@ class Changes:
         seeded: Collection[object],
         list_saved: Callable[[], Mapping[str, Tensor]],
     ):
-        self.written: set[str] = set()
-        self._examined: set[str] = set()
         self._step = step
         self._seeded = seeded
         self._list_saved = list_saved
@@ -60,8 +56,6 @@ class Changes:
 
         self.first = Snapshot(self._roots, step.tensors.values(), seeded)
         self._stamps = object_graph.stamp_each(self.first.uncopied)
-        has_other_writers = any(step.afters.values()) or self._custom_optimizers
-        self._watch = WriteWatch(step) if has_other_writers else None
 
     def take_snapshot(self, ignored: list[Tensor], list_needed: Callable[[], Iterable[object]]) -> Snapshot:
         """Returns a snapshot that can also undo a rewind. It leaves out the tensors of `list_saved`."""
@@ -100,42 +94,11 @@ class Changes:
     def read(self, looked_at: Iterable[Attribute]) -> dict[Attribute, Content]:
         return {one: attributes.read_content(one.read(), self._linked) for one in looked_at}
 
-    def may_be_written(self, attribute: Attribute) -> bool:
-        """Returns True if an update has been seen to change an attribute, or if no other code can have."""
-        return self._watch is None or any(map(attribute.covers, self.written))
-
-    def watching_update(self) -> contextlib.AbstractContextManager[None]:
-        """Adds to `written` what a real update changes, if other code might have done so too."""
-        return self._watch.noting(self.written) if self._watch else contextlib.nullcontext()
-
-    def watching_real_update(self, name: str) -> contextlib.AbstractContextManager[None]:
-        """Examines this child's first call of an update, and watches the others.
-
-        Layers set themselves up in their first call, as those of bitsandbytes do. If `written` had only some of those
-        writes, checkpoints would hold the others, and a new child would get half of the setup.
-        """
-        is_first = name not in self._examined
-        self._examined.add(name)
-        return self.examining_update() if is_first else self.watching_update()
-
-    @contextlib.contextmanager
-    def examining_update(self) -> Iterator[None]:
-        """Like `watching_update`, but with several shards it looks at all objects, which takes much longer."""
-        is_needed = self._watch is not None and self._step.shards > 1
-        before = self._read_changed() if is_needed else {}
-        with self.watching_update():
-            yield
-        after = self._read_changed() if is_needed else {}
-        self.written.update(one.name for one in before | after if before.get(one) != after.get(one))
-
     @functools.cached_property
     def variables(self) -> dict[str, object]:
         """The result of `list_variables` for the step as it was constructed."""
         with self.first.visiting():
             return list_variables(self._step)
-
-    def _read_changed(self) -> dict[Attribute, Content]:
-        return self.read(one for one in self.find_attributes(self.list_all()) if one.name not in self.optimizers)
 
     def _find_attribute(self, change: Change) -> Attribute:
         root = next((root for root in self.optimizers if is_inside(change.name, root)), None)

@@ -106,8 +106,7 @@ class FoundState:
         changed = {_name_in_checkpoint(one): one for one in self._changes.find_attributes(changes)}
         homes = {}
         for name, attribute in sorted(changed.items()):
-            is_of_one_shard = step.shards > 1 and self._changes.may_be_written(attribute)
-            if not is_of_one_shard and name not in self._dropped and changed.keys().isdisjoint(_list_owners(name)):
+            if name not in self._dropped and changed.keys().isdisjoint(_list_owners(name)):
                 homes[attribute] = self._locate(name)
         return {attribute: home for attribute, home in homes.items() if home}
 

@@ -30,7 +30,7 @@ class Savepoint:
     ):
         self._step = step
         self._originals = dict(originals)
-        self._leftovers = step.leftovers.capture() if step.leftovers else {}
+        self._leftovers = step.leftovers.capture()
         self._declared = step.declared.capture()
         self._checksum = self._declared.checksum()
         copied = dict.fromkeys([*written, *self._declared.tensors.values()])
@@ -41,12 +41,11 @@ class Savepoint:
 
     def restore(self) -> None:
         """Returns to the savepoint, as often as needed."""
-        self._step.prepare(None)
+        self._step.reset_gradients()
         try:
             self.objects.restore()
             self._restore_tensors()
-            if self._step.leftovers:
-                self._step.leftovers.install(self._leftovers)
+            self._step.leftovers.install(self._leftovers)
 
             # A state_dict may return copies, of tensors that the snapshot can't reach or has no room for.
             if self._step.declared.capture().checksum() != self._checksum:

@@ -8,23 +8,21 @@ import contextlib
 import functools
 import math
 import os
-from collections.abc import Callable, Collection, Hashable, Mapping
-from typing import Any, TypedDict
+from collections.abc import Collection, Hashable, Mapping
+from typing import Any
 
 import torch
 from torch import Tensor
 
 from divco._child.process import host_memory
 from divco._child.training import finite
-from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.state import serialization, shard_parts
 from divco._child.training.state.changes import Changes
 from divco._child.training.state.found_state import FoundState
 from divco._child.training.state.leftovers import GRADIENTS
 from divco._child.training.state.object_graph import TensorCopy, find_view
-from divco._child.training.state.shard_states import ShardStates
-from divco._child.training.step import CONSTANT, Step
+from divco._child.training.step import Step
 from divco._core import messages, split, tensors
 from divco._core.compiled import join
 from divco._core.errors import ChangedError, StepError, format_names
@@ -37,35 +35,14 @@ SPLIT = "+split.json"
 """Only for a step with FSDP: see `read_split`."""
 
 ITERATION = "+iteration"
-"""The key of an iteration's leftovers and scalers. It also begins their tensors' names, as no attribute can."""
+"""The key of a loop's leftovers and scalers. It also begins their tensors' names, as no attribute can."""
 
 FROZEN_BYTES = 64 << 20
 """The room that a checkpoint has for tensors that the training hasn't changed."""
 
 _FUSED_STATE = ("exp_avg", "exp_avg_sq", "max_exp_avg_sq", "momentum_buffer", "sum")
-_NEVER_LEARNED = ("params", "lr", "initial_lr")
 
 _LARGE_ELEMENTS = 1 << 16
-
-
-class Creation(TypedDict):
-    """The way in which a state began. By it, a trial that starts from its checkpoint sees what it has changed.
-
-    It has no arguments: the hash of a state must not depend on the place of its data or its logs.
-
-    Attributes:
-        seed: The seed of the random constants. After `start_from`, that's the source's.
-        inherited: For each constant that `start_from` has replaced, its checksums before and after.
-        optimizers: For each of the user's optimizers, a checksum of it and its schedulers.
-        rates: For each of the user's optimizers, the rate that each group was given.
-        hyperparameters: The numbers with which those optimizers and their schedulers were created, by readable names.
-    """
-
-    seed: int
-    inherited: dict[str, list[str]]
-    optimizers: dict[str, str]
-    rates: dict[str, list[float]]
-    hyperparameters: dict[str, str]
 
 
 class StoredFile:
@@ -78,7 +55,7 @@ class StoredFile:
 
     @staticmethod
     def select_shard(weights: "StoredFile", optimizer: "StoredFile", shard: int) -> list["StoredFile"]:
-        """Returns views of a checkpoint's two files, with the tensors that one shard of an iteration has saved."""
+        """Returns views of a checkpoint's two files, with the tensors that one shard has saved."""
         first, second = ({name: (one._file, one.entries[name]) for name in one.entries} for one in (weights, optimizer))
         views = []
         for whole, selected in zip((weights, optimizer), shard_parts.select(first, second, shard)):
@@ -161,29 +138,21 @@ class State:
 
     Attributes:
         initial: The checksum of each of the module's untrained tensors, as the step was created.
-        mutable: The tensors that the training may change. All others are only checked, because they can be huge.
+        mutable: The module's tensors. A loop may change any of them.
         found: The undeclared state. Files have it, but proofs don't: it may have a time that no audit has seen yet.
     """
 
-    def __init__(
-        self, step: Step, optimizers: Optimizers, shards: ShardStates, constructor: Constructor, seeded: list[object]
-    ):
-        self.shards = shards
+    def __init__(self, step: Step, optimizers: Optimizers, seeded: list[object]):
         self.lent = LentCopy()
         self.wrappers = serialization.Wrappers()
-        self.constructor = constructor
-        self.creation = _describe_creation(step, optimizers, constructor)
         self._step = step
         self._optimizers = optimizers
+        self._hyperparameters = _list_hyperparameters(optimizers)
         untrained = {name: tensor for name, tensor in step.tensors.items() if name not in step.trained}
         self.initial = tensors.checksum_each(untrained)
         self._attributes = descriptions.describe(step.module)
-
-        watched = {name: buffer.tensor for name, buffer in step.buffers.items() if buffer.rule != CONSTANT}
-        may_change_all = step.iteration or any(step.afters.values()) or not constructor.is_exact
-        self.mutable = step.tensors if may_change_all else step.trained | watched
-        self._fixed = {name: checksum for name, checksum in self.initial.items() if name not in self.mutable}
-        self._first_grades = finite.read_grades(self.mutable | shards.capture_others().tensors | self.capture().tensors)
+        self.mutable = step.tensors
+        self._first_grades = finite.read_grades(self.mutable | self.capture().tensors)
         self.changes = Changes(step, optimizers, seeded, lambda: self.capture().tensors)
         self.found = FoundState(step, self.changes)
 
@@ -195,20 +164,10 @@ class State:
     def optimizers(self) -> Optimizers:
         return self._optimizers
 
-    def check_constants(self) -> None:
-        """Raises StepError if the training has changed tensors that aren't mutable."""
-        live = self._step.tensors
-        now = tensors.checksum_each({name: live[name] for name in self._fixed})
-        if changed := [name for name in now if now[name] != self._fixed[name]]:
-            raise StepError(
-                f"the module writes to the frozen tensors {format_names(changed)}. Change a weight in a method with "
-                "@divco.after, list a buffer in summed or per_shard, or set exact: false"
-            )
-
     def list_unchanged(self, names: Collection[str]) -> list[str]:
         """Returns those of some untrained tensors that still have their initial values."""
         live = self._step.tensors
-        now = self._fixed | tensors.checksum_each({name: live[name] for name in names if name in self.mutable})
+        now = tensors.checksum_each({name: live[name] for name in names})
         return [name for name in names if now[name] == self.initial[name]]
 
     def list_non_finite(self, stored: Mapping[str, Tensor]) -> list[str]:
@@ -218,9 +177,7 @@ class State:
         Nor does the found state, which may have the loss of a skipped step.
         """
         pending = (f"{ITERATION}.{GRADIENTS}.", FOUND)
-        changing = {
-            name: one for name, one in stored.items() if name not in self._fixed and not name.startswith(pending)
-        }
+        changing = {name: one for name, one in stored.items() if not name.startswith(pending)}
         grades = finite.read_grades(changing).items()
         return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
 
@@ -251,24 +208,18 @@ class State:
         return {name: own for name, own in keys.items() if own != [name] and (own or name in self._step.buffers)}
 
     def capture(self) -> Captured:
-        """Returns the state of the optimizers and schedulers, and the declared state with shard 0's values."""
+        """Returns the state of the optimizers, the schedulers and the scalers, the leftovers and the declared state."""
         declared = self._step.declared.capture()
         encoder = serialization.Encoder(self._step.device, self.wrappers)
         optimizers = {entry.name: _encode_optimizer(entry, self._step, encoder) for entry in self._optimizers.entries}
-        controls = self._optimizers.controls
-        tree = {"optimizers": optimizers, "declared": declared.tree, "controls": list(controls)}
-        if self._step.leftovers:
-            scalers = [scaler.state_dict() for scaler in self._optimizers.scalers]
-            tree[ITERATION] = encoder.encode({**self._step.leftovers.capture(), "scalers": scalers}, ITERATION)
-        return Captured(tree, declared.tensors | encoder.tensors | controls)
-
-    def create_decoder(self, read: Callable[[str], Tensor]) -> Callable[[Any, str], Any]:
-        """Returns a function that decodes a part of the optimizers' state, given its node and its path."""
-        return functools.partial(serialization.decode, read=read, device=self._step.device, wrappers=self.wrappers)
+        scalers = [scaler.state_dict() for scaler in self._optimizers.scalers]
+        leftovers = encoder.encode({**self._step.leftovers.capture(), "scalers": scalers}, ITERATION)
+        tree = {"optimizers": optimizers, "declared": declared.tree, ITERATION: leftovers}
+        return Captured(tree, declared.tensors | encoder.tensors)
 
     def install(self, tree: Mapping[str, Any], read: Any) -> None:
         """Reverses `capture`. `read` returns a tensor by its name."""
-        decode = self.create_decoder(read)
+        decode = functools.partial(serialization.decode, read=read, device=self._step.device, wrappers=self.wrappers)
         with self._optimizers.keeping_groups():
             for entry in self._optimizers.entries:
                 stored = tree["optimizers"][entry.name]
@@ -276,13 +227,12 @@ class State:
                 states = {name: decode(known[name], name) for name in entry.weights if name in known}
                 if gone := known.keys() - states.keys():
                     raise ChangedError(f"the optimizer of {entry.name} no longer has {format_names(sorted(gone))}")
-                load_optimizer(entry, self._step, decode(stored["rest"], f"optimizer.{entry.name}"), states)
-                load_schedulers(entry, decode(stored["schedulers"], f"scheduler.{entry.name}"))
-        if ITERATION in tree:
-            self.take_leftovers(decode(tree[ITERATION], ITERATION))
+                _load_optimizer(entry, self._step, decode(stored["rest"], f"optimizer.{entry.name}"), states)
+                for scheduler, state in zip(entry.schedulers, decode(stored["schedulers"], f"scheduler.{entry.name}")):
+                    scheduler.load_state_dict(state)
+        self._take_leftovers(decode(tree[ITERATION], ITERATION))
         declared = self._step.declared
         declared.install(declared.select(tree["declared"]), read)
-        self.take_controls(tree, read)
 
     def list_files(self) -> tuple[dict[str, Tensor], dict[str, Tensor], dict[str, str]]:
         """Returns the tensors of the weights' file, those of the optimizer's file, and `list_frozen`."""
@@ -293,25 +243,22 @@ class State:
         weights = {name: tensor for name, tensor in live.items() if name in small or name not in frozen}
         weights |= {name + AVERAGE: one for name, one in self._optimizers.read_evaluation_weights().items()}
         captured = self.capture()
-        others = self.shards.capture_others()
-        trained = self._step.split.list_wholes(self._step.trained)
-        facts = {"frozen": frozen, "trained": trained, "creation": self.creation}
+        facts: dict[str, object] = {"frozen": frozen, "hyperparameters": self._hyperparameters}
         if layout := self._step.split.describe_layout():
             facts["layout"] = layout
-        text = format_tree(captured.tree | others.tree | facts)
+        text = format_tree(captured.tree | facts)
         tree = torch.frombuffer(bytearray(text), dtype=torch.uint8)
         found = self.found.capture().list_file_tensors()
-        return weights, captured.tensors | others.tensors | found | {TREE: tree}, frozen
+        return weights, captured.tensors | found | {TREE: tree}, frozen
 
     def borrow(self, weights: StoredFile, optimizer: StoredFile) -> None:
         """Fills `lent` with files that have the result of `list_files`, apart from the parts of split tensors.
 
         The files have whole tensors under those names, and only zeros while the other shards don't run.
         """
-        averages = {name + AVERAGE: average for name, average in self._optimizers.averages.items()}
         unsplit = {name: one for name, one in self._step.tensors.items() if name not in self._step.split.pieces}
         captured = {name: one for name, one in self.capture().tensors.items() if split.find_weight(one) is None}
-        self.lent.add(weights, unsplit | averages)
+        self.lent.add(weights, unsplit)
         self.lent.add(optimizer, captured)
 
     @torch.no_grad()
@@ -319,33 +266,22 @@ class State:
         """Replaces the state. Raises ChangedError, before it changes anything, if the files belong to another step."""
         tree = read_tree(optimizer)
         self._check(weights, tree)
-        self.creation = tree.get("creation", self.creation)
+        self._hyperparameters = tree["hyperparameters"]
         for name, tensor in self._step.tensors.items():
             if name in weights:
-                self.overwrite(name, tensor, weights.read(name))
-        for name, average in self._optimizers.averages.items():
-            average.copy_(weights.read(name + AVERAGE))
+                self._overwrite(name, tensor, weights.read(name))
         self.found.load(read_found(optimizer))
         self.install(tree, optimizer.read)
-        self.shards.load_others(tree, optimizer.read)
 
-    def take_leftovers(self, stored: Mapping[str, Any]) -> None:
+    def _take_leftovers(self, stored: Mapping[str, Any]) -> None:
         """Takes the decoded `ITERATION` of a tree. Scalers keep the arguments that the step has given them."""
-        if self._step.leftovers:
-            self._step.leftovers.install(stored)
+        self._step.leftovers.install(stored)
         for scaler, state in zip(self._optimizers.scalers, stored["scalers"]):
             scaler.load_state_dict(scaler.state_dict() | {key: state[key] for key in ("scale", "_growth_tracker")})
 
-    def take_controls(self, tree: Mapping[str, Any], read: Any) -> None:
-        for name, control in self._optimizers.controls.items():
-            if name in tree.get("controls", ()):
-                control.copy_(read(name))
-
-    def overwrite(self, name: str, tensor: Tensor, value: Tensor) -> None:
+    def _overwrite(self, name: str, tensor: Tensor, value: Tensor) -> None:
         if name not in self.initial or tensors.checksum(tensor) != tensors.checksum(value):
             tensor.copy_(value)
-        if name in self._fixed:
-            self._fixed[name] = tensors.checksum(tensor)
 
     def _check(self, weights: StoredFile, tree: Mapping[str, Any]) -> None:
         live = self._step.tensors
@@ -355,7 +291,7 @@ class State:
         if changed := [name for name in left_out if wholes.get(name, self.initial.get(name)) != frozen[name]]:
             raise ChangedError(f"the frozen tensors {format_names(changed)} have other values")
         for name, tensor in live.items():
-            # Frozen networks that only measure may come and go. The proof shows whether an update uses them.
+            # Frozen networks that only measure may come and go. The proof shows whether the training uses them.
             is_stored = name in self._step.trained or name in weights
             if is_stored and not weights.has(tensors.describe(name, tensor)):
                 raise ChangedError(f"the tensor {name} is new, or has another shape or type")
@@ -366,39 +302,20 @@ class State:
             raise ChangedError("the module has other optimizers")
 
         # Loading would overwrite such a change, and the proof would then hold.
-        stored = tree.get("creation", {}).get("hyperparameters", {})
-        for name, own in self.creation["hyperparameters"].items():
+        stored = tree["hyperparameters"]
+        for name, own in self._hyperparameters.items():
             if stored.get(name, own) != own:
-                creator = "the module" if self._step.iteration else "create_optimizers"
-                raise ChangedError(f"{creator} gives {name} as {own:.60} instead of {stored[name]!s:.60}")
+                raise ChangedError(f"your code gives {name} as {own:.60} instead of {stored[name]!s:.60}")
 
 
-def _describe_creation(step: Step, optimizers: Optimizers, constructor: Constructor) -> Creation:
-    checksums = {}
-    rates = {}
-    hyperparameters: dict[str, str] = {}
+def _list_hyperparameters(optimizers: Optimizers) -> dict[str, str]:
+    """Returns the numbers with which new optimizers and their schedulers were created, by readable names."""
+    owners: dict[str, Mapping[str, Any]] = {}
     for entry in optimizers.entries:
-        if entry.network is None:
-            encoder = serialization.Encoder(step.device, serialization.Wrappers())
-            context = [entry.weights, entry.start, entry.intervals]
-            tree = _encode_optimizer(entry, step, encoder) | {"context": context}
-            checksums[entry.name] = Captured(tree, encoder.tensors).checksum()
-            hyperparameters |= _list_hyperparameters(entry)
-            rates[entry.name] = [float(group.get("initial_lr") or group.get("lr") or 0) for group in entry.first_groups]
+        owners |= {f"group {at} of {entry.name}": group for at, group in enumerate(entry.optimizer.param_groups)}
+        owners |= {f"scheduler {at} of {entry.name}": one.state_dict() for at, one in enumerate(entry.schedulers)}
     return {
-        "seed": constructor.seed,
-        "inherited": {},
-        "optimizers": checksums,
-        "rates": rates,
-        "hyperparameters": hyperparameters,
-    }
-
-
-def _list_hyperparameters(entry: Entry) -> dict[str, str]:
-    owners = {f"group {position}": group for position, group in enumerate(entry.first_groups)}
-    owners |= {f"scheduler {position}": one.state_dict() for position, one in enumerate(entry.schedulers)}
-    return {
-        f"{key} of {owner} of {entry.name}": ", ".join(numbers)
+        f"{key} of {owner}": ", ".join(numbers)
         for owner, values in owners.items()
         for key, value in _sort(values).items()
         if key != "params" and (numbers := _format_numbers(value))
@@ -436,7 +353,7 @@ def choose_small(frozen: Mapping[str, Tensor]) -> set[str]:
 
 
 def read_tree(optimizer: StoredFile) -> dict[str, Any]:
-    """Returns the JSON text of the optimizer's file: that of `State.capture`, "frozen", "trained" and "creation"."""
+    """Returns the JSON text of the optimizer's file: that of `State.capture`, "frozen" and "hyperparameters"."""
     tree = _read_json(optimizer, TREE)
     if SPLIT in optimizer:
         tree["frozen"] |= read_split(optimizer)["frozen"]
@@ -476,26 +393,18 @@ def _encode_optimizer(entry: Entry, step: Step, encoder: serialization.Encoder) 
             by_weight[name] = encoder.encode(_take_parts(_sort(state), name, step.parameters[name]), name)
 
     groups = [_sort(group) for group in saved.pop("param_groups", [])]
-    if entry.network is not None:
-        groups = [group | {"lr": 0.0} for group in groups]  # the server gives each update its rate
     rest = _sort(saved) | {"state": _sort(states), "param_groups": groups}
     schedulers = [_read_scheduler(scheduler, entry) for scheduler in entry.schedulers]
-    learned = [
-        [key for key, value in group.items() if key not in _NEVER_LEARNED and not is_equal(value, first.get(key))]
-        for group, first in zip(groups, entry.first_groups)
-    ]
     return {
         "kind": type(entry.optimizer).__name__,
         "state": by_weight,
         "rest": encoder.encode(rest, f"optimizer.{entry.name}"),
         "schedulers": encoder.encode(schedulers, f"scheduler.{entry.name}"),
-        "scheduler_kinds": list_kinds(entry.schedulers),
-        "learned": learned,
     }
 
 
 def _take_parts(state: dict[str, Any], name: str, weight: Tensor) -> dict[str, Any]:
-    """Returns an optimizer's state for a weight with the parts of its DTensors. `load_optimizer` reverses that."""
+    """Returns an optimizer's state for a weight with the parts of its DTensors. `_load_optimizer` reverses that."""
     if not split.is_split(weight):
         return state
     if plain := [key for key, value in state.items() if split.fits(value, weight)]:
@@ -506,14 +415,6 @@ def _take_parts(state: dict[str, Any], name: str, weight: Tensor) -> dict[str, A
     return {key: split.take_part(value, weight) for key, value in state.items()}
 
 
-def list_kinds(schedulers: list[Any]) -> list[str]:
-    return [type(scheduler).__name__ for scheduler in schedulers]
-
-
-def is_equal(one: Any, other: Any) -> bool:
-    return not isinstance(one, Tensor) and not isinstance(other, Tensor) and repr(one) == repr(other)
-
-
 def _read_scheduler(scheduler: Any, entry: Entry) -> dict[str, Any]:
     """Leaves out functions, which a new scheduler has too, and inner schedulers that are saved by themselves."""
     saved = set(map(id, entry.schedulers))
@@ -521,12 +422,7 @@ def _read_scheduler(scheduler: Any, entry: Entry) -> dict[str, Any]:
     return {key: value for key, value in state.items() if not callable(value) and id(value) not in saved}
 
 
-def load_schedulers(entry: Entry, states: list[dict[str, Any]]) -> None:
-    for scheduler, state in zip(entry.schedulers, states):
-        scheduler.load_state_dict(state)
-
-
-def load_optimizer(entry: Entry, step: Step, rest: dict[str, Any], states: Mapping[str, dict[str, Any]]) -> None:
+def _load_optimizer(entry: Entry, step: Step, rest: dict[str, Any], states: Mapping[str, dict[str, Any]]) -> None:
     states = {
         name: {key: split.split_like(one, step.parameters[name]) for key, one in state.items()}
         for name, state in states.items()

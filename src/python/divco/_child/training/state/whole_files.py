@@ -245,6 +245,6 @@ def _join(
         if sum(count for _, count in ranges[name]) != math.prod(whole.shape):
             raise StepError(
                 f"only some shards have or change their part of {name}, so a checkpoint can't hold it whole. Create "
-                "it in all shards, and list its attribute in replicated"
+                "and change it in all shards"
             )
     return wholes

@@ -1,1 +1,0 @@
-"""Methods with @divco.update: the shards of a worker take turns on one model."""
