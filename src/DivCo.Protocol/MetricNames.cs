@@ -45,7 +45,7 @@ public static class MetricNames
     /// <summary>Start of the name of a network's learning rate, such as lr/G.</summary>
     public const string RatePrefix = "lr/";
 
-    /// <summary>Start of the name of an update's loss scale in fp16, such as scale/generator.</summary>
+    /// <summary>Start of the name of a loop's loss scale, such as scale/train_step.</summary>
     public const string ScalePrefix = "scale/";
 
     /// <summary>Start of the name of the mean of a loss or a gradient norm since the last report, such as mean/loss_g.</summary>

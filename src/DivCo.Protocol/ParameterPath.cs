@@ -11,10 +11,10 @@ public static class ParameterPath
     /// <summary>2^53. Drawn values are doubles, which represent every integer up to this one exactly.</summary>
     public const double MaxExactInteger = 9007199254740992;
 
-    /// <summary>Stands for a name that the user chooses, as in <c>loss_weights.NAME</c> and <c>optimizers.NAME.lr</c>.</summary>
+    /// <summary>Stands for a name that the user chooses, as in <c>arguments.NAME</c> and <c>optimizers.NAME.lr</c>.</summary>
     public const string AnyName = "NAME";
 
-    /// <summary>The most names in a group such as <c>loss_weights</c>.</summary>
+    /// <summary>The most names in a group such as <c>arguments</c>.</summary>
     public const int MaxNames = 32;
 
     private static readonly MessagePaths _paths = new(TrialSpec.Descriptor);
@@ -143,7 +143,7 @@ public static class ParameterPath
         return named.Length == 0 ? _byNaming[false] : _byNaming[false].Concat(named).Order(StringComparer.Ordinal);
     }
 
-    /// <summary>Returns true if a field of the trial has a single value for each name, as <c>loss_weights</c> has.</summary>
+    /// <summary>Returns true if a field of the trial has a single value for each name, as <c>arguments</c> has.</summary>
     private static bool HasNamedValues(string group) =>
         TrialSpec.Descriptor.FindFieldByName(group) is { IsMap: true } map
         && !MessagePaths.IsGroup(MessagePaths.ValueOf(map));

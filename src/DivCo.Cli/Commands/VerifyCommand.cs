@@ -63,7 +63,7 @@ internal static class VerifyCommand
             CpuInstructions.Select(hardwareClass: null); // as in a new divco run
         }
 
-        var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps, runtime);
+        var runs = VerifyPlan.PlanRuns(counts, kill, processes, steps);
         var kept = arguments.GetValue(VerifyArguments.Results);
         var folder = Path.GetFullPath(kept ?? Directory.CreateTempSubdirectory("divco-verify-").FullName);
         if (Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any())

@@ -60,7 +60,7 @@ internal static class BundleStore
             ? path
             : throw new CommandException(
                 ExitCode.Usage,
-                $"the code of {GetName(step)} is missing or damaged in {Trust.UserFolder}; name its file again, as in train.py:Model"
+                $"the code of {GetName(step)} is missing or damaged in {Trust.UserFolder}; name its file again, as in train.py:main"
             );
 
     /// <summary>Returns the path of a trusted bundle, or of weights on this machine.</summary>

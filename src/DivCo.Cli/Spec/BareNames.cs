@@ -67,7 +67,7 @@ internal sealed record BareNames(YamlTree Settings)
     {
         var isField = PythonStepFields.HasMeaning(name);
         var isPath = isField && name.Contains('.');
-        if (search.IsNull() || isPath || (IsExplicit(name) && (isField || PythonStepFields.IsShorthand(name))))
+        if (search.IsNull() || isPath || (IsExplicit(name) && isField))
         {
             return this;
         }
@@ -88,7 +88,7 @@ internal sealed record BareNames(YamlTree Settings)
         var isGroup = ParameterPath.All.Any(path => path.StartsWith($"{name}.", StringComparison.Ordinal));
         var isOfGroup = isGroup && (value is YamlTree.Mapping || value.IsNull());
         var isField = PythonStepFields.HasMeaning(name);
-        if (isOfGroup || (IsExplicit(name) && (isField || PythonStepFields.IsShorthand(name))))
+        if (isOfGroup || (IsExplicit(name) && isField))
         {
             return this;
         }

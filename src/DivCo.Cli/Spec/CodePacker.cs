@@ -98,7 +98,7 @@ internal static class CodePacker
         var colon = step.LastIndexOf(':');
         if (colon <= 0 || colon == step.Length - 1 || step.Any(char.IsControl))
         {
-            var example = isStep ? "train.py:Model" : "metrics.py:Edges";
+            var example = isStep ? "train.py:main" : "metrics.py:Edges";
             return new(
                 Error: $"'{Violation.Shorten(step)}' names no module; expected a Python file and a class or function in it, such as {example}"
             );

@@ -68,8 +68,7 @@ internal static class VerifyPlan
         IReadOnlyList<int> counts,
         bool kill,
         int processes,
-        int steps,
-        TrialRuntime runtime = TrialRuntime.Libtorch
+        int steps
     )
     {
         var least = counts.Min();
@@ -77,9 +76,7 @@ internal static class VerifyPlan
         var runs = counts.Select(count => new PlannedRun($"{count}", [Stage(count, steps)])).ToList();
         if (kill)
         {
-            // An own step skips the numbers of the updates that it doesn't have, but never the first number of a step.
-            var update = (steps - 2) * (runtime == TrialRuntime.Python ? PythonStepFields.MaxUpdates : 1);
-            runs.Add(new PlannedRun($"{most}-killed", [Stage(most, steps) with { KillAtUpdate = update }]));
+            runs.Add(new PlannedRun($"{most}-killed", [Stage(most, steps) with { KillAtUpdate = steps - 2 }]));
         }
 
         runs.Add(new PlannedRun($"{least}-to-{most}", [Stage(least, (steps + 1) / 2), Stage(most, steps)]));

@@ -62,7 +62,7 @@ internal static class ServerChoice
         var trains = present.Exists(device => quorum.FindReport(device)?.Report.Phase == QuorumMemberPhase.Running);
         if (state.Servers.FindFailedUpgrade() is not null)
         {
-            // The shards of an iteration only check their proof once they run, so only a new update shows that it has held.
+            // The shards of a loop only check their proof once they run, so only a new update shows that it has held.
             var start = state.Quorum.Source?.Commit.Updates;
             var hasAdvanced = trains && present.Exists(device => quorum.FindReport(device)?.Report.Updates > start);
             return hasAdvanced ? ForgetFailedUpgrades(state) : null;

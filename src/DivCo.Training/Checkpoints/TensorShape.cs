@@ -6,13 +6,8 @@ internal sealed record TensorShape(string Name, long[] Shape)
     /// <summary>The network whose optimizer trains the tensor. Null for a buffer or a frozen weight.</summary>
     public string? Network { get; init; }
 
-    public bool IsFrozen { get; init; }
-
     public bool HasAverage { get; init; }
 
     /// <summary>True if an optimizer of the source has trained a tensor of this name.</summary>
     public bool WasTrained { get; init; }
-
-    /// <summary>Whether the tensor has the values that the source had, if its checkpoint has only their checksum. Otherwise null.</summary>
-    public bool? MatchesChecksum { get; init; }
 }

@@ -1,6 +1,5 @@
 using DivCo.Protocol.V1;
 using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Children;
 
@@ -68,9 +67,6 @@ public sealed record ChildHost(string HardwareClass)
     public SharedCopies? Copies { get; init; }
 
     public HostedShards Shards { get; init; }
-
-    /// <summary>Called when the step has reached its device, before it computes anything.</summary>
-    public Action<StepForm> Opened { get; init; } = _ => { };
 
     internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
 

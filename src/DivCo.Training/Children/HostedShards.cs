@@ -1,6 +1,6 @@
 namespace DivCo.Training.Children;
 
-/// <summary>The shards of an iteration that a device trains.</summary>
+/// <summary>The shards of a loop that a device trains.</summary>
 public enum HostedShards
 {
     /// <summary>Its part in each run. They start together with those of the other workers.</summary>

@@ -29,7 +29,7 @@ internal sealed record StateFiles(TensorFile Weights, TensorFile Optimizer) : IS
     /// <exception cref="CheckpointException">A file is missing or damaged.</exception>
     public static StateFiles Read(string folder, CheckpointManifest manifest, SharedCopies copies)
     {
-        var updates = (long)manifest.Step * PythonStepFields.MaxUpdates;
+        var updates = (long)manifest.Step;
         var optimizer = manifest.Files[CheckpointReader.OptimizerFile];
         var sha256 = CheckpointManifest.StateHash(manifest.WeightsSha256, optimizer.Sha256, updates);
         return copies.Get(sha256, () => Read(folder, manifest), _ => Verify(), CancellationToken.None);

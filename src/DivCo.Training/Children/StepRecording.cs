@@ -7,7 +7,7 @@ namespace DivCo.Training.Children;
 
 /// <summary>
 /// The messages with which a child creates a step, takes a state and trains one step, and copies of their files. <c>divco/_client/replay.py</c> sends
-/// them again in the user's own process. So it needs no rule about rows, seeds, rates or the order of sums.
+/// them again in the user's own process. So it needs no rule about rows, seeds or the order of sums.
 /// </summary>
 /// <param name="folder">An empty folder for the files.</param>
 public sealed class StepRecording(string folder)
@@ -16,7 +16,7 @@ public sealed class StepRecording(string folder)
 
     private readonly List<RecordedMessage> _messages = [];
     private SafeFileHandle? _batches;
-    private bool _hasComputed;
+    private bool _hasBegun;
     private bool _hasEnded;
     private int _files;
 
@@ -31,8 +31,8 @@ public sealed class StepRecording(string folder)
             .List(CpuInstructions.UsesAvx512(CpuInstructions.Wanted, CpuInstructions.HasAvx512))
             .ToDictionary();
 
-    /// <summary>True if the step's first update has begun, and the step hasn't ended.</summary>
-    internal bool IsInStep => !_hasEnded && _hasComputed;
+    /// <summary>True if the step has begun, and hasn't ended.</summary>
+    internal bool IsInStep => !_hasEnded && _hasBegun;
 
     private string BatchesPath => Path.Combine(folder, "batches");
 
@@ -50,7 +50,7 @@ public sealed class StepRecording(string folder)
         {
             case SetupRole.Expect:
                 _messages.Clear(); // a new child replaces the one before
-                _hasComputed = false;
+                _hasBegun = false;
                 break;
             case SetupRole.Join join:
                 File.WriteAllBytes(
@@ -61,8 +61,8 @@ public sealed class StepRecording(string folder)
             case SetupRole.Configure configure:
                 _batches = configure.BatchesFile;
                 break;
-            case TrainingRole.Compute:
-                _hasComputed = true;
+            case TrainingRole.Train:
+                _hasBegun = true;
                 break;
         }
 
@@ -70,14 +70,11 @@ public sealed class StepRecording(string folder)
         var paths = request.ListFiles().ToDictionary(file => file.Key, file => Keep(file.Value));
         _messages.Add(new(request.MessageName, fields, paths));
 
-        // The child fills the file of the sums itself, and the rows arrive later.
+        // The rows and the results of collectives arrive later.
         string Keep(SafeFileHandle file) =>
             request switch
             {
-                SetupRole.Configure configure when file == configure.SumsFile => CreateEmpty(
-                    RandomAccess.GetLength(file)
-                ),
-                SetupRole.Configure configure when file == configure.BatchesFile => BatchesPath,
+                SetupRole.Configure => BatchesPath,
                 SetupRole.Join => CollectivesPath,
                 _ => Copy(file),
             };
@@ -109,22 +106,14 @@ public sealed class StepRecording(string folder)
 
     private string Copy(SafeFileHandle source)
     {
-        var path = CreateEmpty(bytes: 0);
-        using var copy = File.OpenWrite(path);
+        var path = Path.Combine(folder, $"{_files++}");
+        using var copy = File.Create(path);
         var buffer = new byte[PieceBytes];
         while (RandomAccess.Read(source, buffer, copy.Position) is > 0 and var count)
         {
             copy.Write(buffer, 0, count);
         }
 
-        return path;
-    }
-
-    private string CreateEmpty(long bytes)
-    {
-        var path = Path.Combine(folder, $"{_files++}");
-        using var file = File.Create(path);
-        file.SetLength(bytes);
         return path;
     }
 }

@@ -46,7 +46,7 @@ public abstract class BatchSource
     internal Func<int, int, byte[][]> CreateReader(TrainingConfig config)
     {
         var batches = CreateBatches(config);
-        var rows = config.MicroBatchRows;
+        var rows = config.ShardRows;
         byte[][] buffers = [.. Fields.Select(field => new byte[rows * field.Bytes])];
         return (step, microBatch) =>
         {
@@ -137,7 +137,7 @@ public abstract class BatchSource
             );
         }
 
-        var rows = config.MicroBatchRows;
+        var rows = config.ShardRows;
         if (Fields.FirstOrDefault(field => (long)rows * field.Bytes > Array.MaxLength) is { } large)
         {
             throw new TrainingConfigException(

@@ -26,7 +26,7 @@ public enum ObservationKind
     /// <summary>A file that the step's construction reads.</summary>
     File,
 
-    /// <summary>A small text file that <c>load_data</c> reads.</summary>
+    /// <summary>A small text file that Lightning's hooks for the data read.</summary>
     DataFile,
 
     /// <summary>The fact that the step writes a file that it also reads or looks for.</summary>

@@ -1,16 +1,57 @@
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Gan;
 
-/// <summary>The checkpoint from which a trial of a built-in task starts.</summary>
-public sealed class BuiltInSource(string folder, string origin, TrainingConfig config, Dataset dataset)
-    : SourceCheckpoint(folder, origin, config, dataset)
+/// <summary>
+/// Another trial's checkpoint from which a trial of a built-in task starts. The trial takes each tensor that has the same name and shape, with its optimizer's state and its
+/// running average. Of a tensor with a row for each class, it takes the rows of the classes that both trials have. Everything else starts as in a
+/// new trial, and the <see cref="Timeline"/> records that. Values are only copied, so all devices get the same state.
+/// </summary>
+public sealed class BuiltInSource
 {
-    private protected override string MisfitAdvice => "keep its task and its settings below model, such as model.width";
+    private readonly Dictionary<string, IReadOnlyList<long>> _shapes;
+
+    /// <param name="origin">The new trial's <c>origin</c>, which the checkpoint must match.</param>
+    /// <param name="config">Settings of the new trial.</param>
+    /// <param name="dataset">Training images of the new trial.</param>
+    /// <exception cref="CheckpointException">The checkpoint is missing, damaged or another one.</exception>
+    public BuiltInSource(string folder, string origin, TrainingConfig config, Dataset dataset)
+    {
+        Folder = folder;
+        Config = config;
+        Dataset = dataset;
+        Manifest = CheckpointReader.ReadManifest(folder, null, null, anyName: true).Manifest;
+        if (!SourceCheckpoint.OriginOf(Manifest).StartsWith(origin, StringComparison.Ordinal))
+        {
+            throw new CheckpointException(CheckpointFault.Foreign, folder, $"isn't the checkpoint {origin}");
+        }
+
+        OldClasses = [.. Manifest.ClassNames ?? []];
+        Classes = (dataset as LabelledImages)?.ClassNames ?? [];
+        _shapes = CheckpointReader
+            .ListTensors(folder, CheckpointReader.WeightsFile)
+            .ToDictionary(tensor => tensor.Name, tensor => tensor.Shape);
+    }
+
+    private string Folder { get; }
+
+    private CheckpointManifest Manifest { get; }
+
+    private TrainingConfig Config { get; }
+
+    private Dataset Dataset { get; }
+
+    private List<string> OldClasses { get; }
+
+    private IReadOnlyList<string> Classes { get; }
+
+    private Timeline OldTimeline => Manifest.Timeline ?? Timeline.Empty;
 
     /// <summary>Returns a message that says which tensors the trial would take.</summary>
     /// <exception cref="TrainingConfigException">The networks have nothing in common with those of the checkpoint.</exception>
@@ -18,13 +59,11 @@ public sealed class BuiltInSource(string folder, string origin, TrainingConfig c
     {
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
-        using var task = TaskCatalog.CreateBlank(Config.WithoutTraining(), Dataset!, ComputeDevice.Cpu);
+        using var task = TaskCatalog.CreateBlank(Config.WithoutTraining(), Dataset, ComputeDevice.Cpu);
         var tensors = ListTensors(task);
         return Describe(
             tensors,
-            ListSchedules(Continue(tensors, Config.GetOptimizer).Timeline),
-            kept: [],
-            replaced: []
+            ListSchedules(Continue(tensors).Timeline)
         );
     }
 
@@ -33,7 +72,7 @@ public sealed class BuiltInSource(string folder, string origin, TrainingConfig c
     internal string CopyTo(TrainingState state)
     {
         var tensors = ListTensors(state.Task);
-        var history = Continue(tensors, Config.GetOptimizer);
+        var history = Continue(tensors);
         var moments = Read(CheckpointReader.OptimizerFile);
         foreach (var tensor in tensors.Where(IsNew))
         {
@@ -46,15 +85,10 @@ public sealed class BuiltInSource(string folder, string origin, TrainingConfig c
         Copy(Read(CheckpointReader.WeightsFile), state.Weights);
         Copy(moments, state.Moments);
         state.SetProgress((long)Manifest.Step * state.Task.Updates.Count, history);
-        return Describe(tensors, ListSchedules(history.Timeline), kept: [], replaced: []);
+        return Describe(tensors, ListSchedules(history.Timeline));
     }
 
-    private protected override IEnumerable<int> ListClassAxes(TensorShape tensor) =>
-        FindClassAxis(tensor) is { } axis ? [axis] : [];
-
-    private protected override bool HasClassRows(TensorShape tensor) => FindClassAxis(tensor) is not null;
-
-    private protected override Dictionary<string, long> CountAdamUpdates(List<TensorShape> tensors) =>
+    private Dictionary<string, long> CountAdamUpdates(List<TensorShape> tensors) =>
         tensors
             .Where(tensor => tensor.Network is not null)
             .ToDictionary(
@@ -129,6 +163,178 @@ public sealed class BuiltInSource(string folder, string origin, TrainingConfig c
             {
                 old.Values.Span.Slice(((block * oldRows) + oldRow) * length, length)
                     .CopyTo(values[(((block * rows) + row) * length)..]);
+            }
+        }
+    }
+
+    /// <summary>Returns the history with which the new trial begins. It counts on from the source's skips.</summary>
+    /// <exception cref="TrainingConfigException">The networks have nothing in common with those of the checkpoint.</exception>
+    private TrainingHistory Continue(List<TensorShape> tensors)
+    {
+        RequireCommonLayer(tensors);
+        Dictionary<string, LearningRateSchedule> schedules = [];
+        Dictionary<string, int> starts = [];
+        foreach (var network in tensors.Where(one => one.Network is not null).GroupBy(one => one.Network!))
+        {
+            var old = network.All(IsNew) ? null : OldTimeline.Schedules.GetValueOrDefault(network.Key);
+            var schedule = Config.GetOptimizer(network.Key).Schedule.Continue(old, Manifest.Step);
+            schedules[network.Key] = schedule;
+            foreach (var tensor in network)
+            {
+                AddStart(tensor.Name, IsNew(tensor), usual: schedule.Start);
+            }
+        }
+
+        foreach (var tensor in tensors.Where(one => one.HasAverage))
+        {
+            var name = tensor.Name + TrainingSnapshot.AverageSuffix;
+            var hasWaited = OldTimeline.Schedules.GetValueOrDefault(tensor.Network ?? "")?.Start >= Manifest.Step;
+            AddStart(name, !IsTaken(tensor) || IsNew(tensor) || !_shapes.ContainsKey(name) || hasWaited, usual: 0);
+        }
+
+        return new()
+        {
+            Skips = Manifest.Skips ?? SkipHistory.None,
+            Timeline = new(Config.Steps, schedules, starts, CountAdamUpdates(tensors)),
+        };
+
+        void AddStart(string name, bool isNew, int usual)
+        {
+            var start = isNew ? Manifest.Step : Math.Min(OldTimeline.Starts.GetValueOrDefault(name), Manifest.Step);
+            if (start > usual)
+            {
+                starts[name] = start;
+            }
+        }
+    }
+
+    /// <summary>Returns the networks whose warm-up or decay begins with the new trial.</summary>
+    private IEnumerable<string> ListSchedules(Timeline timeline) =>
+        from network in timeline.Schedules
+        where network.Value.Start == Manifest.Step
+        where network.Value.Warmup > 0 || network.Value.Curve != DecayCurve.Constant
+        select network.Key;
+
+    /// <summary>Returns true for a weight whose optimizer starts anew. Rows of new classes have no moments, so their whole tensor does.</summary>
+    private bool IsNew(TensorShape tensor)
+    {
+        var hasNewRows = FindClassRows(tensor) is { } taken && taken.Rows.Count < tensor.Shape[taken.Axis];
+        return tensor.Network is not null && (!IsTaken(tensor) || !tensor.WasTrained || hasNewRows);
+    }
+
+    /// <summary>
+    /// Returns the rows that come before those of the classes, and the rows of the classes that both trials have. Null unless the checkpoint has the
+    /// tensor, with rows for other classes.
+    /// </summary>
+    private ClassRows? FindClassRows(TensorShape tensor)
+    {
+        if (!_shapes.TryGetValue(tensor.Name, out var old) || FindChangedAxis(tensor, old) is not { } axis)
+        {
+            return null;
+        }
+
+        var shared = (int)tensor.Shape[axis] - Classes.Count;
+        var kept =
+            from name in Classes.Index()
+            let oldClass = OldClasses.IndexOf(name.Item)
+            where oldClass >= 0
+            select new TakenRow(shared + name.Index, shared + oldClass);
+        return new(axis, [.. Enumerable.Range(0, shared).Select(row => new TakenRow(row, row)), .. kept]);
+    }
+
+    private bool IsTaken(TensorShape tensor) => FindClassRows(tensor) is not null || IsTakenWhole(tensor);
+
+    private bool IsTakenWhole(TensorShape tensor) =>
+        _shapes.GetValueOrDefault(tensor.Name)?.SequenceEqual(tensor.Shape) == true
+        && (Classes.SequenceEqual(OldClasses) || FindClassAxis(tensor) is null);
+
+    /// <summary>Returns the axis whose last rows belong to the classes. Null if there is none, or the classes are the same.</summary>
+    private int? FindChangedAxis(TensorShape tensor, IReadOnlyList<long> old)
+    {
+        if (Classes.SequenceEqual(OldClasses) || FindClassAxis(tensor) is not { } axis)
+        {
+            return null;
+        }
+
+        var added = Classes.Count - OldClasses.Count;
+        var expected = tensor.Shape.Select((size, i) => i == axis ? size - added : size);
+        return tensor.Shape[axis] >= Classes.Count && old.SequenceEqual(expected) ? axis : null;
+    }
+
+    private string NameSource()
+    {
+        var prefix = Manifest.Approximation is null ? "" : "an approximation of ";
+        return $"{prefix}{Manifest.TrialId} at step {Manifest.Step}";
+    }
+
+    private void RequireCommonLayer(List<TensorShape> tensors)
+    {
+        if (!tensors.Exists(one => one.Shape.Length > 1 && IsTaken(one)))
+        {
+            throw new TrainingConfigException(
+                $"{StartFields.Field}: no layer of {NameSource()} fits this trial's networks; keep its task and its settings below model, such as model.width."
+            );
+        }
+    }
+
+    /// <param name="schedules">The networks whose schedules begin with the new trial.</param>
+    private string Describe(
+        List<TensorShape> all,
+        IEnumerable<string> schedules
+    )
+    {
+        var names = all.ConvertAll(one => one.Name);
+        var byClass = all.FindAll(one => FindClassRows(one) is not null);
+        var taken = all.FindAll(IsTaken);
+        var others = all.Except(taken).ToList();
+        var stored = _shapes.Keys.Where(name =>
+            !name.EndsWith(TrainingSnapshot.AverageSuffix, StringComparison.Ordinal)
+        );
+        var oldNetworks = stored.Select(name => name.Split('.')[0]);
+
+        List<string> parts = [$"starts from {NameSource()}"];
+        AddTensors($"takes {taken.Count} of {all.Count} tensors", taken);
+        Add(
+            "networks of which no layer fits",
+            NetworksOf(all).Except(NetworksOf(taken)).Intersect(oldNetworks)
+        );
+        Compare("generated images", Manifest.Format, Dataset.Preparation?.Format);
+        Compare("inputs", Manifest.InputFormat, Dataset.Preparation?.InputFormat);
+        AddTensors("new", others);
+        AddTensors("no longer frozen", taken.Where(one => one.Network is not null && !one.WasTrained));
+        Add("unused", TensorNames.Shorten(stored.Except(names), stored.Union(names)));
+        Add($"schedules that begin at step {Manifest.Step}", schedules);
+        Add("tensors with rows for the classes", byClass.Select(one => one.Name));
+        if (byClass.Count > 0)
+        {
+            Add("classes that keep their rows", Classes.Intersect(OldClasses));
+            Add("classes that start anew", Classes.Except(OldClasses));
+        }
+
+        return string.Join("; ", parts);
+
+        void AddTensors(string what, IEnumerable<TensorShape> tensors) =>
+            Add(what, TensorNames.Shorten(tensors.Select(one => one.Name), names));
+
+        static IEnumerable<string> NetworksOf(List<TensorShape> tensors) =>
+            tensors.Where(one => one.Shape.Length > 1).Select(one => one.Name.Split('.')[0]);
+
+        void Compare(string images, PixelFormat? before, PixelFormat? now)
+        {
+            const string Usual = "ordinary images";
+            if (before != now)
+            {
+                parts.Add(
+                    $"the networks must learn the values of the {images} again: they were {before?.ToString() ?? Usual}, and are now {now?.ToString() ?? Usual}"
+                );
+            }
+        }
+
+        void Add(string what, IEnumerable<string> items)
+        {
+            if (items.ToList() is { Count: > 0 } list)
+            {
+                parts.Add($"{what}: {CountText.List(list)}");
             }
         }
     }

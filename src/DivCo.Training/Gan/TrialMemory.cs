@@ -37,7 +37,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         // For each pixel, the generators keep more values than this for the backward pass.
         var hidden = config.Task == Tasks.ClassConditional ? model.Width / 2 : model.Width * 2;
         var values = (long)images * model.ImageSize.Pixels * (model.Channels + hidden);
-        var activations = values * (config.Precision is Precision.Bf16 or Precision.Fp16 ? 2 : sizeof(float));
+        var activations = values * (config.Precision is Precision.Bf16 ? 2 : sizeof(float));
         return new(
             ((3 * weights.Sum()) + averaged) * sizeof(float),
             Math.Max(weights.Max() * sizeof(float), activations)

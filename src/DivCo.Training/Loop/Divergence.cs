@@ -41,17 +41,17 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
         var verdict = cause switch
         {
             FaultCause.Rows => "too many batches have bad examples",
-            FaultCause.Chance or FaultCause.Step or FaultCause.Code or FaultCause.After =>
+            FaultCause.Chance or FaultCause.Step or FaultCause.Code =>
                 "the training keeps computing NaNs or infinities",
             _ => "the training has diverged",
         };
         return new($"{verdict}: {Reason}\n{explanation}");
     }
 
-    /// <summary>Returns true soon after an iteration has met a NaN. That may have stayed in its state, and the next checkpoint can be hours away.</summary>
+    /// <summary>Returns true soon after a user's loop has met a NaN. That may have stayed in its state, and the next checkpoint can be hours away.</summary>
     private static bool MayBeSpoiled(Replica replica)
     {
-        if (!replica.IsIteration || replica.Step % SkipLimit.CheckEvery != 0)
+        if (replica.Config.Step is null || replica.Step % SkipLimit.CheckEvery != 0)
         {
             return false;
         }

@@ -97,10 +97,7 @@ internal sealed class Explainer
             StartFields.GetFirstStep(config.Spec),
             HasOwnCode: config.Step is not null,
             run.Replica.ListRates()
-        )
-        {
-            IsIteration = run.Replica.IsIteration,
-        };
+        );
     }
 
     private static List<string> ListBadRows(Finding finding, IReadOnlyList<string> rows) =>

@@ -35,7 +35,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>
     /// Position in the trial, in updates. A step has one or several updates, such as one of the discriminator and one of the generator.
-    /// A Python step always counts as the most that a step may have, however many run.
+    /// A step of a user's loop counts as one.
     /// </summary>
     public abstract long Updates { get; }
 
@@ -92,9 +92,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>True if the next step begins with an audit, which copies the state.</summary>
     internal virtual bool IsAuditDue => false;
-
-    /// <inheritdoc cref="TrialFacts.IsIteration"/>
-    internal virtual bool IsIteration => false;
 
     /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>
     internal Evaluator? Evaluator { get; set; }
@@ -391,12 +388,13 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Returns why a trial can't continue exactly, with the user's choices.</summary>
     /// <param name="fits">False if the checkpoint can't even be loaded.</param>
-    private protected static string DescribeChange(CheckpointManifest manifest, string change, bool fits)
+    private protected string DescribeChange(CheckpointManifest manifest, string change, bool fits)
     {
         var problem = $"the trial can't continue exactly from step {manifest.Step}: {change}";
         var inexact = fits ? "go on as inexact by adding inexact=True (--inexact), " : "";
+        var start = Config.Step is null ? $"{StartFields.Field}: {manifest.TrialId}@{manifest.Step}" : "load_state_dict";
         return $"{problem}. Its checkpoints are kept. You can undo the change, {inexact}train anew with resume=False (--no-resume), "
-            + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
+            + $"or train on in a new sweep with {start}";
     }
 
     private protected abstract void ReplaceHistory(TrainingHistory history);

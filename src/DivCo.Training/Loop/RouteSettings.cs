@@ -19,7 +19,4 @@ public sealed record RouteSettings
 
     /// <summary>Called on rank 0 with a warning for the user. Must not block.</summary>
     public Action<string> Warning { get; init; } = _ => { };
-
-    /// <summary>True to name the direct route if gRPC takes much time.</summary>
-    public bool Advises { get; init; }
 }

@@ -76,7 +76,6 @@ internal sealed class StartMeasurement(
     {
         var rest = new TrialSpec(trial) { Optimizer = null };
         rest.Optimizers.Clear();
-        rest.LossWeights.Clear();
         rest.ClearLambdaContra();
         return rest.ToString();
     }

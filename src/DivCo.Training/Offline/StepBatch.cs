@@ -22,7 +22,7 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
         var source = BatchSource.For(dataset);
         var (rows, shards) = config.Step is null
             ? (ChooseBuiltInRows(source, config, dataset, step - 1).ToList(), 1)
-            : (source.DrawRows(config, step - 1).ToList(), config.MicroBatches);
+            : (source.DrawRows(config, step - 1).ToList(), config.DataShards);
         return new(
             [.. rows.Select(row => string.Join(" + ", row.Indexes.Select((index, at) => dataset.NameRow(at, index))))],
             [.. rows.Chunk(rows.Count / shards).Select(WriteShard)]
@@ -64,7 +64,7 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
         }
 
         using var batches = PythonStepBatches.Create(config, dataset: null, python);
-        var shards = Enumerable.Range(0, config.DataShards).SelectMany(shard => batches.Get(step - 1, shard));
+        var shards = Enumerable.Range(0, config.DataShards).Select(shard => batches.Get(step - 1, shard));
         var names = python.Child.Call(
             new DatasetRole.WriteBatches(file.SafeFileHandle, [.. shards.Cast<DatasetBatch>()])
         );

@@ -13,9 +13,8 @@ namespace DivCo.Training.Python;
 /// model and the data load only once. Any other trial ends it, and starts a new child.
 /// </summary>
 /// <param name="Python">The step, which is configured and untrained. The caller of <see cref="Take"/> owns it.</param>
-/// <param name="Files">Its <see cref="PythonState.SharedFiles"/>.</param>
-/// <param name="Probe">Null if the trial needs a rehearsal of its own.</param>
-internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> Files, ProbeResult? Probe) : IDisposable
+/// <param name="Batches">The file that it keeps from <see cref="SetupRole.Configure"/>.</param>
+internal sealed record CheckedStep(PythonStep Python, SharedFile Batches, ProbeResult Probe) : IDisposable
 {
     /// <summary>Leaves the child of an untrained state to the first trial. The state must then be disposed.</summary>
     public static void Keep(PythonState state, Dataset? dataset, ChildHost host)
@@ -34,11 +33,11 @@ internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> 
         state.Python.Child.Release(
             (process, printed) =>
             {
-                var key = Key.Create(state.Config, dataset, host);
+                var key = CreateKey(state.Config, dataset, host);
                 var note = new Note(process.Id, key, state.Definition, state.Probe, printed);
                 using var file = new SharedFile();
                 file.Write(0, JsonSerializer.SerializeToUtf8Bytes(note, ChildRequest.Json));
-                ForkServer.Keep(host, [file.Handle, .. process.Files, .. state.SharedFiles.Select(one => one.Handle)]);
+                ForkServer.Keep(host, [file.Handle, .. process.Files, state.Batches.File.Handle]);
             }
         );
     }
@@ -54,20 +53,19 @@ internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> 
 
         var note = ReadNote(numbers.Dequeue());
         var child = new PythonChild(host, new ForkedProcess(note.Process, numbers));
-        var files = numbers.Select(OpenFile).ToList();
-        var key = Key.Create(config, dataset, host);
-        if (key.Setup != note.Key.Setup || TryOpen(child, note.Definition, config, host) is not { } python)
+        var batches = OpenFile(numbers.Dequeue());
+        if (CreateKey(config, dataset, host) != note.Key || TryOpen(child, note.Definition, config, host) is not { } python)
         {
             child.Dispose();
-            files.ForEach(file => file.Dispose());
+            batches.Dispose();
             return null;
         }
 
         note.Printed.ToList().ForEach(host.Printed);
-        return new(python, files, key == note.Key ? note.Probe : null);
+        return new(python, batches, note.Probe);
     }
 
-    public void Dispose() => Files.ToList().ForEach(file => file.Dispose());
+    public void Dispose() => Batches.Dispose();
 
     /// <returns>Null if the child has ended, or has read other files than its sweep. A new child gets the sweep's, or reports the error.</returns>
     private static PythonStep? TryOpen(
@@ -79,18 +77,24 @@ internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> 
     {
         try
         {
-            var python = new PythonStep(
-                new(child),
-                host,
-                definition,
-                new PythonStepFit(definition).ReadSettings(config)
-            );
+            var python = new PythonStep(new(child), host, definition);
             return SweepReads.Read(config.Step!.Sweep).FindChanged(python.ListReads()) is null ? python : null;
         }
-        catch (Exception e) when (e is ChildException or TrainingConfigException)
+        catch (ChildException)
         {
             return null;
         }
+    }
+
+    /// <summary>Describes the settings on which a child depends. A new setting counts unless it's removed here.</summary>
+    private static string CreateKey(TrainingConfig config, Dataset? dataset, ChildHost host)
+    {
+        var trial = config.Spec.Clone();
+        trial.Checkpoint = null;
+        trial.Evaluation = null;
+        trial.Loader = null;
+        var settings = SweepDocument.Write(new SweepSpec { Trial = trial });
+        return $"{host.HardwareClass} {host.DataloaderWorkers} {host.MayFork} {dataset?.Sha256} {settings}";
     }
 
     private static SharedFile OpenFile(int number) => new(new SafeFileHandle(number, ownsHandle: true));
@@ -105,36 +109,9 @@ internal sealed record CheckedStep(PythonStep Python, IReadOnlyList<SharedFile> 
 
     private sealed record Note(
         int Process,
-        Key Key,
+        string Key,
         PythonStepDefinition Definition,
         ProbeResult Probe,
         IReadOnlyList<string> Printed
     );
-
-    /// <summary>The settings on which a child depends. A new setting counts unless it's removed here.</summary>
-    /// <param name="Setup">Those that may reach the child before its rehearsal.</param>
-    /// <param name="Rehearsal">Those that may change the rehearsal's result.</param>
-    private sealed record Key(string Setup, string Rehearsal)
-    {
-        public static Key Create(TrainingConfig config, Dataset? dataset, ChildHost host)
-        {
-            var trial = config.Spec.Clone();
-            trial.Checkpoint = null;
-            trial.Evaluation = null;
-            trial.Loader = null;
-            var rehearsal = Format(trial);
-
-            trial.ClearOrigin();
-            trial.Optimizer?.ClearLr();
-            foreach (var optimizer in trial.Optimizers.Values)
-            {
-                optimizer.ClearLr();
-            }
-
-            var loaders = $"{host.DataloaderWorkers} {host.MayFork}";
-            return new($"{host.HardwareClass} {loaders} {dataset?.Sha256} {Format(trial)}", rehearsal);
-        }
-
-        private static string Format(TrialSpec trial) => SweepDocument.Write(new SweepSpec { Trial = trial });
-    }
 }

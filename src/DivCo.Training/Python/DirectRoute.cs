@@ -13,7 +13,7 @@ namespace DivCo.Training.Python;
 /// The route on which the children of one quorum add up their sums themselves, with <c>divco/_child/training/exchange/direct_route.py</c>. After each task, the ranks share
 /// its outcome over gRPC. So all of them leave the route together, and a lost server never counts as a fault of the route.
 /// </summary>
-/// <remarks>The caller must have borrowed the child. All ranks must make the same calls.</remarks>
+/// <remarks>The caller must have borrowed the child. Each rank must have one shard, and all must make the same calls.</remarks>
 internal sealed class DirectRoute(
     PythonState state,
     Communicator communicator,
@@ -30,22 +30,12 @@ internal sealed class DirectRoute(
         "if that repeats, try NCCL_P2P_DISABLE=1, because an IOMMU can block copies between GPUs. "
         + "Between machines, check the firewall and NCCL_SOCKET_IFNAME. NCCL_DEBUG=INFO logs where NCCL waits";
 
-    /// <summary>True from the proof to the first fault.</summary>
-    public bool IsOpen { get; private set; }
-
     private PythonChild Child => state.Python.Child;
 
-    private int Shards => state.Config.DataShards;
-
-    /// <summary>Ends the child's group of an earlier quorum. Then forms a new one and proves it, if the ranks choose this route.</summary>
-    public void Open()
+    /// <summary>Forms a group and proves it, if the ranks choose this route. Returns true if the children then use it.</summary>
+    public bool TryOpen()
     {
         Child.Call(new TrainingRole.CloseRoute());
-        if (communicator.Size == 1)
-        {
-            return;
-        }
-
         var machine = settings.WantsDirect ? IdentifyMachine() : "";
         var offer = new RouteOffer(settings.WantsDirect, settings.Reach, machine);
         var choice = RouteChoice.Choose(messages.Gather(offer));
@@ -54,20 +44,13 @@ internal sealed class DirectRoute(
             settings.Warning(warning);
         }
 
-        IsOpen = choice.IsDirect && TryConnect(choice.IsLocal) && TryProve();
-        if (IsOpen)
+        var isOpen = choice.IsDirect && TryConnect(choice.IsLocal) && TryProve();
+        if (isOpen)
         {
             settings.Proved();
         }
-    }
 
-    /// <summary>Leaves the total of the computed update in each child.</summary>
-    /// <returns>False after a fault. The sums are then spoiled, so the children must compute them again.</returns>
-    public bool TryAddUp()
-    {
-        var operation = messages.Next(Operation.GradientNumber);
-        IsOpen = Share("an exchange", Run(operation, new TrainingRole.Exchange())) is not null;
-        return IsOpen;
+        return isOpen;
     }
 
     /// <summary>Names the running kernel and the network namespace, because containers on one machine don't share their loopback address.</summary>
@@ -75,33 +58,29 @@ internal sealed class DirectRoute(
         File.ReadAllText("/proc/sys/kernel/random/boot_id") + new FileInfo("/proc/self/ns/net").LinkTarget;
 
     /// <summary>Fills a vector with numbers whose sum depends on the order of the additions. Their sizes reach from subnormal to 2.</summary>
-    private static void FillPattern(Span<float> vector, TreeNode node)
+    private static void FillPattern(Span<float> vector, int rank)
     {
         const int SignAndFraction = unchecked((int)0x807F_FFFF);
         for (var i = 0; i < vector.Length; i++)
         {
             var exponent = (i % 128) << 23;
-            vector[i] = BitConverter.Int32BitsToSingle((HashCode.Combine(node.Start, i) & SignAndFraction) | exponent);
+            vector[i] = BitConverter.Int32BitsToSingle((HashCode.Combine(rank, i) & SignAndFraction) | exponent);
         }
     }
 
-    private TreeNode[] ListNodes(int rank) => ReductionTree.Decompose(ShardRanges.For(Shards, communicator.Size, rank));
-
     private bool TryConnect(bool isLocal)
     {
-        var nodes = Enumerable.Range(0, communicator.Size).Select(ListNodes).ToList();
         var pairs = new ReductionTree<SumOrder>((left, right) => new SumOrder.Pair(left, right));
-        foreach (var (number, node) in nodes.SelectMany(own => own).Index())
+        foreach (var rank in Enumerable.Range(0, communicator.Size))
         {
-            pairs.Put(node, new SumOrder.Leaf(number));
+            pairs.Put(new TreeNode(rank, 1), new SumOrder.Leaf(rank));
         }
 
         var membership = new RouteMembership(
             communicator.Rank,
             Hosts: [.. communicator.Quorum.Addresses.Select(one => isLocal ? $"{IPAddress.Loopback}" : one.IdnHost)],
             MayLeaveMachine: settings.Reach == RouteReach.Network,
-            Counts: nodes.ConvertAll(own => own.Length),
-            pairs.Root(Shards),
+            pairs.Root(communicator.Size),
             settings.Deadline.TotalSeconds
         );
         return Share("its start", Run(messages.Next(), new TrainingRole.OpenRoute(membership))) is { } first
@@ -111,19 +90,15 @@ internal sealed class DirectRoute(
     /// <summary>Adds up a pattern on both routes, and compares the bits.</summary>
     private bool TryProve()
     {
-        var nodes = ListNodes(communicator.Rank);
-        using var file = new SharedFile((long)nodes.Length * ProofLength * sizeof(float));
-        using var mapped = file.Map(0, nodes.Length * ProofLength);
-        List<(TreeNode Node, Memory<float> Sum)> sums =
-        [
-            .. nodes.Select((node, slot) => (node, mapped.Memory.Slice(slot * ProofLength, ProofLength))),
-        ];
-        sums.ForEach(own => FillPattern(own.Sum.Span, own.Node));
+        using var file = new SharedFile(ProofLength * sizeof(float));
+        using var mapped = file.Map(0, ProofLength);
+        FillPattern(mapped.Memory.Span, communicator.Rank);
         var expected = new float[ProofLength];
-        communicator.AllReduce<float>(messages.Next(), sums, Shards, expected);
+        List<(TreeNode Node, Memory<float> Sum)> own = [(new TreeNode(communicator.Rank, 1), mapped.Memory)];
+        communicator.AllReduce<float>(messages.Next(), own, communicator.Size, expected);
 
-        var task = Run(messages.Next(), new RouteRole.ProveRoute(file.Handle, ProofLength));
-        var found = MemoryMarshal.AsBytes(sums[0].Sum.Span);
+        var task = Run(messages.Next(), new RouteRole.ProveRoute(file.Handle));
+        var found = MemoryMarshal.AsBytes(mapped.Memory.Span);
         if (task.Fault is null && !found.SequenceEqual(MemoryMarshal.AsBytes(expected.AsSpan())))
         {
             task = task with { Fault = "its sum has other bits than that of gRPC" };

@@ -20,16 +20,16 @@ public sealed class PythonReplica : Replica
     private readonly ChildHost _host;
     private PythonState _state;
 
-    /// <summary>That of this device's first child. The ranks of an iteration can't compare their later ones, which are different shards.</summary>
+    /// <summary>That of this device's first child. The ranks can't compare their later ones, which are different shards.</summary>
     private readonly StepFingerprint _fingerprint;
 
-    /// <summary>True if the children of an iteration's shards take a state at once. Otherwise it waits for the next run.</summary>
+    /// <summary>True if the children of several shards take a state at once. Otherwise it waits for the next run.</summary>
     private bool _hasShards;
 
     /// <summary>Null unless the untrained state is kept.</summary>
     private KeptStart? _start;
 
-    /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses each update once.</summary>
+    /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses its first step.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="TrainingConfigException">The trial's settings don't fit the step or its data. The message has a line for each error.</exception>
@@ -48,15 +48,15 @@ public sealed class PythonReplica : Replica
 
     public override string HardwareClass => _host.HardwareClass;
 
-    public override long Updates => _state.Updates;
+    public override long Updates => _state.Step;
 
-    /// <summary>Lines that say how the step is trained: the rows of a shard, the terms with their weights, the frozen networks and the buffers.</summary>
+    /// <summary>Lines that say how the step is trained: the rows of a shard, the networks, and what checkpoints hold.</summary>
     public IReadOnlyList<string> Summary => [DescribeShards(), .. _state.Probe.Summary];
 
     /// <summary>Lines that say where the training may differ from what the step's author expects.</summary>
     public IReadOnlyList<string> Warnings => [.. _state.DataWarnings, .. _state.Probe.Warnings];
 
-    /// <summary>Names of the losses in the first call of each update, as metrics. The first update's loss comes first.</summary>
+    /// <summary>Names of the losses in the first step, as metrics. The main loss comes first.</summary>
     public IReadOnlyList<string> LossNames => [.. _state.LossNames];
 
     /// <summary>The versions of Python, PyTorch and the step's libraries, such as "python 3.13.1, torch 2.10.0".</summary>
@@ -73,10 +73,10 @@ public sealed class PythonReplica : Replica
 
     public override long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
 
-    /// <remarks>Each run creates the untrained state of an iteration's shards anew.</remarks>
+    /// <remarks>Each run creates the untrained state of several shards anew.</remarks>
     public override bool HasWholeState => !_state.IsSharded || (_state.HasFiles && HasTrained);
 
-    /// <summary>Number of an iteration's shards that run on this device. 1 for updates.</summary>
+    /// <summary>Number of the shards that run on this device.</summary>
     public int ChildCount => Python.Group.Children.Count;
 
     public StepMemory Memory => _state.Memory;
@@ -92,29 +92,24 @@ public sealed class PythonReplica : Replica
 
     internal override SkipHistory KnownSkips => _state.KnownSkips;
 
-    /// <summary>Samples need the tensors that a checkpoint leaves out as frozen, so they must come before a method that could change those.</summary>
-    internal override int ResultsBacklog =>
-        IsIteration || _state.Definition.Updates.Any(update => update.HasAfter) || !PromisesEqualBits
-            ? 0
-            : base.ResultsBacklog;
+    /// <summary>Samples need the tensors that a checkpoint leaves out as frozen, so they must come before the next step, which could change those.</summary>
+    internal override int ResultsBacklog => 0;
 
     internal override bool KeepsOneCopy => Memory.KeepsOneCopy;
 
     internal override bool IsAuditDue => _state.IsAuditDue;
 
-    internal override bool IsIteration => _state.Definition.IsIteration;
-
     internal override bool SamplesOnAllRanks => !_state.IsSharded;
 
-    private protected override bool RehearsesAllShards => IsIteration || Config.DataShards == 1;
+    private protected override bool RehearsesAllShards => true;
 
     private protected override bool HasUnsavedState => Python.Carried is not null;
 
     private protected override bool HasFailedAudit => _state.HasFailedAudit;
 
-    private protected override int UpdatesPerStep => PythonStepFields.MaxUpdates;
+    private protected override int UpdatesPerStep => 1;
 
-    private bool HasTrained => Step > StartFields.GetFirstStep(Config.Spec);
+    private bool HasTrained => Step > 0;
 
     private bool WaitsForShards => _state.IsSharded && !_hasShards;
 
@@ -125,12 +120,12 @@ public sealed class PythonReplica : Replica
             return false;
         }
 
-        if (_start is null && _state.IsInitial && PromisesEqualBits && !Config.Spec.HasOrigin && !KeepsOneCopy)
+        if (_start is null && _state.IsInitial && PromisesEqualBits && !KeepsOneCopy)
         {
             // The files leave out large frozen tensors, so nothing may change those in the meantime.
             var frozen = _state.ListFrozen();
             var isComplete = !frozen.Keys.Except(FetchFiles().Weights.Entries.Select(entry => entry.Name)).Any();
-            _start = isComplete || ResultsBacklog > 0 ? new(frozen, FetchFiles().Share(), Sha256()) : null;
+            _start = isComplete ? new(frozen, FetchFiles().Share(), Sha256()) : null;
         }
 
         return _start is not null;
@@ -167,22 +162,16 @@ public sealed class PythonReplica : Replica
 
     internal override IStepRunner OpenSteps(TrainingRun run)
     {
-        if (!_state.IsSharded)
-        {
-            return new PythonStepRunner(_state, run.Communicator, run.Route);
-        }
-
         if (WaitsForShards)
         {
             StartShards(run);
         }
 
-        return new ShardedStepRunner(_state, run);
+        return new PythonStepRunner(_state, run);
     }
 
     internal override bool HasWholeRehearsal(WrittenCheckpoint checkpoint) =>
-        RehearsesAllShards
-        && CanCompareRehearsal(checkpoint.Manifest)
+        CanCompareRehearsal(checkpoint.Manifest)
         && PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest).Proof is not null;
 
     internal override void PrepareCheckpoint() => _state.PrepareCheckpoint();
@@ -219,7 +208,7 @@ public sealed class PythonReplica : Replica
 
         using var loan = Python.Borrow(deadline.Abort);
         var shards = Enumerable.Range(0, Config.DataShards);
-        var batches = shards.SelectMany(shard => _state.Batches.Get(step - 1, shard)).Cast<DatasetBatch>().ToList();
+        var batches = shards.Select(shard => _state.Batches.Get(step - 1, shard)).Cast<DatasetBatch>().ToList();
         var request = new DatasetRole.NameRows(batches, deadline.Left.TotalSeconds);
         var names = Python.Child.Call(request);
         return [.. names.Take(batches.Sum(batch => batch.Indexes.Count)).Select(ChildFinding.Clean)];
@@ -231,7 +220,7 @@ public sealed class PythonReplica : Replica
         return PythonStepExperiments.Examine(_state, skip, deadline);
     }
 
-    /// <remarks>The child keeps tracing its optimizers afterwards, so the replica must be discarded.</remarks>
+    /// <remarks>The child keeps watching its steps afterwards, so the replica must be discarded.</remarks>
     internal override Finding? WatchStep(Action runStep)
     {
         using var loan = Python.Borrow(CancellationToken.None);
@@ -241,33 +230,19 @@ public sealed class PythonReplica : Replica
         var (shard, watched) = shards
             .Index()
             .MaxBy(one => (one.Item.Fault?.Origin is not null, one.Item.Fault is not null));
-        var applier = IsIteration ? FaultCause.Iteration : FaultCause.Optimizer;
-        var cause = watched.IsAfter ? FaultCause.After : applier;
         return watched.Fault is { } fault
-            ? new Finding(Step, ChildFinding.Clean(watched.Update), cause)
+            ? new Finding(Step, _state.Definition.Body, FaultCause.Loop)
             {
                 Fault = fault.ToFault(_state.IsSharded ? shard : null),
             }
             : null;
     }
 
-    internal override IReadOnlyDictionary<string, double> ListRates()
-    {
-        Dictionary<string, double> rates = [];
-        foreach (var (network, optimizer) in _state.Schedule.Optimizers)
-        {
-            if (!_state.Definition.OwnOptimizers.Contains(network))
-            {
-                rates[$"optimizers.{network}.lr"] = optimizer.LearningRate;
-                continue;
-            }
-
-            var place = $"the learning rate of {network}{(IsIteration ? "" : " in create_optimizers")}";
-            rates[place] = _state.KnownGauges.GetValueOrDefault(MetricNames.RatePrefix + network, double.NaN);
-        }
-
-        return rates;
-    }
+    internal override IReadOnlyDictionary<string, double> ListRates() =>
+        _state.Definition.Networks.ToDictionary(
+            network => $"the learning rate of {network}",
+            network => _state.KnownGauges.GetValueOrDefault(MetricNames.RatePrefix + network, double.NaN)
+        );
 
     internal override ICheckpointContent Copy()
     {
@@ -358,7 +333,7 @@ public sealed class PythonReplica : Replica
 
         if (WaitsForShards)
         {
-            Store(files, (long)manifest.Step * UpdatesPerStep, history);
+            Store(files, manifest.Step, history);
             return;
         }
 
@@ -372,7 +347,7 @@ public sealed class PythonReplica : Replica
         ResetTensors();
         try
         {
-            _state.Load(files.Share(), (long)manifest.Step * UpdatesPerStep, history);
+            _state.Load(files.Share(), manifest.Step, history);
         }
         catch (ChildException e) when (e.Fault == ChildFault.Changed)
         {
@@ -403,8 +378,14 @@ public sealed class PythonReplica : Replica
         return change is null ? null : CreateRefusal(manifest, outline, change, fits: true);
     }
 
-    private protected override string TakeTensors(string folder, string origin) =>
-        new PythonSource(folder, origin, Config, Dataset).CopyTo(_state);
+    /// <remarks>Only a recomputation gets here, with its own trial's checkpoint, after the code or the data have changed.</remarks>
+    private protected override string TakeTensors(string folder, string origin)
+    {
+        var manifest = CheckpointReader.ReadManifest(folder, trialHash: null, anyName: true).Manifest;
+        var history = new TrainingHistory { Skips = manifest.Skips ?? SkipHistory.None };
+        LoadTensors(new(Path.GetDirectoryName(folder)!), folder, manifest, history);
+        return $"takes the state of step {manifest.Step}";
+    }
 
     private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.FetchFiles().Encode();
 
@@ -419,11 +400,11 @@ public sealed class PythonReplica : Replica
         var trailer = transfer.ReadTrailer(files.Bytes);
         if (WaitsForShards)
         {
-            Store(files, transfer.Updates, trailer.History);
+            Store(files, checked((int)transfer.Updates), trailer.History);
         }
         else
         {
-            _state.Load(files.Share(), transfer.Updates, trailer.History);
+            _state.Load(files.Share(), checked((int)transfer.Updates), trailer.History);
         }
 
         return trailer;
@@ -448,7 +429,7 @@ public sealed class PythonReplica : Replica
     private bool CanCompareRehearsal(CheckpointManifest manifest) =>
         manifest.Build is not null && manifest.HardwareClass == HardwareClass;
 
-    /// <summary>Creates the untrained state, without the other workers. Unless there are none, an iteration only starts its shard 0.</summary>
+    /// <summary>Creates the untrained state, without the other workers. Unless there are none, it only starts shard 0.</summary>
     private PythonState Start(CancellationToken cancel)
     {
         var state = PythonStep.StartAlone(Config, seat => new PythonState(Config, Dataset, _host, seat, cancel));
@@ -486,13 +467,9 @@ public sealed class PythonReplica : Replica
             }
             else if (hasTrained)
             {
-                shards.Load(before.FetchFiles().Share(), before.Updates, before.ReadHistory());
+                shards.Load(before.FetchFiles().Share(), before.Step, before.ReadHistory());
                 Array.ForEach(ranks, rank => Python.Note(rank.Carried));
                 IsInexact |= HasUnsavedState;
-            }
-            else if (Config.Spec.HasOrigin)
-            {
-                run.StartFromSource?.Invoke();
             }
 
             shards.Assemble();
@@ -505,10 +482,10 @@ public sealed class PythonReplica : Replica
     }
 
     /// <inheritdoc cref="PythonState.Store"/>
-    private void Store(StateFiles files, long updates, TrainingHistory history)
+    private void Store(StateFiles files, int step, TrainingHistory history)
     {
         ReplaceResults(null);
-        _state.Store(files.Share(), updates, history);
+        _state.Store(files.Share(), step, history);
     }
 
     private Exception CreateRefusal(CheckpointManifest manifest, PythonStepOutline outline, string change, bool fits)
@@ -534,33 +511,25 @@ public sealed class PythonReplica : Replica
 
     private string DescribeShards()
     {
-        var rows = CountText.Format(Config.MicroBatchRows, "example");
-        var call = IsIteration ? "iteration" : "update";
+        var rows = CountText.Format(Config.ShardRows, "example");
+        var call = $"each call of {_state.Definition.Body}";
         if (_state.Definition.Rows?.Loader is { } loader)
         {
             var size = CountText.Format(loader.BatchSize, "example");
             var source = loader.IsDistributed ? "its rank's batches, as under torchrun" : "the next batch";
-            var shared =
-                Config.MicroBatches > 1 ? $"; a step takes {Config.MicroBatches}, and each shard gets {source}" : "";
-            return $"each {call} sees one batch of the DataLoader, with {size}{shared}";
+            var shared = _state.IsSharded ? $"; a step takes {Config.DataShards}, and each shard gets {source}" : "";
+            return $"{call} sees one batch of the DataLoader, with {size}{shared}";
         }
 
         if (HasSampler)
         {
-            var fields = Config.Accumulation > 1 ? "shards.data x gradient_accumulation" : "shards.data";
-            return $"each {call} sees one batch of batch_sampler, and a step takes {Config.MicroBatches} of them ({fields}); "
+            return $"{call} sees one batch of batch_sampler, and a step takes {Config.DataShards} of them (shards.data); "
                 + $"batch_size chooses no training examples, but gives sample up to {rows} at a time";
         }
 
-        if (Config.Accumulation > 1)
-        {
-            var shards = Config.DataShards > 1 ? $"{Config.DataShards} shards x " : "";
-            return $"an optimizer step has {Config.BatchSize} examples (batch_size): {shards}{Config.Accumulation} micro-batches of {rows}";
-        }
-
-        return Config.DataShards == 1
-            ? $"each {call} sees the whole batch of {rows}"
-            : $"each {call} sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP";
+        return _state.IsSharded
+            ? $"{call} sees {rows}: a batch has {Config.DataShards} shards, whose gradients are averaged as in DDP"
+            : $"{call} sees the whole batch of {rows}";
     }
 
     private sealed record RankStart(LoadedCheckpoint? Loaded, CarriedState? Carried);

@@ -11,24 +11,22 @@ using DivCo.Training.Settings;
 namespace DivCo.Training.Python;
 
 /// <summary>
-/// The trained state of a user's step. Its tensors are in a child, and its number of updates and its history are here. After a
+/// The trained state of a user's step. Its tensors are in a child, and its number of steps and its history are here. After a
 /// <see cref="ChildException"/>, it must be discarded.
 /// </summary>
-/// <remarks>If the shards of an iteration are spread over several ranks, all of those must make the calls that rehearse, inspect or assemble it.</remarks>
+/// <remarks>If its shards are spread over several ranks, all of those must make the calls that rehearse, inspect or assemble it.</remarks>
 internal sealed class PythonState : IDisposable
 {
-    /// <summary>The updates whose numbers are still on the GPU, oldest first.</summary>
-    private readonly List<PendingUpdate> _pending = [];
     private readonly List<IDisposable> _owned = [];
 
-    /// <summary>False for an inexact step, and for a replay: an audit would raise the step's error before its update is recorded.</summary>
+    /// <summary>False for an inexact step, and for a replay: an audit would raise the step's error before it is recorded.</summary>
     private readonly bool _isAudited;
 
     /// <summary>True on a GPU: the child makes no copy of its state, and its files may be those of another worker.</summary>
     private readonly bool _sharesCopies;
     private TrainingHistory _history = TrainingHistory.Empty;
 
-    /// <summary>The current state as files. Null if nobody has needed them since the last update.</summary>
+    /// <summary>The current state as files. Null if nobody has needed them since the last step.</summary>
     private StateFiles? _files;
 
     /// <summary>Null unless <see cref="_files"/> are just what the child would write.</summary>
@@ -40,12 +38,15 @@ internal sealed class PythonState : IDisposable
     /// <summary>Null unless the current state has passed an audit.</summary>
     private StateProof? _proof;
 
-    /// <summary>True if rank 0 has the files of all shards of an iteration.</summary>
+    /// <summary>True if rank 0 has the files of all shards.</summary>
     private bool _isAssembled;
 
-    /// <summary>Creates the step in a new child, and rehearses each update once. A <see cref="CheckedStep"/> has done both already.</summary>
+    /// <summary>Number of the latest steps whose numbers are still on the GPU.</summary>
+    private int _unreadSteps;
+
+    /// <summary>Creates the step in a new child, and rehearses its first step. A <see cref="CheckedStep"/> has done both already.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
-    /// <param name="seat">The shards of an iteration that get a child here. Null for a single child.</param>
+    /// <param name="seat">The shards that get a child here. Null for a single child.</param>
     /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
     public PythonState(
         TrainingConfig config,
@@ -66,28 +67,20 @@ internal sealed class PythonState : IDisposable
             using var onCancel = cancel.Register(Group.Kill);
             config = PythonStepLoader.Complete(config, Definition.Rows);
             Config = config;
-            host.Opened(Definition.IsIteration ? StepForm.Iteration : StepForm.Updates);
             DataWarnings = PythonStepData.CheckRanges(Python, dataset);
-            Schedule = new PythonStepSchedule(Definition, Python.Settings, Timeline.Empty);
             Batches = Own(PythonStepBatches.Create(config, dataset, Python));
-            Sums = Own(new PythonStepSums(Definition.Updates.Max(update => update.Length), config.DataShards));
-            Changes = Own(new SharedFile());
             if (ready is null)
             {
-                Configure();
+                Group.CallEach(new SetupRole.Configure(Batches.File.Handle, Batches.StepsPerEpoch));
             }
-
-            foreach (var (own, configured) in SharedFiles.Zip(ready?.Files ?? []))
+            else
             {
-                own.ReplaceWith(configured);
+                Batches.File.ReplaceWith(ready.Batches);
             }
 
             var originals = _sharesCopies ? PrepareCopies(cancel) : 0;
-            var steps = config.Steps - StartFields.GetFirstStep(config.Spec);
-            Probe = ready?.Probe
-                ?? Rehearse(shard => new ChecksRole.Probe(Schedule.PlanProbe(), Batches.Get(step: 0, shard), steps))[0];
+            Probe = ready?.Probe ?? Rehearse(shard => new ChecksRole.Probe(Batches.Get(step: 0, shard)))[0];
             DropFiles();
-            new PythonStepFit(Definition).CheckWeights(config.Spec, Probe.Terms);
             Memory = MeasureMemory(Probe.Weights, Probe.Optimizer, originals);
             Inputs = PythonStepInputs.ListOfTrial(Python, config.Step!.IsExact);
         }
@@ -108,17 +101,7 @@ internal sealed class PythonState : IDisposable
     /// <inheritdoc cref="PythonStepData.Warnings"/>
     public IReadOnlyList<string> DataWarnings { get; }
 
-    public PythonStepSchedule Schedule { get; private set; }
-
     public PythonStepBatches Batches { get; }
-
-    public PythonStepSums Sums { get; }
-
-    /// <summary>The file of <see cref="ShardChanges"/>.</summary>
-    public SharedFile Changes { get; }
-
-    /// <summary>All files that the child keeps from <see cref="SetupRole.Configure"/>.</summary>
-    public IReadOnlyList<SharedFile> SharedFiles => [Sums.File, Batches.File, Changes];
 
     public ProbeResult Probe { get; }
 
@@ -135,35 +118,24 @@ internal sealed class PythonState : IDisposable
     /// <inheritdoc cref="Replica.HasFailedAudit"/>
     public bool HasFailedAudit { get; private set; }
 
-    /// <summary>Position in the trial. Each step counts as <see cref="PythonStepFields.MaxUpdates"/> updates, and those that don't run are skipped.</summary>
-    public long Updates
+    /// <summary>Number of completed steps.</summary>
+    public int Step
     {
-        get => Group.Updates;
-        private set => Group.Updates = value;
+        get => Group.Step;
+        private set => Group.Step = value;
     }
 
-    /// <summary>True for an iteration with several shards, each of which needs its own child to train.</summary>
-    public bool IsSharded => Definition.IsIteration && Config.DataShards > 1;
+    /// <summary>True if the trial has several shards, each of which needs its own child to train.</summary>
+    public bool IsSharded => Config.DataShards > 1;
 
     /// <summary>The metrics of the curves that the first call has returned. The main loss comes first.</summary>
     public IEnumerable<string> LossNames =>
-        Probe.Curves.Select(curve =>
-            PythonStepLosses.NameMetric(curve, Definition.IsIteration ? Definition.Updates[0].Name : null)
-        );
+        Probe.Curves.Select(curve => PythonStepLosses.NameMetric(curve, Definition.Body));
 
     /// <summary>True if <see cref="FetchFiles"/> needs no child.</summary>
     public bool HasFiles => _files is not null;
 
     public StepFingerprint Fingerprint => new(Definition, Config.Step!.IsExact ? Probe.Proof : null);
-
-    /// <summary>Number of completed steps.</summary>
-    public int Step => (int)(Updates / PythonStepFields.MaxUpdates);
-
-    /// <summary>Position of the next update within its step. 0 between two steps.</summary>
-    public int Next => (int)(Updates % PythonStepFields.MaxUpdates);
-
-    /// <summary>Positions of the updates that the current step still has to run.</summary>
-    public IEnumerable<int> Remaining => Schedule.ListDue(Step).Where(index => index >= Next);
 
     /// <inheritdoc cref="Replica.KnownSkips"/>
     public SkipHistory KnownSkips => _history.Skips;
@@ -171,31 +143,28 @@ internal sealed class PythonState : IDisposable
     /// <summary>The latest norms and rates that are known without waiting for the child, by metric name.</summary>
     public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
 
-    /// <summary>True if the schedule has an audit before the next update.</summary>
-    public bool IsAuditDue => _isAudited && Next == 0 && Schedule.IsAudited(Step, Batches.StepsPerEpoch);
+    /// <summary>True if the schedule has an audit before the next step.</summary>
+    public bool IsAuditDue => _isAudited && PythonStepSchedule.IsAudited(Step, Batches.StepsPerEpoch);
 
     private ShardGroup Group => Python.Group;
 
     private bool IsLast => Step >= Config.Steps;
 
-    /// <summary>Returns the numbers of all updates so far. May wait for the child.</summary>
+    /// <summary>Returns the numbers of all steps so far. May wait for the child.</summary>
     public TrainingHistory ReadHistory()
     {
-        if (_pending.Count > 0)
+        if (_unreadSteps > 0)
         {
             using var loan = Python.Borrow(CancellationToken.None);
             ReadPendingRecords();
         }
 
-        return _history with
-        {
-            Timeline = Schedule.Describe(Config.Steps),
-        };
+        return _history;
     }
 
     public void ReplaceHistory(TrainingHistory history) => _history = history;
 
-    /// <summary>Returns the current state as files, which are valid until it changes. The first call after an update copies all of it from the child.</summary>
+    /// <summary>Returns the current state as files, which are valid until it changes. The first call after a step copies all of it from the child.</summary>
     /// <remarks>Other threads may call it once this thread has.</remarks>
     public StateFiles FetchFiles() => _files ?? EnsureSaved().Files;
 
@@ -229,7 +198,7 @@ internal sealed class PythonState : IDisposable
     public string Sha256()
     {
         var files = FetchFiles();
-        var sha256 = files.Sha256(Updates);
+        var sha256 = files.Sha256(Step);
         Copies.Add(sha256, files);
         return sha256;
     }
@@ -241,7 +210,7 @@ internal sealed class PythonState : IDisposable
         return _sharesCopies ? Lend(EnsureSaved().Files, [Python.Child], use) : use();
     }
 
-    /// <summary>Gives rank 0 the files of an iteration's shards, so that it can save, measure and hand on the state alone.</summary>
+    /// <summary>Gives rank 0 the files of all shards, so that it can save, measure and hand on the state alone.</summary>
     public void Assemble()
     {
         if (Group.Seat is null || _isAssembled)
@@ -262,7 +231,7 @@ internal sealed class PythonState : IDisposable
         Group.Gather("assembled");
     }
 
-    /// <summary>Does what rank 0 couldn't do alone for a checkpoint of an iteration's shards.</summary>
+    /// <summary>Does what rank 0 couldn't do alone for a checkpoint of several shards.</summary>
     public void PrepareCheckpoint()
     {
         Assemble();
@@ -272,23 +241,21 @@ internal sealed class PythonState : IDisposable
         }
     }
 
-    /// <summary>Compares the weights of an iteration's shards, as each checkpoint does.</summary>
+    /// <summary>Compares the weights of the shards, as each checkpoint does.</summary>
     /// <exception cref="ChildException">They have drifted apart.</exception>
     public void CompareShards() => Inspect();
 
-    /// <summary>Counts the next update, which the child has applied. The caller has borrowed the child.</summary>
-    /// <param name="shards">The losses of all shards. Null if only the child has them.</param>
-    /// <param name="record">The child's numbers. Null if they are still on its GPU.</param>
-    public void Commit(IReadOnlyList<ShardLosses>? shards, ChildRecord? record)
+    /// <summary>Counts the next step, which the children have trained. The caller has borrowed them.</summary>
+    /// <param name="record">The numbers of all shards. Null if they are still on the only child's GPU.</param>
+    public void Commit(ChildRecord? record)
     {
-        _pending.Add(new(Step + 1, Definition.Updates[Remaining.First()], shards));
+        Forget();
+        Step++;
+        _unreadSteps++;
         if (record is not null)
         {
             AddRecords([record]);
         }
-
-        Forget();
-        Updates += Remaining.Skip(1).FirstOrDefault(PythonStepFields.MaxUpdates) - Next;
     }
 
     /// <summary>Checks that a new child would compute the same bits from this state. Call it between two steps.</summary>
@@ -301,15 +268,9 @@ internal sealed class PythonState : IDisposable
             return;
         }
 
-        var plan = Schedule.PlanRehearsal(Step, IsLast);
         using var loan = Python.Borrow(abort);
         ReadPendingRecords();
-        var results = Rehearse(shard => new ChecksRole.Audit(
-            plan.Updates,
-            plan.Decays,
-            Batches.Get(plan.Step, shard),
-            mayTrain
-        ));
+        var results = Rehearse(shard => new ChecksRole.Audit(Step, IsLast, GetRehearsedBatch(IsLast, shard), mayTrain));
         Python.Note(results.Select(result => result.Carried).MaxBy(carried => carried?.Names.Count));
         if (Array.FindIndex(results, result => result.Failure is not null) is >= 0 and var failed)
         {
@@ -327,27 +288,26 @@ internal sealed class PythonState : IDisposable
                 result.Proof ?? throw Python.Child.Reject("its audit has neither a proof nor a failure")
             ),
         ]);
-        if (results.All(result => result.Records is null))
+        var records = results.Select(result => result.Record).OfType<ChildRecord>().ToList();
+        if (records.Count == 0)
         {
             return;
         }
 
-        if (!mayTrain || results.Any(result => result.Records?.Count != plan.Updates.Count))
+        if (!mayTrain || records.Count < results.Length)
         {
-            throw Python.Child.Reject("its audit has trained other updates than those that were due");
+            throw Python.Child.Reject("its audit has trained a step that wasn't due in all shards");
         }
 
-        var records = IsSharded ? [ChildRecord.Join([.. results.Select(one => one.Records![0])])] : results[0].Records!;
-        records.ForEach(record => Commit(shards: null, record));
+        Commit(ChildRecord.Join(records));
     }
 
     /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
     /// <param name="isLast">See <see cref="PythonStepOutline.IsLast"/>. The checkpoint may come from a trial with another number of steps.</param>
     public StateProof Prove(bool isLast)
     {
-        var plan = Schedule.PlanRehearsal(Step, isLast);
         return StateProof.Combine(
-            Rehearse(shard => new ChecksRole.Prove(plan.Updates, plan.Decays, Batches.Get(plan.Step, shard)))
+            Rehearse(shard => new ChecksRole.Prove(Step, isLast, GetRehearsedBatch(isLast, shard)))
         );
     }
 
@@ -363,43 +323,39 @@ internal sealed class PythonState : IDisposable
             listed.Keys,
             Definition.Libraries,
             Definition.Rows?.Fingerprint,
-            proof is null ? null : PythonStepOutline.ListParts(proof)
+            proof
         )
         {
             IsLast = IsLast,
-            FirstProof = proof is null && Config.Step!.IsExact ? PythonStepOutline.ListParts(Probe.Proof) : null,
+            FirstProof = proof is null && Config.Step!.IsExact ? Probe.Proof : null,
             Carried = Python.Carried,
             Row = Probe.Row,
             Form = Probe.Form,
             Inputs = Inputs,
             Attributes = listed.Attributes,
-            Numbers = Definition.ListNumbers(),
             HasDeclaredState = listed.HasDeclaredState,
-            Starts = Definition.ListStarts(),
-            Defaults = Definition.Defaults.Where(one => OptimizerFields.Contains(one.Key)).ToDictionary(),
         };
         return (files.Share(), outline);
     }
 
     /// <summary>Replaces the state with verified files, and takes them over.</summary>
-    public void Load(StateFiles files, long updates, TrainingHistory history)
+    public void Load(StateFiles files, int step, TrainingHistory history)
     {
-        TakeFiles(files, updates, history);
+        TakeFiles(files, step, history);
         using var loan = Python.Borrow(CancellationToken.None);
         var request = new StateRole.Load(
             files.Weights.File.Handle,
             files.Optimizer.File.Handle,
-            files.Entries,
-            history.Timeline.Starts
+            files.Entries
         );
         Group.CallEach(request);
     }
 
     /// <summary>Like <see cref="Load"/>, but ends the children. The files wait for those of the next run.</summary>
-    public void Store(StateFiles files, long updates, TrainingHistory history)
+    public void Store(StateFiles files, int step, TrainingHistory history)
     {
         EndChildren();
-        TakeFiles(files, updates, history);
+        TakeFiles(files, step, history);
     }
 
     /// <summary>Frees the device. The files stay, if there are any.</summary>
@@ -407,41 +363,6 @@ internal sealed class PythonState : IDisposable
     {
         IsInitial = false;
         Group.Dispose();
-    }
-
-    /// <summary>Returns the tensors of the step's module, frozen or not, with what another trial's checkpoint says about them.</summary>
-    public List<TensorShape> ListTensors(StateFiles source)
-    {
-        using var loan = Python.Borrow(CancellationToken.None);
-        var request = new StateRole.ListTensors(source.Optimizer.File.Handle, source.Optimizer.Entries);
-        var tensors = Python.Child.Call(request);
-        var isValid =
-            tensors.TrueForAll(one => one.Network is null || Schedule.Optimizers.ContainsKey(one.Network))
-            && tensors.DistinctBy(one => one.Name).Count() == tensors.Count;
-        return isValid ? tensors : throw Python.Child.Reject("its tensors have unknown networks, or equal names");
-    }
-
-    /// <summary>Takes tensors from another trial's checkpoint into the initial state, with their averages and their optimizer's state.</summary>
-    /// <param name="step">The checkpoint's step.</param>
-    public StartedState StartFrom(StateFiles source, int step, TakenTensors taken, TrainingHistory history)
-    {
-        SetProgress((long)step * PythonStepFields.MaxUpdates, history);
-        using var loan = Python.Borrow(CancellationToken.None);
-        var request = new StateRole.StartFrom(
-            source.Weights.File.Handle,
-            source.Optimizer.File.Handle,
-            source.Entries,
-            history.Timeline.Starts,
-            step,
-            taken
-        );
-        var started = Group.CallAll(_ => request)[0];
-        return new(
-            [.. Definition.OwnOptimizers.Intersect(started.Restarted)],
-            [.. started.NewState.Select(ChildFinding.Clean)],
-            [.. started.Kept.Select(ChildFinding.Clean)],
-            [.. started.Replaced.Select(ChildFinding.Clean)]
-        );
     }
 
     public void Dispose()
@@ -471,35 +392,10 @@ internal sealed class PythonState : IDisposable
         return owned;
     }
 
-    private void Configure()
-    {
-        var optimizers = Schedule.Optimizers.ToDictionary(
-            network => network.Key,
-            network => new OptimizerSettings(
-                network.Value.DecouplesDecay,
-                network.Value.Beta1,
-                network.Value.Beta2,
-                network.Value.Epsilon,
-                network.Value.WeightDecay,
-                network.Value.MaxGradNorm,
-                HasAverage: network.Value.EmaDecay > 0
-            )
-        );
-        var weights = Python.Settings.ListLossWeights();
-        Group.CallEach(
-            new SetupRole.Configure(
-                Sums.File.Handle,
-                Batches.File.Handle,
-                Changes.Handle,
-                Sums.SlotLength,
-                weights,
-                optimizers,
-                Batches.StepsPerEpoch
-            )
-        );
-    }
+    /// <summary>Returns the rows of the next step. After the last step, the data may be used up, so it returns that step's again.</summary>
+    private TrainingBatch GetRehearsedBatch(bool isLast, int shard) => Batches.Get(isLast ? Step - 1 : Step, shard);
 
-    /// <summary>Returns the answer of each shard of an iteration, or that of shard 0 for updates.</summary>
+    /// <summary>Returns the answer of each shard.</summary>
     private T[] Rehearse<T>(Func<int, ChildRequest<T>> requestOf)
         where T : class
     {
@@ -606,12 +502,10 @@ internal sealed class PythonState : IDisposable
             IsOnGpu = _sharesCopies,
             ModuleBytes = child.Module,
             StateBytes = empty.Bytes,
-            Shards = IsSharded ? Config.DataShards : 1,
+            Shards = Config.DataShards,
             UnwrappedBytes = child.Unwrapped,
             WholeBytes = child.Whole,
-            GradientBytes = IsSharded
-                ? child.Gradients
-                : Definition.Updates.Max(update => update.Length) * sizeof(float),
+            GradientBytes = child.Gradients,
             ChildBytes = child.Own,
             SharedBytes = child.Inherited + originals + new FileInfo(Config.Step!.File).Length,
         };
@@ -648,7 +542,7 @@ internal sealed class PythonState : IDisposable
 
         using var loan = Python.Borrow(CancellationToken.None);
         ReadPendingRecords();
-        var key = _sharesCopies ? $"{Updates} {Inspect().Checksum}" : null;
+        var key = _sharesCopies ? $"{Step} {Inspect().Checksum}" : null;
         var listed = Python.Child.Call(new StateRole.ListState());
         if (key is not null && _files is not null && HoldsListed(_files))
         {
@@ -689,7 +583,7 @@ internal sealed class PythonState : IDisposable
 
     private void ReadPendingRecords()
     {
-        if (_pending.Count > 0)
+        if (_unreadSteps > 0)
         {
             AddRecords(Python.Child.Call(new TrainingRole.ReadRecords()));
         }
@@ -697,31 +591,26 @@ internal sealed class PythonState : IDisposable
 
     private void AddRecords(List<ChildRecord> records)
     {
-        if (records.Count != _pending.Count)
+        if (records.Count != _unreadSteps)
         {
-            throw Python.Child.Reject($"it has the numbers of {records.Count} updates instead of {_pending.Count}");
+            throw Python.Child.Reject($"it has the numbers of {records.Count} steps instead of {_unreadSteps}");
         }
 
-        var updates = _pending.Zip(records, (pending, record) => pending.Complete(record)).SelectMany(own => own);
+        var first = Step - _unreadSteps + 1;
+        var updates = records.SelectMany((record, at) => PythonStepLosses.ListRecords(first + at, Definition, record));
         var history = _history.Add([.. updates], mainLoss: LossNames.FirstOrDefault());
         PythonStepLosses.CheckCount(history.Losses.Count);
         _history = history;
-        _pending.Clear();
+        _unreadSteps = 0;
     }
 
-    private void TakeFiles(StateFiles files, long updates, TrainingHistory history)
-    {
-        SetProgress(updates, history);
-        _files = Copies.Add(files.Sha256(updates), files);
-    }
-
-    private void SetProgress(long updates, TrainingHistory history)
+    private void TakeFiles(StateFiles files, int step, TrainingHistory history)
     {
         Forget();
-        _pending.Clear();
+        _unreadSteps = 0;
         _history = history;
-        Schedule = new PythonStepSchedule(Definition, Python.Settings, history.Timeline);
-        Updates = updates;
+        Step = step;
+        _files = Copies.Add(files.Sha256(step), files);
     }
 
     /// <summary>Drops all that describes the state before a change.</summary>

@@ -7,7 +7,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Python;
 
-/// <summary>A user's step in a child process, as its constructor has created it for a trial.</summary>
+/// <summary>A user's step in a child process, as its code has set it up for a trial.</summary>
 internal sealed class PythonStep : IDisposable
 {
     private readonly SemaphoreSlim _next = new(1);
@@ -18,12 +18,11 @@ internal sealed class PythonStep : IDisposable
     /// <summary>The child's bundle, which has the weights of an instance. It stays open for other workers. Null for a <see cref="CheckedStep"/>.</summary>
     private SharedFile? _bundle;
 
-    public PythonStep(ShardGroup group, ChildHost host, PythonStepDefinition definition, PythonStepSettings settings)
+    public PythonStep(ShardGroup group, ChildHost host, PythonStepDefinition definition)
     {
         _host = host;
         Group = group;
         Definition = definition;
-        Settings = settings;
     }
 
     /// <summary>The children. If several threads use the step, each must <see cref="Borrow"/> it first.</summary>
@@ -33,8 +32,6 @@ internal sealed class PythonStep : IDisposable
     public PythonChild Child => Group.Children[0];
 
     public PythonStepDefinition Definition { get; }
-
-    public PythonStepSettings Settings { get; }
 
     /// <summary>Null unless the step is known to carry unsaved state.</summary>
     public CarriedState? Carried { get; private set; }
@@ -100,14 +97,16 @@ internal sealed class PythonStep : IDisposable
             var request = CreateRequest(config, bundle.Handle, host.Device, loaders, host.MayFork);
             var definitions = group.CallAll(_ => request);
             var definition = definitions[0];
-            new PythonStepFit(definition).CheckShards(definitions, config.Step.IsExact);
+            var fit = new PythonStepFit(definition);
+            fit.Check();
+            fit.CheckShards(definitions, config.Step.IsExact);
             if (known.FindRefusal([.. group.Children.SelectMany(ListReads)]) is { } refusal)
             {
                 throw ChildException.Missing(refusal);
             }
 
-            var complete = PythonStepLoader.Complete(config, definition.Rows);
-            return new(group, host, definition, new PythonStepFit(definition).ReadSettings(complete))
+            _ = PythonStepLoader.Complete(config, definition.Rows); // refuses epochs that the data don't have
+            return new(group, host, definition)
             {
                 _bundle = bundle,
             };
@@ -140,13 +139,11 @@ internal sealed class PythonStep : IDisposable
         return new(
             bundle,
             arguments,
-            PythonStepSettings.ListNumbers(PythonStepFields.MoveWeightToNumber(config.Spec)), // a step ignores those that it lacks
             config.Seed,
             config.Spec.HasEpochs ? null : config.Steps,
             config.Spec.HasEpochs ? config.Spec.Epochs : null,
             config.DataShards,
-            config.Accumulation,
-            config.MicroBatchRows,
+            config.ShardRows,
             config.Threads,
             config.Precision,
             config.Step.IsExact,

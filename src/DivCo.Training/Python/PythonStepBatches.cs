@@ -7,7 +7,6 @@ using DivCo.Training.Settings;
 namespace DivCo.Training.Python;
 
 /// <summary>The batches of a user's step, as messages name them. One thread at a time may use this class.</summary>
-/// <remarks>The derived classes only know <i>parts</i>: the micro-batches of a step, numbered through all its shards.</remarks>
 internal abstract class PythonStepBatches : IDisposable
 {
     private readonly TrainingConfig _config;
@@ -37,48 +36,23 @@ internal abstract class PythonStepBatches : IDisposable
         return rows.HasSampler ? new Sampled(config, step, loaders) : new Shuffled(config, rows.Count, loaders);
     }
 
-    public int CountRows(int step, int shard) => ListParts(shard).Sum(part => CountPartRows(step, part));
+    public virtual int CountRows(int step, int shard) => _config.ShardRows;
 
-    /// <summary>Returns the micro-batches of a shard. They're valid until those of the same shard in another step are requested.</summary>
+    /// <summary>Returns the batch of a shard. It's valid until that of the same shard in another step is requested.</summary>
     /// <exception cref="DatasetException">A row is damaged.</exception>
-    public IReadOnlyList<TrainingBatch> Get(int step, int shard) =>
-        [.. ListParts(shard).Select(part => GetPart(step, part))];
+    public abstract TrainingBatch Get(int step, int shard);
 
-    /// <summary>Prepares the batches that follow a step. Returns those that the child's loaders should read.</summary>
-    public IReadOnlyList<DatasetBatch> Prefetch(int step, IReadOnlyList<int> shards) =>
-        PrefetchParts(step, [.. shards.SelectMany(ListParts)]);
+    /// <summary>Prepares a shard's batches that follow a step. Returns those that the child's loaders should read.</summary>
+    public abstract IReadOnlyList<DatasetBatch> Prefetch(int step, int shard);
 
     /// <summary>Returns a shard's batch in which each row comes from the same position in a step of its own. It's valid until the next call for that shard.</summary>
     /// <param name="step">The step whose rows are replaced.</param>
     /// <param name="steps">For each row of the shard, the number of steps that were complete before it was drawn.</param>
-    public List<TrainingBatch> Mix(int step, int shard, int[] steps)
-    {
-        List<TrainingBatch> mixed = [];
-        var start = 0;
-        foreach (var part in ListParts(shard))
-        {
-            var end = start + CountPartRows(step, part);
-            mixed.Add(MixPart(step, part, steps[start..end]));
-            start = end;
-        }
-
-        return mixed;
-    }
+    public abstract TrainingBatch Mix(int step, int shard, IReadOnlyList<int> steps);
 
     public virtual void Dispose() => File.Dispose();
 
-    protected virtual int CountPartRows(int step, int part) => _config.MicroBatchRows;
-
-    protected abstract TrainingBatch GetPart(int step, int part);
-
-    protected abstract IReadOnlyList<DatasetBatch> PrefetchParts(int step, IReadOnlyList<int> parts);
-
-    protected abstract TrainingBatch MixPart(int step, int part, IReadOnlyList<int> steps);
-
-    private IEnumerable<int> ListParts(int shard) =>
-        Enumerable.Range(shard * _config.Accumulation, _config.Accumulation);
-
-    /// <summary>Rows of a folder. The file has room for each micro-batch in two steps, and a background thread fills the next one.</summary>
+    /// <summary>Rows of a folder. The file has room for each shard in two steps, and a background thread fills the next one.</summary>
     private sealed class Served : PythonStepBatches
     {
         private readonly IReadOnlyList<TensorField> _fields;
@@ -95,31 +69,31 @@ internal abstract class PythonStepBatches : IDisposable
             _reader = new("batch reader");
         }
 
-        protected override ServedBatch GetPart(int step, int part)
+        public override ServedBatch Get(int step, int shard)
         {
             var start = Stopwatch.GetTimestamp();
-            var batch = Request(step, part).GetAwaiter().GetResult();
+            var batch = Request(step, shard).GetAwaiter().GetResult();
             Waited += Stopwatch.GetElapsedTime(start);
             return batch;
         }
 
-        protected override IReadOnlyList<DatasetBatch> PrefetchParts(int step, IReadOnlyList<int> parts)
+        public override IReadOnlyList<DatasetBatch> Prefetch(int step, int shard)
         {
             _reader.Wait(unfinished: int.MaxValue, TimeSpan.Zero, CancellationToken.None); // forgets finished jobs
-            foreach (var part in step + 1 < _config.Steps ? parts : [])
+            if (step + 1 < _config.Steps)
             {
-                _ = Request(step + 1, part);
+                _ = Request(step + 1, shard);
             }
 
             return [];
         }
 
-        protected override ServedBatch MixPart(int step, int part, IReadOnlyList<int> steps)
+        public override ServedBatch Mix(int step, int shard, IReadOnlyList<int> steps)
         {
-            var place = (2 * _config.MicroBatches) + part;
+            var place = (2 * _config.DataShards) + shard;
 
             // Only the reader's thread may read. This job must not fail, because a later step would get its exception.
-            var mixing = new Task<ServedBatch>(() => Write(place, ReadMixed(part, steps)));
+            var mixing = new Task<ServedBatch>(() => Write(place, ReadMixed(shard, steps)));
             _reader.Enqueue(() => mixing.RunSynchronously(TaskScheduler.Default));
             return mixing.GetAwaiter().GetResult();
         }
@@ -130,12 +104,12 @@ internal abstract class PythonStepBatches : IDisposable
             base.Dispose();
         }
 
-        private byte[][] ReadMixed(int part, IReadOnlyList<int> steps)
+        private byte[][] ReadMixed(int shard, IReadOnlyList<int> steps)
         {
             byte[][] mixed = [.. _fields.Select(field => new byte[steps.Count * field.Bytes])];
             foreach (var rows in steps.Index().GroupBy(row => row.Item, row => row.Index))
             {
-                foreach (var (source, target) in _read(rows.Key, part).Zip(mixed))
+                foreach (var (source, target) in _read(rows.Key, shard).Zip(mixed))
                 {
                     var bytes = target.Length / steps.Count;
                     foreach (var row in rows)
@@ -148,12 +122,12 @@ internal abstract class PythonStepBatches : IDisposable
             return mixed;
         }
 
-        private Task<ServedBatch> Request(int step, int part)
+        private Task<ServedBatch> Request(int step, int shard)
         {
-            var place = (2 * part) + (step % 2);
+            var place = (2 * shard) + (step % 2);
             if (!_places.TryGetValue(place, out var held) || held.Step != step)
             {
-                _places[place] = held = (step, _reader.Enqueue(() => Write(place, _read(step, part))));
+                _places[place] = held = (step, _reader.Enqueue(() => Write(place, _read(step, shard))));
             }
 
             return held.Batch;
@@ -161,7 +135,7 @@ internal abstract class PythonStepBatches : IDisposable
 
         private ServedBatch Write(int place, byte[][] values)
         {
-            var rows = _config.MicroBatchRows;
+            var rows = _config.ShardRows;
             var offset = place * values.Sum(bytes => (long)bytes.Length);
             List<TensorEntry> tensors = [];
             foreach (var (field, bytes) in _fields.Zip(values))
@@ -178,22 +152,22 @@ internal abstract class PythonStepBatches : IDisposable
     /// <summary>Rows of the step's own Dataset. Each has its index and the number of its draw, which selects its random transforms.</summary>
     private abstract class Loaded(TrainingConfig config, int loaders) : PythonStepBatches(config)
     {
-        /// <summary>The micro-batches of the coming steps. Without them, each step at the end of an epoch would shuffle again.</summary>
+        /// <summary>The batches of the coming steps. Without them, each step at the end of an epoch would shuffle again.</summary>
         private readonly Dictionary<int, List<DatasetBatch>> _chosen = [];
 
-        protected override int CountPartRows(int step, int part) => GetPart(step, part).Indexes.Count;
+        public override int CountRows(int step, int shard) => Get(step, shard).Indexes.Count;
 
-        protected override DatasetBatch GetPart(int step, int part)
+        public override DatasetBatch Get(int step, int shard)
         {
-            if (!_chosen.TryGetValue(step, out var parts))
+            if (!_chosen.TryGetValue(step, out var shards))
             {
-                _chosen[step] = parts = Choose(step);
+                _chosen[step] = shards = Choose(step);
             }
 
-            return parts[part];
+            return shards[shard];
         }
 
-        protected override IReadOnlyList<DatasetBatch> PrefetchParts(int step, IReadOnlyList<int> parts)
+        public override IReadOnlyList<DatasetBatch> Prefetch(int step, int shard)
         {
             foreach (var past in _chosen.Keys.Where(other => other < step).ToList())
             {
@@ -201,12 +175,12 @@ internal abstract class PythonStepBatches : IDisposable
             }
 
             // Like PyTorch, keep two batches ahead for each loader.
-            var depth = 1 + (2 * loaders / Math.Max(1, parts.Count));
+            var depth = 1 + (2 * loaders);
             var later = Enumerable.Range(step + 1, Math.Min(depth, _config.Steps - step - 1));
-            return [.. later.SelectMany(_ => parts, GetPart)];
+            return [.. later.Select(other => Get(other, shard))];
         }
 
-        /// <summary>Returns all micro-batches of a step.</summary>
+        /// <summary>Returns the batches of all shards in a step.</summary>
         protected abstract List<DatasetBatch> Choose(int step);
     }
 
@@ -229,24 +203,24 @@ internal abstract class PythonStepBatches : IDisposable
             StepsPerEpoch = _sampler.StepsPerEpoch;
         }
 
-        protected override DatasetBatch MixPart(int step, int part, IReadOnlyList<int> steps) =>
+        public override DatasetBatch Mix(int step, int shard, IReadOnlyList<int> steps) =>
             new(
-                [.. steps.Select((source, row) => GetPart(source, part).Indexes[row])],
-                [.. steps.Select((source, row) => GetPart(source, part).Draws[row])],
-                GetPart(steps.Contains(step) ? step : steps[0], part).Epoch
+                [.. steps.Select((source, row) => Get(source, shard).Indexes[row])],
+                [.. steps.Select((source, row) => Get(source, shard).Draws[row])],
+                Get(steps.Contains(step) ? step : steps[0], shard).Epoch
             );
 
         protected override List<DatasetBatch> Choose(int step)
         {
-            var rows = _config.MicroBatchRows;
+            var rows = _config.ShardRows;
             long epoch = step / _sampler.StepsPerEpoch;
             var draws = Enumerable.Repeat(epoch, rows).ToList();
-            var parts = _sampler.Batch(step).ToArray().Cast<object>().Chunk(rows);
-            return [.. parts.Select(indexes => new DatasetBatch(indexes, draws, epoch))];
+            var shards = _sampler.Batch(step).ToArray().Cast<object>().Chunk(rows);
+            return [.. shards.Select(indexes => new DatasetBatch(indexes, draws, epoch))];
         }
     }
 
-    /// <summary>The batches of the user's <c>batch_sampler</c>. Each micro-batch takes the next one, also across the end of an epoch.</summary>
+    /// <summary>The batches of the user's <c>batch_sampler</c>. Each shard takes the next one, also across the end of an epoch.</summary>
     private sealed class Sampled(TrainingConfig config, PythonStep python, int loaders) : Loaded(config, loaders)
     {
         /// <summary>A new child runs the sampler from its start. It answers after this many batches, so that it doesn't seem to hang.</summary>
@@ -255,15 +229,15 @@ internal abstract class PythonStepBatches : IDisposable
         private long _reached;
 
         /// <remarks>The rows of two batches may not fit together. So the rows that stay also take the places of the others.</remarks>
-        protected override DatasetBatch MixPart(int step, int part, IReadOnlyList<int> steps)
+        public override DatasetBatch Mix(int step, int shard, IReadOnlyList<int> steps)
         {
             var kept = Enumerable.Range(0, steps.Count).Where(row => steps[row] == step).ToList();
             if (kept.Count == 0)
             {
-                return GetPart(steps[0], part);
+                return Get(steps[0], shard);
             }
 
-            var own = GetPart(step, part);
+            var own = Get(step, shard);
             var rows = steps.Select((source, row) => source == step ? row : kept[row % kept.Count]).ToList();
             return new(rows.ConvertAll(row => own.Indexes[row]), rows.ConvertAll(row => own.Draws[row]), own.Epoch);
         }
@@ -271,13 +245,13 @@ internal abstract class PythonStepBatches : IDisposable
         protected override List<DatasetBatch> Choose(int step)
         {
             using var loan = python.Borrow(CancellationToken.None);
-            var first = (long)step * _config.MicroBatches;
+            var first = (long)step * _config.DataShards;
             while (first - _reached > LongestJump)
             {
                 List(_reached + LongestJump, count: 1);
             }
 
-            return List(first, _config.MicroBatches);
+            return List(first, _config.DataShards);
         }
 
         private static bool IsPossible(DatasetBatch batch) =>

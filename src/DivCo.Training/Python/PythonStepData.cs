@@ -30,12 +30,12 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
     internal static DataSurvey CheckRows(PythonStep step, TrainingConfig config, SurveyLimit limit)
     {
         var survey = Read(step, limit);
-        return survey.FindBadRows(config.MicroBatchRows) is { } badRows
+        return survey.FindBadRows(config.ShardRows) is { } badRows
             ? throw new ChildException(ChildFault.Refused, badRows) { IsBadRow = true }
             : survey;
     }
 
-    /// <summary>Compares a few rows with the step's ranges, and returns the warnings. Call it before the first update, whose errors would say less.</summary>
+    /// <summary>Compares a few rows with the step's ranges, and returns the warnings. Call it before the first step, whose errors would say less.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <exception cref="TrainingConfigException">Values aren't in the step's ranges. The message has a line for each tensor.</exception>
     internal static List<string> CheckRanges(PythonStep step, Dataset? dataset)
@@ -47,7 +47,7 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
 
         var own = dataset is null ? Read(step, SurveyLimit.Ranges) : null;
         var training = own?.Training ?? SplitSurvey.Create(dataset!, SurveyLimit.Ranges.Rows);
-        var name = Violation.Shorten(step.Definition.Name);
+        var name = Violation.Shorten("the loop");
         List<string> errors = [];
         List<string> warnings = [];
         foreach (var (tensor, limits) in step.Definition.Ranges)

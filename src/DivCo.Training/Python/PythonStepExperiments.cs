@@ -3,8 +3,7 @@ using DivCo.Training.Diagnosis;
 
 namespace DivCo.Training.Python;
 
-/// <summary>The experiments on a skipped update of a user's step. The caller has borrowed the child.</summary>
-/// <remarks>The mean of finite shards is finite, so the child computes one shard at a time, and each only once. Those of an iteration need each other.</remarks>
+/// <summary>The experiments on a skipped step of a loop's optimizer. The caller has borrowed the child.</summary>
 internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate skip, Deadline deadline)
     : SkipExperiments(skip, state.KnownSkips, state.Config, deadline)
 {
@@ -12,23 +11,14 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
 
     private readonly Dictionary<string, bool> _outcomes = [];
 
-    /// <summary>The name of the method to compute. The skips of an iteration have the names of its optimizers.</summary>
-    private readonly string _update = state.Definition.IsIteration ? state.Definition.Updates[0].Name : skip.Update;
-
-    /// <summary>The shard that has failed last. Each experiment tries it first.</summary>
-    private int _suspect;
-
-    protected override bool HasTrained =>
-        base.HasTrained || state.Definition.Updates[state.Schedule.ListDue(Skip.Step - 1).First()].Name != _update;
-
     protected override int Rows => Enumerable.Range(0, state.Config.DataShards).Sum(CountRows);
 
-    /// <summary>Examines a skip. If an iteration is finite by itself, examines the earlier ones, whose gradients it may have accumulated.</summary>
+    /// <summary>Examines a skip. If its step is finite by itself, examines the earlier ones, whose gradients it may have accumulated.</summary>
     public static Finding Examine(PythonState state, SkippedUpdate skip, Deadline deadline)
     {
         var experiments = new PythonStepExperiments(state, skip, deadline);
         var finding = experiments.Run();
-        if (!state.Definition.IsIteration || finding.Cause != FaultCause.NotRepeated)
+        if (finding.Cause != FaultCause.NotRepeated)
         {
             return finding;
         }
@@ -67,40 +57,24 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
         }
     }
 
-    protected override bool IsDue(int step) =>
-        state.Definition.Updates.Any(update => update.Name == _update && update.IsDue(step - 1));
+    protected override bool IsDue(int step) => true;
 
     protected override bool Fails(int step, IReadOnlyList<int> sources, int redraw)
     {
-        var experiment = new Experiment(Skip.Step, step, _update, [.. Split(sources)], redraw);
-        if (state.IsSharded)
+        var key = $"{step} {redraw} {string.Join(' ', sources)}";
+        if (!_outcomes.TryGetValue(key, out var fails))
         {
-            return Compute(experiment, _suspect) is not null;
+            _outcomes[key] = fails = Compute(new(Skip.Step, step, [.. Split(sources)], redraw)) is not null;
         }
 
-        foreach (var (shard, own) in experiment.Sources.Index().OrderBy(one => one.Index != _suspect))
-        {
-            var key = $"{step} {redraw} {shard} {string.Join(' ', own)}";
-            if (!_outcomes.TryGetValue(key, out var fails))
-            {
-                _outcomes[key] = fails = Compute(experiment, shard) is not null;
-            }
-
-            if (fails)
-            {
-                _suspect = shard;
-                return true;
-            }
-        }
-
-        return false;
+        return fails;
     }
 
     protected override Fault Trace()
     {
         var own = Split([.. Enumerable.Repeat(Skip.Step, Rows)]);
-        var experiment = new Experiment(Skip.Step, Skip.Step, _update, [.. own], Redraw: 0, Deadline.Left.TotalSeconds);
-        return Compute(experiment, _suspect)
+        var experiment = new Experiment(Skip.Step, Skip.Step, [.. own], Redraw: 0, Deadline.Left.TotalSeconds);
+        return Compute(experiment)
             ?? throw new ExaminationException(
                 "the result is finite if the operators run one by one, without torch.compile"
             );
@@ -118,12 +92,12 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
         }
     }
 
-    /// <summary>Computes one shard of an update, or all shards of an iteration. Returns null if the result is finite.</summary>
-    private Fault? Compute(Experiment experiment, int shard)
+    /// <summary>Computes all shards of a step. Returns null if the result is finite.</summary>
+    private Fault? Compute(Experiment experiment)
     {
         Deadline.Check();
 
-        // The iteration may fail for a number beyond the last step, and a shard that fails ends the others too.
+        // The loop may fail for a number beyond the last step, and a shard that fails ends the others too.
         if (state.IsSharded && state.Step >= state.Config.Steps)
         {
             throw new ExaminationException("the trial has no further step; in Python, trial.replay explains this one");
@@ -131,7 +105,7 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
 
         var group = state.Python.Group;
         group.Broadcast(() => experiment);
-        var answers = group.CallAll(own => experiment.CreateRequest(state, state.IsSharded ? own : shard));
+        var answers = group.CallAll(shard => experiment.CreateRequest(state, shard));
         var (first, answer) = answers
             .Index()
             .MinBy(one => (one.Item is { Fault: null, Blocker: null }, one.Item.FiniteCalls));
@@ -146,7 +120,6 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
     private sealed record Experiment(
         int Skipped,
         int Step,
-        string Update,
         int[][] Sources,
         int Redraw,
         double? Seconds = null
@@ -157,11 +130,8 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
             var mixed = state.Batches.Mix(Skipped - 1, shard, [.. Sources[shard].Select(source => source - 1)]);
 
             // A Dataset's own transforms are random too, such as a dropout of words.
-            var batch = mixed.ConvertAll(part =>
-                part is DatasetBatch rows ? rows with { Draws = [.. rows.Draws.Select(draw => draw + Redraw)] } : part
-            );
-            int? nextStep = state.Definition.IsIteration ? state.Step : null;
-            return new(Step - 1, Update, shard, batch, Redraw, Seconds, nextStep);
+            var batch = mixed is DatasetBatch rows ? rows with { Draws = [.. rows.Draws.Select(draw => draw + Redraw)] } : mixed;
+            return new(Step - 1, shard, batch, Redraw, Seconds, state.Step);
         }
     }
 }

@@ -181,12 +181,10 @@ public static class PythonStepInputs
         [
             config.Spec.Module,
             config.Step!.Arguments.Select(argument => $"{argument}").Order(StringComparer.Ordinal),
-            PythonStepSettings.ListNumbers(PythonStepFields.MoveWeightToNumber(config.Spec)),
             config.Seed,
             config.Precision,
             config.BatchSize,
             config.DataShards,
-            config.Accumulation,
             replica.HardwareClass,
             replica.Versions,
             CheckpointManifest.CurrentBuild,

@@ -13,7 +13,7 @@ namespace DivCo.Training.Python;
 /// <param name="Versions">The versions of Python, PyTorch and the step's libraries.</param>
 /// <param name="Rows">The fingerprint of the step's own Dataset. Null if the server has the data.</param>
 /// <param name="Proof">
-/// Checksums of a rehearsal of the next step: its rows, the gradients of each update, and the state after it. Null if the trial isn't exact,
+/// Checksums of a rehearsal of the next step: its rows, and the state after it. Null if the trial isn't exact,
 /// or if the checkpoint was recomputed.
 /// </param>
 internal sealed record PythonStepOutline(
@@ -21,12 +21,10 @@ internal sealed record PythonStepOutline(
     IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
     IReadOnlyDictionary<string, string> Versions,
     string? Rows,
-    IReadOnlyDictionary<string, string>? Proof
+    StateProof? Proof
 )
 {
     private const int MaxBytes = 64 << 20;
-    private const string RowsPart = "rows";
-    private const string StatePart = "state";
 
     private static readonly JsonSerializerOptions _json = new()
     {
@@ -41,7 +39,7 @@ internal sealed record PythonStepOutline(
     public bool IsLast { get; init; }
 
     /// <summary>The proof of the trial's first step, if an error has prevented <see cref="Proof"/>. It's only compared after a change of the code or the data.</summary>
-    public IReadOnlyDictionary<string, string>? FirstProof { get; init; }
+    public StateProof? FirstProof { get; init; }
 
     /// <summary>The state that the checkpoint lacks, so that loading can warn of it. Null if none is known.</summary>
     public CarriedState? Carried { get; init; }
@@ -55,20 +53,11 @@ internal sealed record PythonStepOutline(
     /// <summary>Describes the attributes that the step was built with, so that loading can compare another module's. Only Python reads the values.</summary>
     public IReadOnlyDictionary<string, JsonElement> Attributes { get; init; } = new Dictionary<string, JsonElement>();
 
-    /// <summary>The default of each <c>divco.number</c>, by its name.</summary>
-    public IReadOnlyDictionary<string, JsonElement> Numbers { get; init; } = new Dictionary<string, JsonElement>();
-
     /// <summary>True if the optimizer's file has declared, found or extra state, which belongs to the model.</summary>
     public bool HasDeclaredState { get; init; }
 
     /// <summary>The files and variables that the trial has read, and its initial weights.</summary>
     public IReadOnlyList<Observation> Inputs { get; init; } = [];
-
-    /// <summary>The step of each network's first update.</summary>
-    public IReadOnlyDictionary<string, int> Starts { get; init; } = new Dictionary<string, int>();
-
-    /// <summary>The step's own values below <c>optimizers</c>, by the paths of their fields.</summary>
-    public IReadOnlyDictionary<string, JsonElement> Defaults { get; init; } = new Dictionary<string, JsonElement>();
 
     /// <summary>Reads and verifies the file of a checkpoint.</summary>
     /// <exception cref="CheckpointException">The file is missing or damaged.</exception>
@@ -87,37 +76,18 @@ internal sealed record PythonStepOutline(
         });
     }
 
-    /// <summary>Returns a child's checksums for <see cref="Proof"/>, in the order in which it has computed them.</summary>
-    public static Dictionary<string, string> ListParts(StateProof proof)
-    {
-        Dictionary<string, string> parts = new() { [RowsPart] = proof.Rows };
-        foreach (var (update, checksum) in proof.Updates)
-        {
-            parts[$"update {update}"] = checksum;
-        }
-
-        parts[StatePart] = proof.State;
-        return parts;
-    }
-
     public byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n'];
 
     /// <summary>Returns what a child computes differently from the one that saved the checkpoint. Null if nothing.</summary>
     /// <param name="proof">The child's rehearsal of the same step.</param>
-    public static string? FindChange(IReadOnlyDictionary<string, string> saved, StateProof proof)
+    public static string? FindChange(StateProof saved, StateProof proof)
     {
-        var parts = ListParts(proof);
-        var part = saved.Keys.Union(parts.Keys).FirstOrDefault(IsDifferent);
-        return part switch
+        if (saved.Rows != proof.Rows)
         {
-            null => null,
-            RowsPart => "the next step gets other examples",
-            StatePart =>
-                "the iteration, the optimizers, or the methods with @divco.after, compute other values, or the module declares other state",
-            _ => $"the {part} computes other gradients",
-        };
+            return "the next step gets other examples";
+        }
 
-        bool IsDifferent(string name) => saved.GetValueOrDefault(name) != parts.GetValueOrDefault(name);
+        return saved.State == proof.State ? null : "the next step computes other values, or the loop has other state";
     }
 
     /// <summary>Returns a text for each library that a child has in another version, such as "torch was 2.10.0, and is 2.11.0".</summary>

@@ -1,176 +1,134 @@
-using System.Diagnostics;
 using DivCo.Collectives;
-using DivCo.Collectives.Exchange;
-using DivCo.Collectives.Shards;
 using DivCo.Training.Children;
 using DivCo.Training.Loop;
 
 namespace DivCo.Training.Python;
 
-/// <summary>
-/// Runs the steps of one rank in a child Python. For each update, the child adds up this rank's shards, the ranks add up their sums, and the child
-/// applies the total. Only the last message changes the state, so an interrupted update can be repeated.
-/// </summary>
+/// <summary>Runs the steps of a user's loop on one rank, with a child for each of its shards.</summary>
+/// <remarks>
+/// With several shards, no rank has the whole state meanwhile. So the ranks halt together between two steps, and leave it to rank 0. After any other
+/// interruption, the trial returns to its last checkpoint.
+/// </remarks>
 internal sealed class PythonStepRunner : IStepRunner
 {
     private readonly PythonState _state;
     private readonly Communicator _communicator;
-    private readonly RouteSettings _settings;
-    private readonly RankMessages _messages;
-    private readonly DirectRoute _direct;
-    private readonly int[] _shards;
-    private readonly TreeNode[] _nodes;
 
-    /// <summary>False if this rank has all shards. A GPU then keeps its sums and its losses, and never waits.</summary>
-    private readonly bool _shares;
-    private bool _hasBegun;
-    private bool _mayAdvise;
-    private TimeSpan _updateTime;
-    private TimeSpan _grpcTime;
+    /// <summary>Null with one shard, whose state is whole between any two steps.</summary>
+    private readonly HaltGate? _halt;
     private TimeSpan _loaderWait;
 
-    public PythonStepRunner(PythonState state, Communicator communicator, RouteSettings settings)
+    public PythonStepRunner(PythonState state, TrainingRun run)
     {
         _state = state;
-        _communicator = communicator;
-        _settings = settings;
-        _messages = new(communicator, () => state.Updates);
-        _direct = new(state, communicator, _messages, settings);
-        _mayAdvise = settings.Advises && communicator.Rank == 0;
-        var range = ShardRanges.For(state.Config.DataShards, communicator.Size, communicator.Rank);
-        _shards = [.. Enumerable.Range(range.Start, range.Count)];
-        _nodes = ReductionTree.Decompose(range);
-        _shares = communicator is not { Size: 1, Kill: null };
+        _communicator = run.Communicator;
+        _halt = state.IsSharded ? run.Halt : null;
+        OpenRoute(run);
     }
 
     public TimeSpan DataWait => _state.Batches.Waited + _loaderWait;
 
     public TimeSpan HiddenExchange => TimeSpan.Zero;
 
-    private PythonChild Child => _state.Python.Child;
+    private ShardGroup Group => _state.Python.Group;
 
     /// <inheritdoc/>
-    /// <exception cref="ChildException">The child has failed, or an audit has.</exception>
+    /// <exception cref="ChildException">A child has failed, or an audit has, or the shards have drifted apart.</exception>
     public bool Run(Func<bool> stopRequested, CancellationToken abort)
     {
-        Begin(abort);
+        using var loan = _state.Python.Borrow(abort);
+        var stops = AgreeOnStep(stopRequested, abort);
         var step = _state.Step;
         if (_state.IsAuditDue)
         {
-            _state.Audit(mayTrain: !_shares && _state.Schedule.IsRehearsedWhole(step, _state.Config.DataShards), abort);
-            if (_state.Step > step)
-            {
-                return stopRequested();
-            }
+            _state.Audit(mayTrain: true, abort);
         }
 
-        var batches = _shards.ToDictionary(shard => shard, shard => _state.Batches.Get(step, shard));
-        var later = _state.Batches.Prefetch(step, _shards);
-        bool stop;
-        do
+        if (_state.Step == step)
         {
-            using var loan = _state.Python.Borrow(abort);
-            var start = Stopwatch.GetTimestamp();
-            stop = RunUpdate(batches, later, stopRequested);
-            _updateTime += Stopwatch.GetElapsedTime(start);
-            later = null;
-        } while (_state.Next != 0);
-        return stop;
+            Train();
+        }
+
+        TriggerKill(step);
+        if (_state.IsSharded && PythonStepSchedule.IsCompared(_state.Step))
+        {
+            _state.CompareShards();
+        }
+
+        return stops;
     }
 
-    public void Dispose() { }
+    public void Dispose() => _halt?.Release();
 
-    /// <summary>Compares the workers and chooses their route, before the first step.</summary>
-    private void Begin(CancellationToken abort)
+    /// <summary>NCCL allows only one process on each GPU.</summary>
+    private void OpenRoute(TrainingRun run)
     {
-        if (_hasBegun)
+        var workers = run.Communicator.Size;
+        var shards = _state.Config.DataShards;
+        if (workers == 1)
         {
             return;
         }
 
-        _hasBegun = true;
-        _state.Fingerprint.Compare(_communicator, _messages);
-        using var loan = _state.Python.Borrow(abort);
-        _direct.Open();
-    }
-
-    /// <returns>True if rank 0 wants all ranks to stop after this step.</returns>
-    private bool RunUpdate(
-        Dictionary<int, IReadOnlyList<TrainingBatch>> batches,
-        IReadOnlyList<DatasetBatch>? later,
-        Func<bool> stopRequested
-    )
-    {
-        var step = _state.Step;
-        var number = _state.Updates;
-        var update = _state.Definition.Updates[_state.Remaining.First()];
-
-        // 1. Compute this rank's shards.
-        SumOrder[] nodes = _shares ? [.. _nodes.Select(PythonStepSums.ToPairs)] : [PythonStepSums.Join(_nodes)];
-        var own = Child.Call(new TrainingRole.Compute(step, update.Name, nodes, batches, later, _shares));
-        _loaderWait += own.ReadDataWait();
-
-        // 2. Exchange the results with the other ranks.
-        var stop = _communicator.Rank == 0 && stopRequested();
-        ShardResults[] all = [own];
-        long[] changes = [];
-        if (_shares)
+        if (workers == shards)
         {
-            var ranks = _messages.Gather(new RankResults(own, stop));
-            all = [.. ranks.Select(rank => rank.Shards)];
-            stop = ranks[0].Stop;
-            changes = ExchangeChanges([.. all.Select(rank => rank.ChangedBytes)]);
-            if (!_direct.IsOpen)
-            {
-                AddUp(update);
-            }
-            else if (!_direct.TryAddUp())
-            {
-                return RunUpdate(batches, later: null, stopRequested);
-            }
+            using var loan = _state.Python.Borrow(CancellationToken.None);
+            var route = new DirectRoute(_state, run.Communicator, new(run.Communicator, () => _state.Step), run.Route);
+            Group.Route = route.TryOpen() ? run.Route : null;
         }
-
-        // 3. Apply the total.
-        var unreached = all.Select(rank => rank.Unreached).Aggregate((one, other) => [.. one.Intersect(other)]);
-        var rates = _state.Schedule.ListRates(update, step);
-        var decays = _state.Remaining.Count() == 1 ? _state.Schedule.ListDecays(step) : null;
-        var applied = Child.Call(new TrainingRole.Apply(unreached, rates, decays, _shares, changes));
-        _state.Commit(_shares ? [.. all.SelectMany(rank => rank.Losses ?? [])] : null, applied.Record);
-        _communicator.Kill?.TriggerAt(_communicator.Device, number, KillPhase.AfterCommit);
-        return stop;
-    }
-
-    private long[] ExchangeChanges(long[] lengths)
-    {
-        if (lengths.Any(length => length < 0) || lengths[_communicator.Rank] > _state.Changes.Length)
+        else if (run.Route.WantsDirect && run.IsFirstRank)
         {
-            throw Child.Reject($"the changes to the shards' state have {string.Join(", ", lengths)} bytes");
-        }
-
-        if (lengths.Max() > ShardChanges.MaxBytes)
-        {
-            throw new ChildException(
-                ChildFault.Refused,
-                $"the module changes {lengths.Max()} bytes of the state in per_shard, but a worker can send at most {ShardChanges.MaxBytes}; "
-                    + "keep less there, or use one worker"
+            run.Route.Warning(
+                $"sends its gradients through the host's memory while shards share a device; the direct route needs {shards} workers"
             );
         }
-
-        return ShardChanges.Exchange(_state.Changes, lengths, _communicator, () => _messages.Next());
     }
 
-    private void AddUp(UpdateDefinition update)
+    /// <summary>Returns true if the run stops after the next step. Throws instead if any rank must halt.</summary>
+    private bool AgreeOnStep(Func<bool> stopRequested, CancellationToken abort)
     {
-        var start = Stopwatch.GetTimestamp();
-        _state.Sums.AddUp(_nodes, update.Length, _communicator, () => _messages.Next(Operation.GradientNumber));
-        _grpcTime += Stopwatch.GetElapsedTime(start);
-        if (_mayAdvise && RouteChoice.Advise(_grpcTime, _updateTime) is { } advice)
+        // A rank that hasn't been asked to halt yet finds in its second round that its peers have left.
+        while (true)
         {
-            _mayAdvise = false;
-            _settings.Warning(advice);
+            _halt?.Hold();
+            var wishes = Group.Gather(
+                new Wish(Stops: Group.Leads && stopRequested(), Halts: _halt?.IsRequested == true)
+            );
+            if (!wishes.Any(wish => wish.Halts))
+            {
+                return wishes[0].Stops;
+            }
+
+            _state.Assemble();
+            _halt?.Release();
+            abort.ThrowIfCancellationRequested();
         }
     }
 
-    /// <param name="Stop">True if the rank wants all ranks to stop after this step.</param>
-    private sealed record RankResults(ShardResults Shards, bool Stop);
+    private void Train()
+    {
+        var step = _state.Step;
+        var batches = Group.OwnShards.ToDictionary(shard => shard, shard => _state.Batches.Get(step, shard));
+        var shards = Group.CallAll(shard => new TrainingRole.Train(step, batches, _state.Batches.Prefetch(step, shard)));
+        foreach (var shard in Group.OwnShards)
+        {
+            _loaderWait += shards[shard].ReadDataWait();
+        }
+
+        _state.Commit(shards is [{ Record: null }] ? null : ChildRecord.Join([.. shards.Select(RequireRecord)]));
+    }
+
+    private ChildRecord RequireRecord(TrainedStep shard) =>
+        shard.Record ?? throw _state.Python.Child.Reject("its step has no record");
+
+    /// <summary>A step may have no exchange over gRPC, so a scripted kill of any phase comes at its end at the latest.</summary>
+    private void TriggerKill(int step)
+    {
+        if (_communicator.Kill is { } kill)
+        {
+            kill.TriggerAt(_communicator.Device, step, kill.Phase);
+        }
+    }
+
+    private sealed record Wish(bool Stops, bool Halts);
 }

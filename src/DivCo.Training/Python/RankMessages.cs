@@ -9,8 +9,8 @@ using DivCo.Training.Children;
 namespace DivCo.Training.Python;
 
 /// <summary>The small messages between the ranks of a Python step. All ranks must make the same calls in the same order.</summary>
-/// <param name="readUpdates">Returns the position in the trial.</param>
-internal sealed class RankMessages(Communicator communicator, Func<long> readUpdates)
+/// <param name="readStep">Returns the number of completed steps.</param>
+internal sealed class RankMessages(Communicator communicator, Func<long> readStep)
 {
     private const int MaxBytes = 16 << 20;
 
@@ -23,11 +23,11 @@ internal sealed class RankMessages(Communicator communicator, Func<long> readUpd
     /// <summary>The bytes that each rank sends. It grows with the longest message, so that a message rarely needs a second round trip.</summary>
     private int _capacity = 1 << 10;
 
-    /// <summary>Returns the position of the next collective in the current update.</summary>
+    /// <summary>Returns the position of the next collective in the current step.</summary>
     /// <param name="least">The lowest number that it may have.</param>
     public Operation Next(int least = 0)
     {
-        var first = new Operation(readUpdates(), least);
+        var first = new Operation(readStep(), least);
         var last = communicator.LastOperation;
         return last < first ? first : last with { Number = last.Number + 1 };
     }

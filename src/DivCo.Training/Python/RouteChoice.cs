@@ -1,5 +1,4 @@
 using DivCo.Training.Loop;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
 
@@ -8,9 +7,6 @@ namespace DivCo.Training.Python;
 /// <param name="Warning">The reason why the quorum doesn't get the route that it wants. Null if it does.</param>
 internal sealed record RouteChoice(bool IsDirect, bool IsLocal, string? Warning = null)
 {
-    /// <summary>A shorter loss may come from the first steps alone. A longer one would come too late for a growing trial, which drops a slower size after 10 s.</summary>
-    private static readonly TimeSpan _leastLoss = TimeSpan.FromSeconds(4);
-
     public static RouteChoice Choose(IReadOnlyList<RouteOffer> offers)
     {
         var isLocal = offers.DistinctBy(offer => offer.Machine).Count() == 1;
@@ -30,15 +26,6 @@ internal sealed record RouteChoice(bool IsDirect, bool IsLocal, string? Warning 
         };
         return new(IsDirect: warning is null, isLocal, warning);
     }
-
-    /// <summary>Returns a warning that names the direct route. Null unless gRPC has taken much of the time.</summary>
-    /// <param name="exchange">The time in which the ranks have added up gradients, without their waits for the slowest one.</param>
-    /// <param name="whole">The time of the same updates.</param>
-    public static string? Advise(TimeSpan exchange, TimeSpan whole) =>
-        exchange >= _leastLoss && exchange > whole / 5
-            ? "spends over a fifth of its updates' time on the exchange of gradients; "
-                + $"resources: {{route: {SweepSpecRules.DirectRoute}}} may be faster, and gives the same weights"
-            : null;
 }
 
 /// <summary>One rank's conditions for the direct route.</summary>

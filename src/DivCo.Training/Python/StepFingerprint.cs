@@ -17,7 +17,7 @@ internal sealed record StepFingerprint(PythonStepDefinition Definition, StatePro
             return;
         }
 
-        object?[] parts = [Definition.Updates, Definition.Rows?.Count, Proof is null ? null : Definition.Rows, Proof];
+        object?[] parts = [Definition.Networks, Definition.Rows?.Count, Proof is null ? null : Definition.Rows, Proof];
         var own = SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(parts));
         var all = messages.Gather(own);
         if (communicator.Quorum.Members.Where((_, rank) => !all[rank].SequenceEqual(own)).ToList() is [_, ..] others)

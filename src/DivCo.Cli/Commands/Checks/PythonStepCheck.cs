@@ -250,12 +250,12 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             var advice = name switch
             {
                 MetricNames.ImageDistance =>
-                    $". For {name}, its method sample must return an image with the name and the shape of one in the batch",
+                    $". For {name}, its function sample must return an image with the name and the shape of one in the batch",
                 _ when MetricNames.IsEvaluated(name) =>
                     $". For {name}, the data needs validation examples, and sample must return an image with the name and the shape of one in the batch",
                 _ when MetricNames.IsLoss(name) =>
-                    ". An update only has a loss if it returns a tensor with a gradient, or calls backward(). An iteration must return its loss, from its first call on. "
-                        + "For a metric that only some steps compute, pass validate= to divco.Loop, or give your module a method measure",
+                    ". A loop must return its loss, from its first step on. "
+                        + "For a metric that only some steps compute, pass validate= to divco.Loop",
                 _ => "",
             };
             yield return new(SweepGoal.Field, $"the module doesn't report {name}; {choice}{advice}");
@@ -268,8 +268,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             yield return new(
                 "parameters.batch_size",
-                "can't be searched, because batch_sampler chooses the examples; search gradient_accumulation, "
-                    + "or an argument of the module from which load_data creates the sampler"
+                "can't be searched, because batch_sampler chooses the examples; search an argument of main from which it creates the sampler"
             );
         }
     }
@@ -282,7 +281,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         if (!hasMetric && !rehearsal.Metrics.Contains(MetricNames.ImageDistance))
         {
             file = file with { Spec = new(file.Spec) { Goal = { new Metric { Name = MetricNames.RecentLoss } } } };
-            file = file.With(GoalRules.CheckSearchedWeights(SweepDefaults.Apply(file.Spec)), []);
         }
 
         if (file.Spec.Goal.FirstOrDefault()?.Name != MetricNames.RecentLoss)
@@ -293,7 +291,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         var measured = rehearsal.Metrics.Where(name => !MetricNames.IsLoss(name)).ToList();
         var advice = measured is [var first, ..]
             ? $"name one of its metrics ({string.Join(", ", measured)}) with its direction, minimize or maximize, as in goal={{\"{first}\": \"minimize\"}}"
-            : "pass validate= to divco.Loop or give your module a method measure, and name one of its results as goal";
+            : "pass validate= to divco.Loop, and name one of its results as goal";
         if (isUnnamed && measured.Count > 0 && file.Spec.EarlyTerminate is { HasPatience: true })
         {
             var error =

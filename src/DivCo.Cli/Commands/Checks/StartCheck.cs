@@ -5,12 +5,10 @@ using DivCo.Cli.Spec;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
-using DivCo.Training.Python;
 using DivCo.Training.Settings;
 using Grpc.Core;
 
@@ -47,7 +45,6 @@ internal static class StartCheck
                         or CommandException
                         or CheckpointException
                         or TrainingConfigException
-                        or ChildException
             )
         {
             var reason = e is RpcException failure ? $"can't be found: {RpcFailure.Reason(failure)}" : e.Message;
@@ -61,32 +58,9 @@ internal static class StartCheck
             var spec = SweepDefaults.Apply(file.Spec);
             spec.Trial.Origin = SourceCheckpoint.OriginOf(source.Manifest);
             file = file.With(SweepSpecRules.Check(spec), []);
-            var isHere = PythonStepFields.ListSteps(spec).All(one => BundleStore.Find(one.Value) is not null);
-            var trials = CheckedTrials.Select(spec);
-            var descriptions =
-                TrainingWay.Of(spec) == TrainingWay.Python
-                    ? trials
-                        .DistinctBy(trial => trial.Module)
-                        .Select(trial => DescribeStep(trial, spec.Resources, source.Folder, cancel))
-                    : trials.Select(trial => Describe(trial, source.Folder));
-            taken = isHere ? string.Join('\n', descriptions.Distinct()) : null;
+            var descriptions = CheckedTrials.Select(spec).Select(trial => Describe(trial, source.Folder));
+            taken = string.Join('\n', descriptions.Distinct());
         }
-    }
-
-    private static string DescribeStep(TrialSpec trial, Resources resources, string source, CancellationToken cancel)
-    {
-        var config = PythonStepCheck.Parse(trial);
-        var rows = PythonStepCheck.OpenRows(config, trial);
-        using var replica = new PythonReplica(
-            config,
-            rows,
-            PythonStepCheck.CreateHost(gpu: null, CpuInstructions.Wanted, resources) with
-            {
-                Kill = cancel,
-            },
-            cancel
-        );
-        return replica.StartFrom(source, trial.Origin);
     }
 
     private static string Describe(TrialSpec trial, string source)

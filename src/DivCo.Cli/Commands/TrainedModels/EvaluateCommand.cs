@@ -63,7 +63,7 @@ internal static class EvaluateCommand
     public static readonly Option<string?> Using = new("--using")
     {
         Description =
-            "Your module as it is now, such as train.py:Model, to sample and measure with (default: the code that has trained)",
+            "Your module as it is now, such as train.py:main, to sample and measure with (default: the code that has trained)",
         HelpName = "step",
     };
 

@@ -22,7 +22,7 @@ internal static class ExportCommand
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "exported");
         var own = checkpoint.Config.Step is null
             ? null
-            : PythonStepExport.Write(checkpoint.Config, checkpoint.Folder, checkpoint.Manifest, folder);
+            : PythonStepExport.Write(checkpoint.Folder, checkpoint.Manifest, folder);
 
         // In another version's manifest, names and formats may mean something else.
         var known = checkpoint.Manifest.IsOfOtherVersion ? null : checkpoint.Manifest;

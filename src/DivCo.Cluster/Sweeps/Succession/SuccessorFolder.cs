@@ -122,9 +122,7 @@ internal sealed class SuccessorFolder(
     /// <summary>Returns true if the new trial has the step of a checkpoint, and the same learning rates up to it.</summary>
     private static bool IsOnTheWay(WrittenCheckpoint checkpoint, TrialSpec before, TrialSpec now)
     {
-        var networks = before.HasModule ? PythonCheckpoint.ReadNetworks(checkpoint) : TrainedNetworks.Of(before);
-        return checkpoint.Manifest.Step
-            <= Math.Min(now.Steps, LearningRateSchedule.FindLastSharedStep(before, now, networks));
+        return checkpoint.Manifest.Step <= Math.Min(now.Steps, LearningRateSchedule.FindLastSharedStep(before, now));
     }
 
     /// <summary>Makes the trial's patience count anew, because its best value can't be compared with the new ones.</summary>

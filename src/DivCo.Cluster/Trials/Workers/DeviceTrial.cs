@@ -298,8 +298,8 @@ internal abstract class DeviceTrial<TReplica>(
         return mayHelp ? failure with { DeviceId = Owner.Device.Id } : failure;
     }
 
-    protected string AdviseMemory(StepForm form = StepForm.Unknown) =>
-        TrainingWay.Of(Ticket.Trial).AdviseMemory(Ticket.Trial, Resources, Assignment!.Members.Count, form);
+    protected string AdviseMemory() =>
+        TrainingWay.Of(Ticket.Trial).AdviseMemory(Ticket.Trial, Resources, Assignment!.Members.Count);
 
     /// <summary>Waits until the trial has recorded a report. If that fails or takes too long, the worker goes on without it.</summary>
     protected void Deliver(Task report)

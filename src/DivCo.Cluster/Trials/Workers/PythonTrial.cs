@@ -49,9 +49,6 @@ internal sealed class PythonTrial(
     /// </summary>
     private CancellationToken _dismissed;
 
-    /// <summary>It outlasts a replica whose first rehearsal runs out of memory.</summary>
-    private StepForm _form;
-
     protected override bool MayBePretrained => true;
 
     public override bool MustRetire => _fault is not null;
@@ -130,7 +127,6 @@ internal sealed class PythonTrial(
             Alerted = warning => Deliver(Grain.ReportWarning(warning)),
             FoundCarriedState = warning => Deliver(Grain.ReportCarriedState(warning)),
             Warned = warning => Deliver(Grain.ReportWarning(warning)),
-            Opened = form => _form = form,
             Occupy = () => Owner.Gpu?.Children.Add(),
             Copies = _copies,
         };
@@ -210,15 +206,12 @@ internal sealed class PythonTrial(
 
     protected override TrainingRun CreateRun(Communicator communicator)
     {
-        // The CPU devices of one server add up their sums in its memory, and no other route is faster.
-        var hasCpusOfSeveralServers = Owner.Gpu is null && communicator.Quorum.Addresses.Distinct().Count() > 1;
         var route = new RouteSettings
         {
             WantsDirect =
                 SweepSpecRules.WantsDirectRoute(Resources, isOnGpus: Owner.Gpu is not null) && !_hasRouteFailed,
             Reach = Options.Settings.DirectRoute,
             Deadline = TimeSpan.FromMinutes(Math.Min(2, Options.Patience.TotalMinutes / 3)),
-            Advises = !Resources.HasRoute && hasCpusOfSeveralServers,
             Proved = () => Log.LogInformation("{Trial}: {Device} has proved the direct route", Ticket.TrialId, Place),
             Failed = ReportRouteFault,
             Warning = warning => Grain.ReportWarning(warning).Ignore(),
@@ -285,14 +278,14 @@ internal sealed class PythonTrial(
     private bool IsAtStart(ChildException failure)
     {
         var step = failure.MeasuredStep ?? Replica?.Step;
-        var hasTrained = Held is not null && step > StartFields.GetFirstStep(Ticket.Trial);
+        var hasTrained = Held is not null && step > 0;
         return Assignment!.Source.Commit.Epoch == 0 && !hasTrained && !Latest.HasRetried;
     }
 
     private WorkerFailure Describe(Exception failure, string cause) =>
         DescribeFailure(cause) with
         {
-            MemoryAdvice = failure is ChildException { Fault: ChildFault.OutOfMemory } ? AdviseMemory(_form) : null,
+            MemoryAdvice = failure is ChildException { Fault: ChildFault.OutOfMemory } ? AdviseMemory() : null,
             MeasuredStep = (failure as ChildException)?.MeasuredStep,
             HasEnded = failure is ChildException { Fault: ChildFault.Crash or ChildFault.Device },
         };

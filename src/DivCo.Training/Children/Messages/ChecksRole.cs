@@ -5,10 +5,9 @@ using Microsoft.Win32.SafeHandles;
 namespace DivCo.Training.Children;
 
 /// <summary>The messages that try a step. Only an audit may keep what it has computed. <c>divco/_child/handlers/checks.py</c> answers them.</summary>
-/// <remarks>Each <c>Batch</c> lists the micro-batches of one shard.</remarks>
 internal static class ChecksRole
 {
-    /// <summary>Describes the untrained weights that a rehearsal may change, such as the base of a LoRA in an iteration.</summary>
+    /// <summary>Describes the untrained weights that a rehearsal may change, such as the base of a LoRA.</summary>
     public sealed record ListOriginals : ChildRequest<ListedOriginals>;
 
     /// <summary>Lends a file with those weights for the rest of the child's life, so that it needs no copy of its own.</summary>
@@ -19,44 +18,27 @@ internal static class ChecksRole
     /// <summary>Returns the sizes from which the server estimates a trial's main memory.</summary>
     public sealed record MeasureMemory : ChildRequest<ChildMemory>;
 
-    /// <summary>Rehearses each update once, before the training. The child learns the names of the terms from it.</summary>
-    /// <param name="Steps">The steps that the trial trains itself, without those of its source.</param>
-    public sealed record Probe(IReadOnlyList<RehearsedUpdate> Updates, IReadOnlyList<TrainingBatch> Batch, int Steps)
-        : ChildRequest<ProbeResult>;
+    /// <summary>Rehearses the first step, before the training.</summary>
+    public sealed record Probe(TrainingBatch Batch) : ChildRequest<ProbeResult>;
 
-    /// <summary>Rehearses a step on one shard.</summary>
-    /// <param name="Decays">Null to leave out the schedulers and the averages.</param>
-    public sealed record Prove(
-        IReadOnlyList<RehearsedUpdate> Updates,
-        IReadOnlyDictionary<string, double>? Decays,
-        IReadOnlyList<TrainingBatch> Batch
-    ) : ChildRequest<StateProof>;
+    /// <summary>Rehearses a step on the child's shard.</summary>
+    /// <param name="Step">Number of completed steps.</param>
+    /// <param name="IsPastEnd">True after the trial's last step. The loop may then fail, because its schedule or its table is used up.</param>
+    public sealed record Prove(int Step, bool IsPastEnd, TrainingBatch Batch) : ChildRequest<StateProof>;
 
     /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
-    /// <param name="MayTrain">True if the rehearsal is the whole next step, and the child should keep it unless it finds something.</param>
-    public sealed record Audit(
-        IReadOnlyList<RehearsedUpdate> Updates,
-        IReadOnlyDictionary<string, double>? Decays,
-        IReadOnlyList<TrainingBatch> Batch,
-        bool MayTrain
-    ) : ChildRequest<AuditResult>;
+    /// <param name="MayTrain">True if the child should keep the rehearsal as its next step, unless it finds something.</param>
+    public sealed record Audit(int Step, bool IsPastEnd, TrainingBatch Batch, bool MayTrain) : ChildRequest<AuditResult>;
 
-    /// <summary>Computes one shard of an update, and looks for values that aren't finite.</summary>
+    /// <summary>Computes one shard of a step, and looks for gradients that aren't finite.</summary>
     /// <param name="Step">Number of completed steps.</param>
     /// <param name="Redraw">Above 0, selects other random numbers than the step's.</param>
     /// <param name="Seconds">The time limit for finding their origin. Null to leave that out, and to use the training's own kernels.</param>
-    /// <param name="NextStep">The number that an iteration gets instead of <paramref name="Step"/>: that of the steps which its weights have had. Null for updates.</param>
-    public sealed record Examine(
-        int Step,
-        string Update,
-        int Shard,
-        IReadOnlyList<TrainingBatch> Batch,
-        int Redraw,
-        double? Seconds,
-        int? NextStep
-    ) : ChildRequest<ExaminedShard>;
+    /// <param name="NextStep">The number that the loop gets instead of <paramref name="Step"/>: that of the steps which its weights have had.</param>
+    public sealed record Examine(int Step, int Shard, TrainingBatch Batch, int Redraw, double? Seconds, int NextStep)
+        : ChildRequest<ExaminedShard>;
 
-    /// <summary>Makes each later <see cref="TrainingRole.Apply"/> look for the operator that spoils the state.</summary>
+    /// <summary>Makes each later <see cref="TrainingRole.Train"/> look for the operator that spoils the state.</summary>
     public sealed record WatchState : ChildRequest;
 
     /// <summary>Returns what the child has found since <see cref="WatchState"/>.</summary>
@@ -74,20 +56,16 @@ internal sealed record ListedOriginals(IReadOnlyList<TensorForm> Tensors, string
 /// <param name="Inherited">The main memory that all children share with their fork server.</param>
 internal sealed record ChildMemory(long Module, long Gradients, long Unwrapped, long Whole, long Own, long Inherited);
 
-/// <param name="Rates">The learning rate of each of the update's networks.</param>
-internal sealed record RehearsedUpdate(string Name, int Step, Dictionary<string, double> Rates);
-
 /// <summary>The checksums of a rehearsal.</summary>
-/// <param name="Updates">That of each update's gradients and buffers, by its name. Empty for an iteration.</param>
 /// <param name="State">That of the state after the step.</param>
-internal sealed record StateProof(string Rows, IReadOnlyDictionary<string, string> Updates, string State)
+internal sealed record StateProof(string Rows, string State)
 {
-    /// <summary>Returns one proof for those of an iteration's shards.</summary>
+    /// <summary>Returns one proof for those of all shards.</summary>
     public static StateProof Combine(IReadOnlyList<StateProof> shards)
     {
         return shards is [var only]
             ? only
-            : new(Hash(proof => proof.Rows), shards[0].Updates, Hash(proof => proof.State));
+            : new(Hash(proof => proof.Rows), Hash(proof => proof.State));
 
         string Hash(Func<StateProof, string> part) =>
             Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join(' ', shards.Select(part)))));
@@ -97,12 +75,12 @@ internal sealed record StateProof(string Rows, IReadOnlyDictionary<string, strin
 /// <param name="Proof">Null if the audit has failed. The state is intact even then.</param>
 /// <param name="Failure">The reason why a new child would compute other bits. Null if it wouldn't.</param>
 /// <param name="Carried">Null if the child has found none so far.</param>
-/// <param name="Records">The numbers of each update, if the child has trained the step. Null if its state is the same as before.</param>
+/// <param name="Record">The numbers of the step, if the child has trained it. Null if its state is the same as before.</param>
 internal sealed record AuditResult(
     StateProof? Proof,
     string? Failure,
     CarriedState? Carried,
-    List<ChildRecord>? Records
+    ChildRecord? Record
 );
 
 /// <summary>The way in which a batch holds its values, such as a list of two. Only Python reads it.</summary>
@@ -110,8 +88,7 @@ internal sealed record AuditResult(
 internal sealed record BatchForm(string Kind, IReadOnlyList<string> Names);
 
 /// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
-/// <param name="Terms">The terms with a gradient, by update.</param>
-/// <param name="Curves">Names of the updates and all terms, without the prefix that they have as metrics.</param>
+/// <param name="Curves">Names of the returned values, without the prefix that they have as metrics.</param>
 /// <param name="Summary">Lines that say how the step is trained.</param>
 /// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
 /// <param name="Row">The plain tensors of one row of the batch.</param>
@@ -119,7 +96,6 @@ internal sealed record BatchForm(string Kind, IReadOnlyList<string> Names);
 /// <param name="Weights">The tensors that a checkpoint's first file would have after the rehearsal.</param>
 /// <param name="Optimizer">Those of its second file.</param>
 internal sealed record ProbeResult(
-    IReadOnlyDictionary<string, IReadOnlyList<string>> Terms,
     IReadOnlyList<string> Curves,
     IReadOnlyList<string> Summary,
     IReadOnlyList<string> Warnings,
@@ -132,9 +108,8 @@ internal sealed record ProbeResult(
 
 /// <param name="Fault">Null if the shard is finite.</param>
 /// <param name="Blocker">Null unless the user's code has raised an exception, or the time is up.</param>
-/// <param name="FiniteCalls">Number of collectives before a shard of an iteration first sent a NaN. The one with the fewest has spoiled the others.</param>
+/// <param name="FiniteCalls">Number of collectives before the shard first sent a NaN. The one with the fewest has spoiled the others.</param>
 internal sealed record ExaminedShard(ChildFinding? Fault, string? Blocker, int FiniteCalls);
 
 /// <param name="Fault">Null while the state is finite.</param>
-/// <param name="IsAfter">True if a method that follows the update has spoiled the state.</param>
-internal sealed record WatchedState(ChildFinding? Fault, string Update, bool IsAfter);
+internal sealed record WatchedState(ChildFinding? Fault);

@@ -20,7 +20,7 @@ internal sealed record ChildFinding(string Target, bool IsGradient, IReadOnlyLis
     public static string CleanWarning(string text) =>
         string.Concat(ChildException.Shorten(text).Select(letter => char.IsControl(letter) ? ' ' : letter));
 
-    /// <param name="shard">The shard of an iteration that has it. Null if there is only one.</param>
+    /// <param name="shard">The shard that has it. Null if there is only one.</param>
     public Fault ToFault(int? shard) =>
         new(
             shard is null ? Clean(Target) : $"{Clean(Target)} in shard {shard}",

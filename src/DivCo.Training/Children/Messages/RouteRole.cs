@@ -11,9 +11,8 @@ internal static class RouteRole
     /// <summary>Starts to join the other ranks, with the invitation of rank 0.</summary>
     public sealed record ConnectRoute(string Invitation) : ChildRequest;
 
-    /// <summary>Starts to replace the first of the vectors in a file with the total of all ranks.</summary>
-    /// <param name="Length">Number of elements in a vector.</param>
-    public sealed record ProveRoute(SafeFileHandle File, int Length) : ChildRequest;
+    /// <summary>Starts to replace the float32 vector in a file with the total of all ranks.</summary>
+    public sealed record ProveRoute(SafeFileHandle File) : ChildRequest;
 
     /// <summary>Waits for the last task, but only for so long.</summary>
     public sealed record PollRoute(double Seconds) : ChildRequest<RouteTask>;
@@ -22,14 +21,12 @@ internal static class RouteRole
 /// <summary>The place of a child in its group.</summary>
 /// <param name="Hosts">The IP address of each rank.</param>
 /// <param name="MayLeaveMachine">True if any group of this child may span machines. NCCL chooses its network only once.</param>
-/// <param name="Counts">The number of sums that each rank has.</param>
-/// <param name="Order">The order of the additions. The sums are numbered through, beginning with those of rank 0.</param>
+/// <param name="Order">The order in which the vectors of the ranks are added.</param>
 /// <param name="Seconds">The server's deadline for a task.</param>
 internal sealed record RouteMembership(
     int Rank,
     IReadOnlyList<string> Hosts,
     bool MayLeaveMachine,
-    IReadOnlyList<int> Counts,
     SumOrder Order,
     double Seconds
 );

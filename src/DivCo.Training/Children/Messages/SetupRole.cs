@@ -21,7 +21,7 @@ internal static class SetupRole
     /// <summary>Returns the digest that each input of <see cref="Expect"/> has now, without running the bundle's code.</summary>
     public sealed record ReadAgain(SafeFileHandle BundleFile) : ChildRequest<IReadOnlyList<string>>;
 
-    /// <summary>Makes a new child one of several shards of an iteration. Its later requests may then have a <see cref="CollectiveCall"/>.</summary>
+    /// <summary>Makes a new child one of several shards. Its later requests may then have a <see cref="CollectiveCall"/>.</summary>
     /// <param name="WindowFile">The file through which the bytes of collectives pass.</param>
     /// <param name="SharesDevice">True if other shards take turns on its device.</param>
     public sealed record Join(SafeFileHandle WindowFile, int Shard, int Shards, bool SharesDevice)
@@ -29,23 +29,19 @@ internal static class SetupRole
             IReplayed;
 
     /// <summary>Creates a user's step. With its own Dataset, the child gets the <see cref="DatasetRole"/>.</summary>
-    /// <param name="Arguments">The arguments of the step's constructor.</param>
-    /// <param name="Numbers">The trial's values for <c>divco.number</c>.</param>
+    /// <param name="Arguments">The arguments of <c>main</c>, or of the LightningModule's class.</param>
     /// <param name="Steps">The trial's length, for Lightning's Trainer. Null if it has epochs, whose steps nobody may have counted yet.</param>
     /// <param name="Epochs">Null if the trial only has steps.</param>
-    /// <param name="Accumulation">Number of micro-batches in each shard.</param>
-    /// <param name="BatchRows">Number of rows in a micro-batch.</param>
+    /// <param name="BatchRows">Number of rows in a shard's batch.</param>
     /// <param name="DataloaderWorkers">Number of processes that read the step's own Dataset. Null to leave it unopened.</param>
     /// <param name="MayFork">False to read that Dataset only in the child itself, also for checks. Null if a DataLoader's <c>num_workers</c> decides both.</param>
     public sealed record Open(
         SafeFileHandle BundleFile,
         IReadOnlyDictionary<string, JsonElement> Arguments,
-        IReadOnlyDictionary<string, double> Numbers,
         ulong Seed,
         int? Steps,
         int? Epochs,
         int Shards,
-        int Accumulation,
         int BatchRows,
         int Threads,
         Precision Precision,
@@ -66,22 +62,9 @@ internal static class SetupRole
     public sealed record Observe : ChildRequest<ObservedStep>;
 
     /// <summary>Gives a child with a step the <see cref="TrainingRole"/>, the <see cref="ChecksRole"/> and the <see cref="StateRole"/>.</summary>
-    /// <param name="SumsFile">The slots in which the child adds up its shards.</param>
     /// <param name="BatchesFile">The file for the tensors of each later <see cref="ServedBatch"/>.</param>
-    /// <param name="ChangesFile">The file in which workers exchange the changes to the state of their shards.</param>
-    /// <param name="SlotLength">Number of elements in a slot.</param>
-    /// <param name="LossWeights">The weights of the terms.</param>
-    /// <param name="Optimizers">The settings of each network.</param>
-    /// <param name="StepsPerEpoch">For the schedulers that count epochs. Null if a <c>batch_sampler</c> ends the epochs.</param>
-    public sealed record Configure(
-        SafeFileHandle SumsFile,
-        SafeFileHandle BatchesFile,
-        SafeFileHandle ChangesFile,
-        long SlotLength,
-        IReadOnlyDictionary<string, double> LossWeights,
-        IReadOnlyDictionary<string, OptimizerSettings> Optimizers,
-        int? StepsPerEpoch
-    ) : ChildRequest, IReplayed;
+    /// <param name="StepsPerEpoch">For parameters such as <c>epoch</c>. Null if a <c>batch_sampler</c> ends the epochs.</param>
+    public sealed record Configure(SafeFileHandle BatchesFile, int? StepsPerEpoch) : ChildRequest, IReplayed;
 
     /// <summary>Gives a child with a step the <see cref="SamplingRole"/>, and pauses its training until <see cref="EndSampling"/>.</summary>
     /// <param name="WeightsFile">A checkpoint's weights. Null for a check before the training.</param>
@@ -143,18 +126,6 @@ internal enum ChildDevice
     Cpu,
     Cuda,
 }
-
-/// <summary>The part of an <see cref="OptimizerConfig"/> that is the same in each step.</summary>
-/// <param name="MaxGradNorm">The largest norm of the gradient. Null for no limit.</param>
-internal sealed record OptimizerSettings(
-    bool DecouplesDecay,
-    double Beta1,
-    double Beta2,
-    double Epsilon,
-    double WeightDecay,
-    double? MaxGradNorm,
-    bool HasAverage
-);
 
 /// <param name="Carried">Null if the child has found none so far.</param>
 internal sealed record EndedSampling(CarriedState? Carried);

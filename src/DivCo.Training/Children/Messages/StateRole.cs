@@ -1,5 +1,4 @@
 using System.Text.Json;
-using DivCo.Training.Checkpoints;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Children;
@@ -7,10 +6,10 @@ namespace DivCo.Training.Children;
 /// <summary>The messages that save and replace the state, as the two files of a checkpoint. <c>divco/_child/handlers/state.py</c> answers them.</summary>
 internal static class StateRole
 {
-    /// <summary>Checks the tensors of a checkpoint, which stay on the device. Refuses an iteration whose shards have drifted apart.</summary>
+    /// <summary>Checks the tensors of a checkpoint, which stay on the device. Refuses shards that have drifted apart.</summary>
     public sealed record InspectState : ChildRequest<InspectedState>;
 
-    /// <summary>Gives shard 0 of an iteration what the others differ in, for its next <see cref="ListState"/>. It follows <see cref="InspectState"/>.</summary>
+    /// <summary>Gives shard 0 what the others differ in, for its next <see cref="ListState"/>. It follows <see cref="InspectState"/>.</summary>
     public sealed record GatherShards : ChildRequest;
 
     /// <summary>Like <see cref="ListState"/>, for the tensors that are equal in all shards. It follows <see cref="InspectState"/>.</summary>
@@ -35,41 +34,10 @@ internal static class StateRole
     public sealed record ReleaseCopy : ChildRequest;
 
     /// <summary>Replaces the state, as if the child were new.</summary>
-    /// <param name="Starts">The steps at which weights and averages were new, by their names.</param>
-    public sealed record Load(
-        SafeFileHandle WeightsFile,
-        SafeFileHandle OptimizerFile,
-        StateEntries Entries,
-        IReadOnlyDictionary<string, int> Starts
-    ) : ChildRequest, IReplayed;
-
-    /// <summary>Returns the tensors of the step's module, frozen or not, with what another trial's checkpoint says about them.</summary>
-    public sealed record ListTensors(SafeFileHandle OptimizerFile, IReadOnlyList<TensorEntry> Entries)
-        : ChildRequest<List<TensorShape>>;
-
-    /// <summary>Takes parts of another trial's checkpoint into the initial state.</summary>
-    /// <param name="Starts">The steps at which weights and averages were new, by their names.</param>
-    /// <param name="Step">The checkpoint's step.</param>
-    public sealed record StartFrom(
-        SafeFileHandle WeightsFile,
-        SafeFileHandle OptimizerFile,
-        StateEntries Entries,
-        IReadOnlyDictionary<string, int> Starts,
-        int Step,
-        TakenTensors Taken
-    ) : ChildRequest<StartedState>, IReplayed;
+    public sealed record Load(SafeFileHandle WeightsFile, SafeFileHandle OptimizerFile, StateEntries Entries)
+        : ChildRequest,
+            IReplayed;
 }
-
-/// <param name="Restarted">The networks whose own schedulers start again.</param>
-/// <param name="NewState">The paths of the declared state that the checkpoint lacks, or has in other shapes.</param>
-/// <param name="Kept">The constants that differ from the source's, and keep this trial's values.</param>
-/// <param name="Replaced">The constants that differed from the source's, and have got its values.</param>
-internal sealed record StartedState(
-    IReadOnlyList<string> Restarted,
-    IReadOnlyList<string> NewState,
-    IReadOnlyList<string> Kept,
-    IReadOnlyList<string> Replaced
-);
 
 /// <summary>The tensors in the two files of a checkpoint.</summary>
 internal sealed record StateEntries(IReadOnlyList<TensorEntry> Weights, IReadOnlyList<TensorEntry> Optimizer);

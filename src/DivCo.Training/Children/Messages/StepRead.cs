@@ -51,10 +51,10 @@ internal sealed record StepRead(ReadKind Kind, string Name, string Digest, strin
 
 internal enum ReadKind
 {
-    /// <summary>A file that an import, the constructor or <c>create_optimizers</c> reads.</summary>
+    /// <summary>A file that an import or the setup reads.</summary>
     File,
 
-    /// <summary>A small text file that <c>load_data</c> reads. It may list paths, so it's only compared at the same place.</summary>
+    /// <summary>A small text file that Lightning's hooks for the data read. It may list paths, so it's only compared at the same place.</summary>
     DataFile,
 
     /// <summary>A file or a folder that the data declare. A trial checks these with its rows, so they only tell later calls apart.</summary>

@@ -6,7 +6,7 @@ namespace DivCo.Training.Data.Folders;
 internal static class OtherFormats
 {
     private const string ForStep =
-        "give a torch Dataset that reads them to divco.run with your module (docs/modules.md)";
+        "give a torch Dataset that reads them to divco.run with your own loop (docs/loops.md)";
 
     /// <summary>Returns the refusal of a folder, for the format that most of its files have. Null if it has no files of a known format.</summary>
     public static string? Advise(FolderTree folder)

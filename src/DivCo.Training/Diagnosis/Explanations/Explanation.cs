@@ -19,7 +19,7 @@ internal static class Explanation
             DescribeDamage(finding, trial),
             .. DescribeOrigin(finding.Fault?.Origin),
             DescribeLoss(finding),
-            DescribeCause(finding, badRows, trial.Call, trial.IsIteration),
+            DescribeCause(finding, badRows, trial.Call, trial.HasOwnCode),
             finding.Blocker is null ? null : $"The examination is incomplete: {finding.Blocker}.",
             ChooseCure(finding, badRows, trial, isFatal),
             SuggestReplay(finding, trial),
@@ -37,14 +37,12 @@ internal static class Explanation
     {
         var (step, update, cause) = finding;
         var target = finding.Fault?.Target;
-        var skipped = trial.IsIteration ? $"the optimizer step of {update}" : $"the update {update}";
+        var skipped = trial.HasOwnCode ? $"the optimizer step of {update}" : $"the update {update}";
         return cause switch
         {
             FaultCause.Optimizer when update == "" => $"Step {step} spoiled {target}.",
             FaultCause.Optimizer => $"In step {step}, applying {skipped} spoiled {target ?? "the state"}.",
-            FaultCause.After =>
-                $"In step {step}, a method after the {trial.Call} {update} spoiled {target ?? "the state"}.",
-            FaultCause.Iteration => $"In step {step}, {update}() spoiled {target ?? "the state"}.",
+            FaultCause.Loop => $"In step {step}, {update}() spoiled {target ?? "the state"}.",
             _ when finding.SkippedIn is { } later =>
                 $"Step {later} skipped {skipped}, because {target} wasn't finite since step {step}.",
             _ when target is null => $"Step {step} skipped {skipped}.",
@@ -66,7 +64,7 @@ internal static class Explanation
     private static string? DescribeLoss(Finding finding) =>
         finding switch
         {
-            { Cause: FaultCause.Optimizer or FaultCause.After or FaultCause.Iteration } or { Fault: null } => null,
+            { Cause: FaultCause.Optimizer or FaultCause.Loop } or { Fault: null } => null,
             { Fault.Terms: [var term] } => $"The loss term {term} wasn't finite either.",
             { Fault.Terms: [_, ..] terms } => $"The loss terms {CountText.List(terms)} weren't finite either.",
             { Fault.Origin.Kind: FaultKind.Undefined or FaultKind.Data, Fault.IsGradient: true } =>
@@ -78,11 +76,11 @@ internal static class Explanation
         Finding finding,
         IReadOnlyList<string> badRows,
         string call,
-        bool isIteration
+        bool hasOwnCode
     ) =>
         finding.Cause switch
         {
-            FaultCause.NotRepeated when isIteration =>
+            FaultCause.NotRepeated when hasOwnCode =>
                 $"The {call} was finite when it was computed again, with the present weights and the next step's number. In Python, trial.replay({finding.Step}) repeats it exactly.",
             FaultCause.NotRepeated =>
                 $"The {call} was finite when it was computed again. Later {call}s may have moved the weights, or the device may be faulty.",
@@ -95,7 +93,7 @@ internal static class Explanation
             FaultCause.Rows => $"The cause is among the step's examples: with other examples, the {call} is finite.",
             FaultCause.Chance => "No example is to blame: the same examples are finite with other random numbers.",
             FaultCause.Step =>
-                $"No example is to blame: it depends on the step's random numbers, or on its number (batch[\"step\"] is {finding.Step - 1}).",
+                $"No example is to blame: it depends on the step's random numbers, or on its number (the parameter step is {finding.Step - 1}).",
             FaultCause.Weights when finding.Fault?.Origin?.Kind == FaultKind.State =>
                 $"No example is to blame: an earlier {call} has spoiled the state.",
             FaultCause.Weights =>
@@ -103,8 +101,8 @@ internal static class Explanation
             FaultCause.Code when finding.Fault?.Origin?.Kind == FaultKind.Initial =>
                 "No example is to blame: that tensor had such a value before the training.",
             FaultCause.Code => $"The {call} has never been finite, and no other examples help.",
-            FaultCause.Iteration =>
-                "A skip only leaves out an optimizer's step. It can't undo what an iteration writes to buffers, pools or averages.",
+            FaultCause.Loop =>
+                "A skip only leaves out an optimizer's step. It can't undo what the loop writes to buffers, pools or averages.",
             _ => null,
         };
 
@@ -116,11 +114,11 @@ internal static class Explanation
         var rows = badRows.Count == 1 ? "this example" : "these examples";
         var lowerRate = $"lower {DescribeRates(trial)}{DescribeFork(finding.Step, trial)}";
         var otherwise = guard is null ? "" : $" Or {guard}.";
-        var clip = trial.IsIteration ? "clip it" : "set optimizer.max_grad_norm";
+        var clip = trial.HasOwnCode ? "clip it" : "set optimizer.max_grad_norm";
         return finding.Cause switch
         {
-            FaultCause.Iteration when isOverflow => $"{Capitalize(lowerRate)}{otherwise}",
-            FaultCause.Iteration => Capitalize(guard),
+            FaultCause.Loop when isOverflow => $"{Capitalize(lowerRate)}{otherwise}",
+            FaultCause.Loop => Capitalize(guard),
             FaultCause.Rows when isFatal && isOverflow =>
                 $"Too many batches overflow. Unless their examples have extreme values, {lowerRate}.{otherwise}",
             FaultCause.Rows when isFatal =>
@@ -136,7 +134,7 @@ internal static class Explanation
                 $"{Capitalize(lowerRate)} Against single spikes of the gradient's norm, also {clip}."
                     + (kind == FaultKind.HalfOverflow ? otherwise : ""),
             FaultCause.Code when kind == FaultKind.Data => $"Fix the data.{otherwise}",
-            FaultCause.Chance or FaultCause.Step or FaultCause.Code or FaultCause.After when guard is not null =>
+            FaultCause.Chance or FaultCause.Step or FaultCause.Code when guard is not null =>
                 Capitalize(guard),
             FaultCause.Code when !trial.HasOwnCode => "Check the data, the weights of the losses and their settings.",
             FaultCause.Unknown when isFatal => AdviseBlindly(trial),
@@ -148,13 +146,11 @@ internal static class Explanation
     private static string? DescribeGuard(FaultKind? kind, TrialFacts trial) =>
         kind switch
         {
-            FaultKind.HalfOverflow when trial.IsIteration => "autocast to bfloat16, or compute that line in float32",
-            FaultKind.HalfOverflow when trial.HasOwnCode =>
-                "set precision: bf16, or compute that line in float32, without autocast",
+            FaultKind.HalfOverflow when trial.HasOwnCode => "autocast to bfloat16, or compute that line in float32",
             _ when !trial.HasOwnCode => null,
             FaultKind.Undefined => "guard the input of that operator, for example with clamp or a small epsilon",
             FaultKind.Overflow => "limit the values in that line, for example with clamp",
-            FaultKind.Data => "replace such values before the module computes with them, for example with nan_to_num",
+            FaultKind.Data => "replace such values before the loop computes with them, for example with nan_to_num",
             FaultKind.State or FaultKind.Initial => "check the code that creates that tensor",
             _ => "check the roots, logarithms and divisions in your code",
         };
@@ -165,9 +161,9 @@ internal static class Explanation
     private static string DescribeRate(string place, double rate) =>
         double.IsNaN(rate) ? place : string.Create(CultureInfo.InvariantCulture, $"{place} (now {rate:g3})");
 
-    /// <summary>Returns nothing if a fork would save few steps, because the weights may be ruined from the first one.</summary>
+    /// <summary>Returns nothing for a loop, which has no <c>start_from</c>, or if a fork would save few steps, because the weights may be ruined from the first one.</summary>
     private static string DescribeFork(int step, TrialFacts trial) =>
-        step - ForkMargin > trial.FirstStep
+        !trial.HasOwnCode && step - ForkMargin > trial.FirstStep
             ? $", and start from weights that were still good, such as start_from: {trial.Id}@{step - ForkMargin}"
             : "";
 

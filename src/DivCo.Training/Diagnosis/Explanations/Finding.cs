@@ -39,15 +39,12 @@ internal enum FaultCause
     /// <summary>The update now fails even on a batch on which it has trained before.</summary>
     Weights,
 
-    /// <summary>The update fails on every batch that was tried, and has never been finite. Or the constructor has made the value.</summary>
+    /// <summary>The update fails on every batch that was tried, and has never been finite. Or the setup has made the value.</summary>
     Code,
 
     /// <summary>The gradient was finite, but applying it has spoiled the state.</summary>
     Optimizer,
 
-    /// <summary>The gradient was finite, but a method that follows the update has spoiled the state.</summary>
-    After,
-
-    /// <summary>An iteration has spoiled the state, with or without a skip.</summary>
-    Iteration,
+    /// <summary>A user's loop has spoiled the state, with or without a skip.</summary>
+    Loop,
 }

@@ -12,7 +12,7 @@ namespace DivCo.Training.Diagnosis;
 /// The step at which each weight or average was new, by its name in checkpoints. It leaves out averages that count from step 0, and weights that
 /// count with their network's schedule.
 /// </param>
-/// <param name="AdamCounts">Number of updates in the moments of each weight of a built-in task. A Python step has these in its tensors.</param>
+/// <param name="AdamCounts">Number of updates in the moments of each weight.</param>
 public sealed record Timeline(
     int Steps,
     IReadOnlyDictionary<string, LearningRateSchedule> Schedules,

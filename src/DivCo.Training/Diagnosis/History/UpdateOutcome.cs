@@ -13,11 +13,11 @@ public enum UpdateOutcome
     [JsonStringEnumMemberName("bad_gradient")]
     BadGradient,
 
-    /// <summary>Skipped, because a buffer or a declared tensor would get a NaN or an infinity. The gradient is finite.</summary>
+    /// <summary>Skipped, because a buffer would get a NaN or an infinity. The gradient is finite.</summary>
     [JsonStringEnumMemberName("bad_buffers")]
     BadBuffers,
 
-    /// <summary>Skipped in fp16, because the scaled gradient of a finite loss has overflowed. That only lowers the scale, and doesn't count.</summary>
+    /// <summary>Skipped by a loop's GradScaler, because the scaled gradient of a finite loss has overflowed. That only lowers the scale, and doesn't count.</summary>
     [JsonStringEnumMemberName("scale_lowered")]
     ScaleLowered,
 }

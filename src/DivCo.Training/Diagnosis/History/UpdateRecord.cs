@@ -6,7 +6,7 @@ namespace DivCo.Training.Diagnosis;
 /// <param name="Losses">The whole loss and its terms, by metric name.</param>
 /// <param name="Norms">The L2 norm of each network's gradient, before clipping.</param>
 /// <param name="Rates">The learning rate of each network.</param>
-/// <param name="LossScale">The factor of the loss in fp16. Null in other precisions.</param>
+/// <param name="LossScale">The factor of a loop's GradScaler. Null without one.</param>
 internal sealed record UpdateRecord(
     int Step,
     string Update,

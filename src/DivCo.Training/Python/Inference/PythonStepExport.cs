@@ -37,7 +37,6 @@ public sealed partial record PythonStepExport(
     /// <param name="checkpoint">The checkpoint's folder.</param>
     /// <exception cref="CheckpointException">The checkpoint is damaged, or has a name that no file can have.</exception>
     public static PythonStepExport Write(
-        TrainingConfig config,
         string checkpoint,
         CheckpointManifest manifest,
         string folder
@@ -69,10 +68,7 @@ public sealed partial record PythonStepExport(
             Trust.TryAddForUser(new(StateFile, $"exported {Convert.ToHexStringLower(SHA256.HashData(state))}"));
         }
 
-        var hasWeight = outline.Numbers.ContainsKey(PythonStepFields.ContrastWeight);
         var facts = new Facts(
-            PythonStepSettings.ListNumbers(hasWeight ? PythonStepFields.MoveWeightToNumber(config.Spec) : config.Spec),
-            outline.Numbers,
             outline.Row,
             outline.Form,
             Changed: names.FindAll(name => parts[name].Any(part => !outline.Frozen.ContainsKey(part.Tensor.Name))),
@@ -177,7 +173,7 @@ public sealed partial record PythonStepExport(
         return $"""
             # Your networks after {CountText.Format(step, "training step")}
 
-            This loads all that the trial has measured into a module that you have built with its arguments:
+            This loads all that the trial has measured into the result of your `main`, called with the same arguments:
 
             ```python
             divco.load_export(folder, module)
@@ -191,9 +187,8 @@ public sealed partial record PythonStepExport(
             {string.Join('\n', lines)}
             ```
 
-            A network has averaged weights only if the trial gave it an `ema_decay`.
-            An EMA in your own code is a separate network or declared state.{state}{leftOut}
-            `{FactsFile}` has the trial's numbers. `divco.onnx.export(folder, module)` converts the networks to ONNX.
+            An EMA in your code is a separate network, or other state.{state}{leftOut}
+            `divco.onnx.export(folder, module)` converts the networks to ONNX.
 
             """;
     }
@@ -208,12 +203,9 @@ public sealed partial record PythonStepExport(
     }
 
     /// <summary>The content of <see cref="FactsFile"/>. <see cref="PythonStepOutline"/> explains the other members.</summary>
-    /// <param name="Numbers">The values that the trial has given to <c>divco.number</c>.</param>
     /// <param name="Changed">The files with tensors that the training has changed.</param>
     /// <param name="Frozen">The checksum for each key that the export lacks.</param>
     private sealed record Facts(
-        IReadOnlyDictionary<string, double> Numbers,
-        IReadOnlyDictionary<string, JsonElement> DefaultNumbers,
         IReadOnlyList<TensorForm> Row,
         BatchForm? Form,
         IReadOnlyList<string> Changed,

@@ -25,7 +25,7 @@ public sealed class PythonStepSampler : Sampler
         Features = new ChildFeatureSource(messages, options.Host);
 
         // The child can't collate the parts of a Dataset's rows.
-        var rows = options.Example is { Place: not null, IsCut: true } ? 1 : Config.MicroBatchRows;
+        var rows = options.Example is { Place: not null, IsCut: true } ? 1 : Config.ShardRows;
         Probe = messages.Probe(options.Example, rows, options.Measures);
     }
 

@@ -6,7 +6,7 @@ using DivCo.Training.Loop;
 namespace DivCo.Training.Python;
 
 /// <summary>
-/// The children of a step on one device. With a <see cref="Seat"/>, each is one shard of an iteration, and this class runs their collectives: see
+/// The children of a step on one device. With a <see cref="Seat"/>, each is one of several shards, and this class runs their collectives: see
 /// <c>divco/_child/training/exchange/link.py</c>. Without one, there is a single child that needs no others.
 /// </summary>
 /// <remarks>The children take turns from one collective to the next, so together they use one device. One thread at a time may use the group.</remarks>
@@ -26,7 +26,7 @@ internal sealed class ShardGroup : IDisposable
         Seat = seat;
         _recording = host.Recording;
         _windows = new(seat);
-        _messages = seat.Communicator is null ? null : new(seat.Communicator, () => Updates);
+        _messages = seat.Communicator is null ? null : new(seat.Communicator, () => Step);
         try
         {
             foreach (var shard in Enumerable.Range(seat.Own.Start, seat.Own.Count))
@@ -54,8 +54,8 @@ internal sealed class ShardGroup : IDisposable
     /// <summary>True if no child answers any more.</summary>
     public bool HasEnded { get; private set; }
 
-    /// <summary>The position in the trial, which numbers the collectives.</summary>
-    public long Updates { get; set; }
+    /// <summary>Number of completed steps, which numbers the collectives.</summary>
+    public int Step { get; set; }
 
     /// <summary>Null unless the children use the direct route.</summary>
     public RouteSettings? Route { get; set; }

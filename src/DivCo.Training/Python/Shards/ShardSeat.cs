@@ -3,7 +3,7 @@ using DivCo.Collectives.Shards;
 
 namespace DivCo.Training.Python;
 
-/// <summary>The shards of an iteration that run on one device, and its connection to the devices with the others.</summary>
+/// <summary>The shards of a loop that run on one device, and its connection to the devices with the others.</summary>
 /// <param name="Shards">Number of all shards.</param>
 /// <param name="Communicator">Null if this device has them all.</param>
 internal sealed record ShardSeat(int Shards, Communicator? Communicator)

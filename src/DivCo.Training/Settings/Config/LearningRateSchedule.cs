@@ -15,26 +15,27 @@ public sealed record LearningRateSchedule(DecayCurve Curve, int DecayFrom, int E
 
     public double FinalFactor { get; init; }
 
-    /// <summary>The trial's step from which all other numbers count: the network's first update, or the start of a later stage.</summary>
+    /// <summary>The trial's step from which all other numbers count: 0, or the start of a later stage.</summary>
     public int Start { get; init; }
 
     /// <summary>
     /// Returns the last step up to which two trials have the same learning rates, including those of the step that follows it. The trials may differ
     /// in their steps and in <see cref="OptimizerFields.IsOfDecay"/>. <see cref="int.MaxValue"/> if the rates never differ.
     /// </summary>
-    public static int FindLastSharedStep(TrialSpec one, TrialSpec other, TrainedNetworks networks) =>
-        (
-            from network in networks.Starts
-            let schedules = new[] { Parse(one, networks, network.Key), Parse(other, networks, network.Key) }
+    public static int FindLastSharedStep(TrialSpec one, TrialSpec other)
+    {
+        var networks = TrainedNetworks.Of(one);
+        var steps =
+            from network in networks.Names
+            let schedules = new[] { Parse(one, networks, network), Parse(other, networks, network) }
             where schedules[0] != schedules[1]
             from schedule in schedules
             where schedule.Curve != DecayCurve.Constant
 
             // In a later stage, one of them may repeat its warm-up while the other counts on.
-            select one.HasOrigin && schedule.Warmup > 0 ? 0 : schedule.Start + schedule.DecayFrom
-        )
-            .DefaultIfEmpty(int.MaxValue)
-            .Min();
+            select one.HasOrigin && schedule.Warmup > 0 ? 0 : schedule.DecayFrom;
+        return steps.DefaultIfEmpty(int.MaxValue).Min();
+    }
 
     /// <summary>Returns the factor by which the learning rate is multiplied. It has the same bits on all machines.</summary>
     /// <param name="step">Number of completed steps since <see cref="Start"/>.</param>
@@ -83,15 +84,13 @@ public sealed record LearningRateSchedule(DecayCurve Curve, int DecayFrom, int E
     {
         var curve = Choice.Parse<DecayCurve>(Get("schedule", OptimizerFields.Constant));
         var warmup = Get("warmup", 0);
-        var start = network is null ? 0 : networks.Starts[network];
         if (curve == DecayCurve.Constant)
         {
-            return Constant with { Warmup = warmup, Start = start };
+            return Constant with { Warmup = warmup };
         }
 
-        return new(curve, Get("decay_from", start + warmup) - start, trial.Steps - start)
+        return new(curve, Get("decay_from", warmup), trial.Steps)
         {
-            Start = start,
             Warmup = warmup,
             FinalFactor = Get("final_factor", curve == DecayCurve.Exponential ? 0.01 : 0),
         };

@@ -2,7 +2,7 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.Training.Settings;
 
-/// <summary>The settings of a network's optimizer, Adam (Kingma and Ba, 2015). They mean the same for built-in tasks and for Python steps.</summary>
+/// <summary>The settings of a built-in network's optimizer, Adam (Kingma and Ba, 2015).</summary>
 public sealed record OptimizerConfig
 {
     [Setting(

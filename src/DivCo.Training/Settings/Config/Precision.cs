@@ -16,7 +16,4 @@ public enum Precision
 
     /// <summary>Inputs and results are bfloat16, with a 7-bit mantissa.</summary>
     Bf16,
-
-    /// <summary>Inputs and results are float16, and the loss is scaled so that small gradients survive. Only for Python steps.</summary>
-    Fp16,
 }

@@ -8,7 +8,7 @@ namespace DivCo.Training.Settings;
 /// <param name="File">Path of the step's bundle. It has the user's code, so only a child process may open it.</param>
 public sealed record PythonStepConfig(string File)
 {
-    /// <summary>The arguments of the step's constructor, by name.</summary>
+    /// <summary>The arguments of <c>main</c> or of the class, by name.</summary>
     public IReadOnlyDictionary<string, Value> Arguments { get; init; } = new Dictionary<string, Value>();
 
     /// <summary>The sweep whose stored inputs the step gets. Null to read all files as they are now.</summary>
@@ -24,11 +24,11 @@ public sealed record PythonStepConfig(string File)
 
     [Setting(
         PythonStepFields.Path,
-        "Your own module, such as train.py:Model: a Python file, absolute or relative to the sweep file, and a class or function in it. It replaces DivCo's networks and losses; see docs/modules.md."
+        "Your own training, such as train.py:main: a Python file, absolute or relative to the sweep file, and a function in it that returns a divco.Loop, or a LightningModule. It replaces DivCo's networks, losses and optimizers; see docs/loops.md."
     )]
     [Setting(
         "arguments.NAME",
-        "Argument of your module's class or function.",
+        "Argument of your function main, or of your LightningModule's class.",
         Type = typeof(Value),
         RuleFrom = nameof(ArgumentRule),
         DefaultText = "the module's own",

@@ -103,23 +103,6 @@ public sealed record TrainingConfig
     )]
     public required int DataShards { get; init; }
 
-    [Setting(
-        PythonStepFields.Accumulation,
-        "Micro-batches that each shard's examples are split into, to save memory. Their gradients add up. It doesn't multiply batch_size, which stays the examples of one optimizer step.",
-        Min = 1,
-        Max = PythonStepFields.MaxAccumulation,
-        WhenAbsent = 1,
-        When = nameof(AccumulationCondition),
-        OtherNames = [
-            "gradient_accumulation_steps",
-            "accumulate_grad_batches",
-            "accumulation_steps",
-            "grad_accum",
-            "accum_iter",
-        ]
-    )]
-    public int Accumulation { get; init; } = 1;
-
     /// <summary>K: number of parts that the negatives of each slice are divided into. <see cref="Negatives"/> must be a multiple of K.</summary>
     [Setting(
         "shards.negatives",
@@ -184,7 +167,7 @@ public sealed record TrainingConfig
 
     [Setting(
         "validation_examples",
-        "Most validation examples for your module's method measure (in divco.Loop: validate) at each checkpoint; also the most whole examples.",
+        "Most validation examples for your loop's validate at each checkpoint; also the most whole examples.",
         Min = 1,
         Max = 1_000_000,
         DefaultText = "all; 256 if they need samples, are whole or are training examples, unless a DataLoader gives them",
@@ -270,7 +253,7 @@ public sealed record TrainingConfig
 
     [Setting(
         "precision",
-        "Precision of convolutions and matrix products. tf32 is PyTorch's default: float32, but faster and less precise convolutions on GPUs. bf16 is autocast. fp16 adds loss scaling, for your own module.",
+        "Precision of convolutions and matrix products. tf32 is PyTorch's default: float32, but faster and less precise convolutions on GPUs. bf16 is autocast, only for the built-in tasks.",
         WhenAbsent = "tf32"
     )]
     public Precision Precision { get; init; }
@@ -312,17 +295,8 @@ public sealed record TrainingConfig
     /// <summary>The trial that this config was parsed from. Code that declares its own settings reads them from here.</summary>
     internal TrialSpec Spec { get; init; } = new();
 
-    /// <summary>The number of micro-batches in all shards of a step.</summary>
-    internal int MicroBatches => DataShards * Accumulation;
-
-    internal int MicroBatchRows => BatchSize / MicroBatches;
-
-    internal static FieldCondition AccumulationCondition =>
-        FieldConditions.OwnStep with
-        {
-            Error =
-                "belongs to your own module; for a built-in task, raise trial.shards.data instead, and set resources.activation_memory: one_shard",
-        };
+    /// <summary>The number of rows in one shard's batch.</summary>
+    internal int ShardRows => BatchSize / DataShards;
 
     internal static FieldDefault TaskDefault =>
         new("class_conditional; with dataset.name: python, or a module and no dataset: tensors")
@@ -396,7 +370,7 @@ public sealed record TrainingConfig
         return shared with
         {
             Optimizers = named
-                .Where(networks.Starts.ContainsKey)
+                .Where(networks.Names.Contains)
                 .ToDictionary(name => name, name => OptimizerConfig.Parse(trial, networks, name)),
             Paired = trial.Task == Tasks.Paired ? TrialSettings.Read<PairedConfig>(trial) : null,
             Unpaired = trial.Task == Tasks.Unpaired ? UnpairedConfig.Parse(trial) : null,
@@ -412,7 +386,6 @@ public sealed record TrainingConfig
         {
             BatchSize = 1,
             DataShards = 1,
-            Accumulation = 1,
             NegativeShards = 1,
         };
 }

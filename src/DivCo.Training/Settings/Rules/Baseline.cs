@@ -5,7 +5,7 @@ namespace DivCo.Training.Settings;
 /// <summary>The settings of a search that leave out the searched loss terms. The winner has to beat them.</summary>
 public static class Baseline
 {
-    /// <summary>Returns true if a trial has drawn <c>diversity_loss: none</c>, or 0 for each weight of an objective or of a step's term.</summary>
+    /// <summary>Returns true if a trial has drawn <c>diversity_loss: none</c>, or 0 for each weight of an objective.</summary>
     public static bool Matches(Struct parameters)
     {
         var weights = parameters.Fields.Where(field => IsWeight(field.Key)).ToList();
@@ -13,7 +13,5 @@ public static class Baseline
             || (weights.Count > 0 && weights.TrueForAll(weight => weight.Value.Equals(Value.ForNumber(0))));
     }
 
-    private static bool IsWeight(string path) =>
-        path.StartsWith("loss_weights.", StringComparison.Ordinal)
-        || Declarations.Objectives.Any(objective => objective.Weight == path);
+    private static bool IsWeight(string path) => Declarations.Objectives.Any(objective => objective.Weight == path);
 }

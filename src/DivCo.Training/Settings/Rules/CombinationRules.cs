@@ -68,7 +68,7 @@ internal static class CombinationRules
             );
         }
 
-        foreach (var (path, parameter) in spec.Parameters.Where(one => one.Key is "radius" or "numbers.radius"))
+        foreach (var (path, parameter) in spec.Parameters.Where(one => one.Key == "radius"))
         {
             var radii = parameter.Values.Select(value => value.NumberValue).ToList();
             var largest = radii.DefaultIfEmpty(parameter.Max).Max();
@@ -112,7 +112,7 @@ internal static class CombinationRules
     {
         // Each such trial gets a default that fits its own shards.
         var hasOwnDefaults = spec.Trial.Task == Tasks.Tensors && !space.IsSet("batch_size");
-        return hasOwnDefaults ? null : CheckDivisor(space, "shards.data", "batch_size") ?? CheckAccumulation(space);
+        return hasOwnDefaults ? null : CheckDivisor(space, "shards.data", "batch_size");
     }
 
     private static Violation? CheckDivisor(FieldValues space, string divisorPath, string dividendPath) =>
@@ -129,26 +129,6 @@ internal static class CombinationRules
                 space.FieldOf(divisorPath),
                 $"{divisor} does not divide {dividendPath} {dividend}; "
                     + $"for {dividend} use one of {string.Join(", ", divisors)}"
-            )
-        ).FirstOrDefault();
-
-    /// <summary>Checks that all micro-batches have the same number of rows.</summary>
-    private static Violation? CheckAccumulation(FieldValues space) =>
-        (
-            from trial in space.Corners.DistinctBy(trial =>
-                (trial.BatchSize, trial.Shards.Data, trial.GradientAccumulation)
-            )
-            from parts in space.Integers(PythonStepFields.Accumulation, trial)
-            where parts is > 1 and <= int.MaxValue
-            from shards in space.Integers("shards.data", trial)
-            where shards is >= 1 and <= SweepLimits.MaxWorkers
-            from batch in space.Integers("batch_size", trial)
-            where batch >= 1 && batch % (shards * parts) != 0
-            let divisors = Enumerable.Range(1, 64).Where(candidate => batch / shards % candidate == 0)
-            select new Violation(
-                space.FieldOf(PythonStepFields.Accumulation),
-                $"{parts} does not divide the {CountText.Format(batch / shards, "example")} of a shard; use one of {string.Join(", ", divisors)}. "
-                    + $"batch_size counts the examples of a whole optimizer step: for micro-batches of {batch}, set batch_size: {batch * shards * parts}"
             )
         ).FirstOrDefault();
 
@@ -175,7 +155,6 @@ internal static class CombinationRules
             from trial in space.Corners
             let conditions = (long)trial.BatchSize
                 / Math.Max(1, trial.Shards.Data)
-                / Math.Max(1, trial.GradientAccumulation)
             let contrasted = trial.HasNegatives ? ((conditions - 1) / Math.Max(1, trial.ContrastEvery)) + 1 : 0
             let images = (2 * conditions) + (contrasted * (1 + (trial.Negatives / Math.Max(1, trial.Shards.Negatives))))
             let model = trial.Model

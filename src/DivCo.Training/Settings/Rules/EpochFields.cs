@@ -141,7 +141,7 @@ public static class EpochFields
         var ranks = loader.Distributed ? CountShards(trial) : 1;
         var rowsOfRank = DivideUp(loader.Examples, ranks);
         var batches = ranks * (loader.DropLast ? rowsOfRank / size : DivideUp(rowsOfRank, size));
-        return Math.Max(1, DivideUp(trial.Epochs * batches, CountMicroBatches(trial)));
+        return Math.Max(1, DivideUp(trial.Epochs * batches, CountShards(trial)));
     }
 
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
@@ -151,7 +151,7 @@ public static class EpochFields
         {
             yield return new(
                 space.FieldOf("batch_size"),
-                "follows from the DataLoader, the shards and the micro-batches, which give another value; remove it"
+                "follows from the DataLoader and the shards, which give another value; remove it"
             );
         }
 
@@ -185,7 +185,7 @@ public static class EpochFields
 
     private static int ChooseBatchSize(TrialSpec trial)
     {
-        var parts = Math.Min(CountMicroBatches(trial), LargestBatch);
+        var parts = Math.Min(CountShards(trial), LargestBatch);
         return trial.Task switch
         {
             Tasks.Paired or Tasks.Unpaired => 1,
@@ -212,9 +212,6 @@ public static class EpochFields
     }
 
     private static long CountShards(TrialSpec trial) => Math.Max(1, trial.Shards?.Data ?? 1);
-
-    private static long CountMicroBatches(TrialSpec trial) =>
-        CountShards(trial) * Math.Max(1, trial.GradientAccumulation);
 
     private static long DivideUp(long dividend, long divisor) => (dividend + divisor - 1) / divisor;
 }

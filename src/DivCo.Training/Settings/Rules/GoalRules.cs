@@ -29,26 +29,9 @@ public static class GoalRules
 
     internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         CheckMetrics(spec)
-            .Concat(CheckSearchedWeights(spec))
             .Concat(CheckRungs(spec, space))
             .Concat(CheckPatience(spec, space))
             .Concat(CheckRepeats(spec));
-
-    /// <summary>Refuses a search over a term's weight whose only goal is the weighted loss.</summary>
-    /// <param name="spec">A spec with its defaults.</param>
-    public static IEnumerable<Violation> CheckSearchedWeights(SweepSpec spec) =>
-        from path in spec.Parameters.Keys.Order(StringComparer.Ordinal)
-        where spec.Goal.All(metric => metric.Name == MetricNames.RecentLoss)
-        where
-            PythonStepFields
-                .Shorthands.GetValueOrDefault(path, path)
-                .StartsWith("loss_weights.", StringComparison.Ordinal)
-        where spec.Parameters[path].Values.Count != 1
-        select new Violation(
-            $"parameters.{path}",
-            $"can't be searched with the goal {MetricNames.RecentLoss}, because a smaller weight lowers a loss without making the model better; "
-                + "pass validate= to divco.Loop or give your module a method measure, and name one of its results as goal"
-        );
 
     /// <summary>Checks that a built-in task reports the metrics of its goals.</summary>
     internal static IEnumerable<Violation> CheckReported(SweepSpec spec, FieldValues space) =>

@@ -10,7 +10,7 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
 {
     public const string ImageFolder = "image-folder";
 
-    /// <summary>The rows come from the step's Python: from its method <c>load_data</c>, or from the Dataset that <c>divco.run</c> got.</summary>
+    /// <summary>The rows come from the step's Python: from its loop, or from the Dataset that <c>divco.run</c> got.</summary>
     public const string Python = "python";
 
     public static readonly IReadOnlyList<KnownDataset> All =

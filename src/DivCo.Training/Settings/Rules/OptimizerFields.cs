@@ -28,22 +28,22 @@ public static class OptimizerFields
             {
                 Path = $"{Named}.{ParameterPath.AnyName}.{name}",
                 Help =
-                    $"Like {declared.Path}, for one network: G, D, E or D_content of a built-in task, or one of your module's.",
+                    $"Like {declared.Path}, for one network: G, D, E or D_content.",
                 Default = new($"{declared.Path}, else the network's own"),
                 OtherNames = [],
             };
         }
     }
 
-    /// <summary>Returns false if all learning rates of a trial are known to be constant. A Python step may have schedules of its own.</summary>
+    /// <summary>Returns false if all learning rates of a trial are constant.</summary>
     internal static bool MayDecay(TrialSpec trial)
     {
         var common = trial.Optimizer?.Schedule ?? "";
         var schedules = trial.Optimizers.Values.Select(network => network.Schedule).Append(common);
-        return schedules.Any(schedule => schedule is not ("" or Constant)) || (trial.HasModule && common == "");
+        return schedules.Any(schedule => schedule is not ("" or Constant));
     }
 
-    /// <summary>Checks the optimizers of the built-in tasks. A Python step gets the same checks once its child has named its networks.</summary>
+    /// <summary>Checks the optimizers of the built-in tasks.</summary>
     internal static IEnumerable<Violation> Check(FieldValues space) =>
         (
             from trial in space.Corners

@@ -8,28 +8,11 @@ public static class PythonStepFields
 {
     public const string Path = "module";
 
-    public const string Accumulation = "gradient_accumulation";
-
-    public const string ContrastWeight = "lambda_contra";
-
-    public const int MaxAccumulation = 1024;
-
-    /// <summary>The most updates in a step.</summary>
-    public const int MaxUpdates = 16;
-
-    /// <summary>The most characters in the name of an update, a term, a number or a measure.</summary>
+    /// <summary>The most characters in the name of a function, a network, a curve or a metric.</summary>
     public const int MaxNameLength = 128;
 
-    /// <summary>The groups in which the step chooses the names.</summary>
-    internal static readonly string[] NamedGroups = ["loss_weights", "numbers", "optimizers", "arguments"];
-
-    /// <summary>Fields of DivCo's step that set something in an own step too, each with the field that it stands for.</summary>
-    internal static readonly IReadOnlyDictionary<string, string> Shorthands = new Dictionary<string, string>
-    {
-        [ContrastWeight] = "loss_weights.contra",
-        ["tau"] = "numbers.tau",
-        ["radius"] = "numbers.radius",
-    };
+    /// <summary>The groups in which the user chooses the names.</summary>
+    private static readonly string[] _namedGroups = [OptimizerFields.Named, ArgumentValue.Group];
 
     private static readonly string[] _groups =
     [
@@ -38,13 +21,12 @@ public static class PythonStepFields
         "evaluation",
         "metrics",
         EpochFields.LoaderGroup,
-        .. NamedGroups,
+        ArgumentValue.Group,
     ];
 
     private static readonly string[] _fields =
     [
         Path,
-        Accumulation,
         "batch_size",
         "cudnn_workspace_mib",
         EpochFields.Path,
@@ -54,12 +36,10 @@ public static class PythonStepFields
         "model.channels",
         "model.image_size",
         "model.input_channels",
-        "origin",
         "precision",
         "report_every",
         "seed",
         "shards.data",
-        "start_from",
         "steps",
         "task",
         "threads",
@@ -76,35 +56,18 @@ public static class PythonStepFields
     /// <summary>Returns true if a trial's rows come from its step's Python, so that no server reads any data for it.</summary>
     public static bool HasPythonData(TrialSpec trial) => trial.Dataset?.Name == KnownDataset.Python;
 
-    /// <summary>Returns true for a name of an update, a term, a number or a metric.</summary>
+    /// <summary>Returns true for a name of a function, a network, a curve or a metric.</summary>
     public static bool IsName(string name) => name.Length <= MaxNameLength && IsMetric(name);
 
-    /// <summary>Returns true if a path, or its start, is a field that a trial with its own step can have. DivCo's three don't count.</summary>
+    /// <summary>Returns true if a path, or its start, is a field that a trial with its own step can have.</summary>
     public static bool HasMeaning(string path) =>
         _fields.Contains(path.Split('.')[0])
-        || (ParameterPath.Find(path) is not null && (IsShared(path) || OptimizerFields.Contains(path)));
+        || (ParameterPath.Find(path) is not null && IsShared(path));
 
-    /// <summary>Returns true for <c>lambda_contra</c>, <c>tau</c> and <c>radius</c>.</summary>
-    public static bool IsShorthand(string path) => Shorthands.ContainsKey(path);
-
-    /// <summary>Returns a trial in which <c>lambda_contra</c> sets the <c>divco.number</c> of that name, instead of the weight of a term.</summary>
-    internal static TrialSpec MoveWeightToNumber(TrialSpec trial)
-    {
-        if (!trial.HasLambdaContra)
-        {
-            return trial;
-        }
-
-        var moved = trial.Clone();
-        moved.ClearLambdaContra();
-        moved.Numbers.TryAdd(ContrastWeight, trial.LambdaContra);
-        return moved;
-    }
-
-    /// <summary>Returns true if a step could report a metric of this name. That of a term can include its update's.</summary>
+    /// <summary>Returns true if a step could report a metric of this name.</summary>
     internal static bool IsMetric(string name) =>
         !string.IsNullOrWhiteSpace(name)
-        && name.Length <= MetricNames.LossPrefix.Length + (2 * MaxNameLength) + 1
+        && name.Length <= MetricNames.TrainPrefix.Length + MaxNameLength
         && !name.Any(char.IsControl);
 
     /// <summary>Returns true if a field means the same with and without an own step.</summary>
@@ -122,23 +85,30 @@ public static class PythonStepFields
             return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset";
         }
 
-        return "belongs to the built-in tasks, but this trial trains your own module; remove it. A module's own settings are below arguments, loss_weights, numbers and optimizers. "
-            + "A recipe takes options such as adversarial in its constructor; see docs/recipes.md";
+        var fix = path.Split('.') switch
+        {
+            ["start_from" or "origin"] =>
+                "to start from trained weights, call load_state_dict in main, as docs/continue.md shows",
+            [.., "max_grad_norm"] => "call clip_grad_norm_ in your loop",
+            [.., "ema_decay"] => "keep an average in your loop, such as torch.optim.swa_utils.AveragedModel",
+            _ => $"to set or search a value of your own code, give main an argument, such as {path.Split('.')[^1]}",
+        };
+        return $"belongs to the built-in tasks, but your own loop trains as it's written. Remove it; {fix}";
     }
 
-    /// <summary>Checks the names in the groups of a step.</summary>
+    /// <summary>Checks the names in the groups that have any.</summary>
     internal static IEnumerable<Violation> CheckNames(SweepSpec spec)
     {
         var named = ParameterPath
             .In(spec)
             .Where(path => ParameterPath.NameIn(path) is not null)
             .ToLookup(path => path.Split('.')[0], ParameterPath.NameIn);
-        foreach (var group in NamedGroups.Where(group => named[group].Distinct().Count() > ParameterPath.MaxNames))
+        foreach (var group in _namedGroups.Where(group => named[group].Distinct().Count() > ParameterPath.MaxNames))
         {
             yield return new($"trial.{group}", $"has more than {ParameterPath.MaxNames} entries; remove some");
         }
 
-        foreach (var group in NamedGroups)
+        foreach (var group in _namedGroups)
         {
             foreach (var name in named[group].OfType<string>().Distinct().Where(name => !IsMetric(name)))
             {

@@ -22,11 +22,7 @@ public sealed record SpecField(string Path, FieldRule Rule, string Help)
     /// <summary>Names of the field in other tools. Hints in error messages and imports recognise these names.</summary>
     public IReadOnlyList<string> OtherNames { get; init; } = [];
 
-    internal bool HasMeaningIn(TrialSpec trial) =>
-        BelongsToOtherWay(trial) ? PythonStepFields.Shorthands.ContainsKey(Path) : When is null || When.Holds(trial);
-
-    /// <summary>Like <see cref="IsReplacedIn"/>, but false for the fields of optimizers: a Python step only replaces their defaults.</summary>
-    internal bool BelongsToOtherWay(TrialSpec trial) => IsReplacedIn(trial) && !OptimizerFields.Contains(Path);
+    internal bool HasMeaningIn(TrialSpec trial) => !IsReplacedIn(trial) && (When is null || When.Holds(trial));
 
     /// <summary>Returns true if the field is replaced by the trial's own step, or by its Dataset. The field then has no default.</summary>
     internal bool IsReplacedIn(TrialSpec trial) => TrainingWay.Of(trial).Replaces(Path, trial);

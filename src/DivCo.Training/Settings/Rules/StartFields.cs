@@ -11,7 +11,7 @@ namespace DivCo.Training.Settings;
 /// </summary>
 [Setting(
     "start_from",
-    "Trained weights to continue from, even with other images, classes or settings; steps includes the steps that they have made.",
+    "Trained weights from which a built-in task continues, even with other images, classes or settings; steps includes the steps that they have made.",
     RuleFrom = nameof(NameRule),
     DefaultText = "none",
     OtherNames = ["resume", "resume_from", "init_from", "pretrained"]

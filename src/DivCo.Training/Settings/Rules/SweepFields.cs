@@ -348,13 +348,16 @@ public static class SweepFields
             [.., "lr_discriminator" or "lr_d" or "d_lr" or "lr_disc" or "disc_lr" or "discriminator_lr"] =>
                 "the learning rate of the discriminator is optimizers.D.lr",
             [.., "model", "generator" or "discriminator" or "encoder" or "initial"] =>
-                "your own networks train in Python: call divco.run(folder, module=divco.recipes.Classes(G, D, classes)), or name a module in trial.module; see docs/networks.md",
+                "your own networks train in Python: copy one of the scripts in docs/examples.md, and put your networks into it",
             ["", "metric" or "metrics"] or ["trial", "metric" or SweepGoal.Field] =>
                 $"to rank trials, write {GoalForms} below spec; your own modules belong in trial.metrics",
             ["trial", "validation" or "held_out"] =>
                 "did you mean dataset.validation, a share of a folder's images? For a Dataset, write divco.Data(train, validation=rows)",
             [.., "lambda_identity" or "lambda_idt"] =>
-                "the identity loss is part of a recipe: call divco.run(folder, module=divco.recipes.Cycle(..., identity=True)); see docs/recipes.md",
+                "the built-in tasks have no identity loss; add it to a copy of a script in docs/examples.md",
+            [.., "gradient_accumulation_steps" or "accumulate_grad_batches" or "accumulation_steps" or "grad_accum"] =>
+                "a loop accumulates by itself, with all but the last backward() inside divco.no_sync(), and Lightning takes trainer={\"accumulate_grad_batches\": N}. "
+                    + "For a built-in task, raise trial.shards.data, and set resources.activation_memory: one_shard",
             _ => AdviseStep(name),
         };
 
@@ -364,7 +367,7 @@ public static class SweepFields
             .Any(part =>
                 part is "losses" or "gradient_penalty" or "lambda_gp" or "reverse_generator" or "reverse_discriminator"
             )
-            ? "for other losses or more networks, write a module, as docs/modules.md shows"
+            ? "for other losses or more networks, write a loop, as docs/loops.md shows"
             : null;
 
     /// <summary>Lists the keys of a group. If there are too many for one line, returns the command that lists them.</summary>

@@ -127,14 +127,6 @@ internal static class TaskRules
             yield return ("encoder", encoderError);
         }
 
-        if (trial.Precision == "fp16")
-        {
-            yield return (
-                "precision",
-                "fp16 needs loss scaling, which the built-in tasks lack; use bf16 or tf32, or train a recipe or your own module"
-            );
-        }
-
         if (trial.Model.LatentDim == 0 && (trial.DiversityLoss != "none" || !isPix2Pix))
         {
             yield return (

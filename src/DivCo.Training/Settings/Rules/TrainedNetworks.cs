@@ -4,12 +4,11 @@ using DivCo.Protocol.V1;
 namespace DivCo.Training.Settings;
 
 /// <summary>
-/// The networks that a built-in task or a Python step trains. They give the fields of optimizers their meaning: <c>optimizers.NAME.X</c> comes
+/// The networks that a built-in task trains. They give the fields of optimizers their meaning: <c>optimizers.NAME.X</c> comes
 /// before <c>optimizer.X</c>, and both come before the network's own default.
 /// </summary>
-/// <param name="Starts">The step of each network's first update, by the network's name.</param>
 /// <param name="Defaults">The networks' own values below <c>optimizers</c>.</param>
-public sealed record TrainedNetworks(IReadOnlyDictionary<string, int> Starts, TrialSpec Defaults)
+public sealed record TrainedNetworks(IReadOnlyList<string> Names, TrialSpec Defaults)
 {
     /// <summary>The built-in networks that make images.</summary>
     internal const string Generator = "G";
@@ -23,13 +22,10 @@ public sealed record TrainedNetworks(IReadOnlyDictionary<string, int> Starts, Tr
     /// <summary>DRIT's discriminator of contents.</summary>
     internal const string ContentDiscriminator = "D_content";
 
-    /// <summary>The networks whose optimizer comes from a Python step's method <c>create_optimizers</c>.</summary>
-    internal IReadOnlyList<string> OwnOptimizers { get; init; } = [];
-
     /// <summary>The networks that make no samples, and so have no use for an average.</summary>
     private IReadOnlyList<string> WithoutAverage { get; init; } = [];
 
-    /// <summary>Returns the networks of a built-in task. The recipes use the same names.</summary>
+    /// <summary>Returns the networks of a built-in task.</summary>
     public static TrainedNetworks Of(TrialSpec trial)
     {
         string[] names = trial switch
@@ -46,7 +42,7 @@ public sealed record TrainedNetworks(IReadOnlyDictionary<string, int> Starts, Tr
                 name == ContentDiscriminator ? new() { Lr = 4e-5, MaxGradNorm = 5 } : new() { Lr = 1e-4 };
         }
 
-        return new(names.ToDictionary(name => name, _ => 0), defaults) { WithoutAverage = names[1..] };
+        return new(names, defaults) { WithoutAverage = names[1..] };
     }
 
     /// <summary>Returns a network's value of a field, such as <c>lr</c>.</summary>
@@ -70,24 +66,18 @@ public sealed record TrainedNetworks(IReadOnlyDictionary<string, int> Starts, Tr
         select (path, error);
 
     /// <summary>Returns the reason why a field of an optimizer doesn't fit these networks. Null if it does.</summary>
-    internal string? FindUnusable(string path)
+    private string? FindUnusable(string path)
     {
         var name = ParameterPath.NameIn(path);
         var field = path.Split('.')[^1];
-        if (name is not null && !Starts.ContainsKey(name))
+        if (name is not null && !Names.Contains(name))
         {
-            return $"'{Violation.Shorten(name)}' is no network that the trial trains; use one of {string.Join(", ", Starts.Keys)}";
+            return $"'{Violation.Shorten(name)}' is no network that the trial trains; use one of {string.Join(", ", Names)}";
         }
 
-        if (field == "ema_decay" && WithoutAverage.Contains(name))
-        {
-            return $"{name} makes no samples, so nothing would use its average; remove it, or set optimizers.{Generator}.average";
-        }
-
-        var own = ListNetworks(path).Intersect(OwnOptimizers).ToList();
-        return own.Count == 0 || field is "max_grad_norm" or "ema_decay"
-            ? null
-            : $"{string.Join(" and ", own)} gets its optimizer from create_optimizers; remove the setting, and give the module an argument for it";
+        return field == "ema_decay" && WithoutAverage.Contains(name)
+            ? $"{name} makes no samples, so nothing would use its average; remove it, or set optimizers.{Generator}.ema_decay"
+            : null;
     }
 
     private string? FindIgnored(TrialSpec trial, string path)
@@ -107,5 +97,5 @@ public sealed record TrainedNetworks(IReadOnlyDictionary<string, int> Starts, Tr
 
     /// <summary>Returns the networks that a field sets.</summary>
     private IEnumerable<string> ListNetworks(string path) =>
-        ParameterPath.NameIn(path) is { } name ? [name] : Starts.Keys;
+        ParameterPath.NameIn(path) is { } name ? [name] : Names;
 }

@@ -77,7 +77,7 @@ internal static class TrialDefaults
     public static IEnumerable<Violation> FindUnused(SweepSpec spec, FieldValues space) =>
         from field in TrialFields.In(spec)
         where space.IsSet(field.Path) && !space.Corners.Any(field.HasMeaningIn)
-        let error = field.BelongsToOtherWay(space.Corners[0])
+        let error = field.IsReplacedIn(space.Corners[0])
             ? PythonStepFields.DescribeUnused(field.Path)
             : field.When!.Error
         select new Violation(space.FieldOf(field.Path), error);
@@ -87,11 +87,6 @@ internal static class TrialDefaults
         if (!field.HasMeaningIn(trial))
         {
             return null;
-        }
-
-        if (field.IsReplacedIn(trial))
-        {
-            return ParameterPath.Get(given, field.Path);
         }
 
         var value = ParameterPath.Get(given, field.Path) ?? field.Default?.OfTrial?.Invoke(trial);

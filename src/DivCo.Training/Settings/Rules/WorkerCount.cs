@@ -74,29 +74,9 @@ public static class WorkerCount
     {
         var space = new FieldValues(spec);
         var batches = space.ListBatchSizes();
-        if (counts.FindAll(count => batches.TrueForAll(batch => batch % count == 0)) is not [var fitting, ..])
-        {
-            var multiple = counts[0] * space.Integers(PythonStepFields.Accumulation).Append(1).Max();
-            return $"trial.shards.data: {counts[0]} with a multiple of {multiple} as batch_size";
-        }
-
-        // Keep the rows of a micro-batch if possible, and never raise them.
-        var trial = space.Corners[0];
-        var parts = FindAccumulation(trial, fitting, CountMicroBatchRows(trial));
-        return trial.GradientAccumulation > 1
-            ? $"trial.shards.data: {fitting} with {PythonStepFields.Accumulation}: {parts}"
-            : $"trial.shards.data: {fitting}";
-    }
-
-    internal static int CountMicroBatchRows(TrialSpec trial) =>
-        trial.BatchSize / Math.Max(1, trial.Shards?.Data ?? 1) / Math.Max(1, trial.GradientAccumulation);
-
-    /// <summary>Returns the fewest micro-batches of at most so many rows for each of so many shards. If none are that small, returns the most.</summary>
-    internal static int FindAccumulation(TrialSpec trial, int shards, int mostRows)
-    {
-        var rows = trial.BatchSize / shards;
-        var allowed = Enumerable.Range(1, PythonStepFields.MaxAccumulation).Where(parts => rows % parts == 0).ToList();
-        return allowed.FirstOrDefault(parts => rows / parts <= mostRows, allowed[^1]);
+        return counts.FindAll(count => batches.TrueForAll(batch => batch % count == 0)) is [var fitting, ..]
+            ? $"trial.shards.data: {fitting}"
+            : $"trial.shards.data: {counts[0]} with a multiple of {counts[0]} as batch_size";
     }
 
     /// <summary>Reads an absent value as one worker. So it does with an invalid one, which <see cref="SearchRules"/> reports.</summary>

@@ -34,7 +34,7 @@ internal sealed class BuiltInWay : TrainingWay
 
     public override string NameMethod(TrialSpec trial) => trial.DiversityLoss;
 
-    public override string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form) =>
+    public override string AdviseMemory(TrialSpec trial, Resources resources, int workers) =>
         "for fewer activations, set resources.activation_memory: one_shard, which keeps the weights the same; then lower trial.batch_size, "
         + "or raise trial.shards, which holds one more copy of the gradient for each doubling; for fewer weights, lower trial.model.width";
 
@@ -119,7 +119,7 @@ internal sealed class BuiltInWay : TrainingWay
         {
             yield return new(
                 $"trial.{PythonStepFields.Path}",
-                "is missing; only your own module can train on named tensors: name it, such as train.py:Model, or pass module= to divco.run"
+                "is missing; only your own module can train on named tensors: name it, such as train.py:main, or pass main to divco.run"
             );
         }
     }

@@ -22,7 +22,7 @@ internal sealed class PythonWay : TrainingWay
     public override string DescribeMetric(string metric) =>
         metric switch
         {
-            _ when IsMeasured(metric) => "a metric of the module's measure or validate",
+            _ when IsMeasured(metric) => "a metric of your validation",
             _ when metric.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) =>
                 "a loss of the module, on one batch",
             _ when metric.StartsWith(MetricNames.TrainPrefix, StringComparison.Ordinal) =>
@@ -54,42 +54,33 @@ internal sealed class PythonWay : TrainingWay
 
     public override string NameMethod(TrialSpec trial) => Path.GetFileName(UploadName.Split(trial.Module).Name);
 
-    public override string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form)
+    public override string AdviseMemory(TrialSpec trial, Resources resources, int workers)
     {
         const string Guide = "see docs/memory.md for the memory of weights, optimizers and single examples";
         var least = WorkerCount.FindAsked(resources);
         var shards = Enumerable
             .Range(1, Math.Max(least, workers))
             .LastOrDefault(count => count >= least && trial.BatchSize % count == 0, WorkerCount.CountShards(trial));
-        var advice = form switch
-        {
-            StepForm.Updates => AdviseUpdates(trial, shards),
-            StepForm.Iteration => AdviseIteration(trial, shards, workers),
-            _ => null,
-        };
-        var hasOwnDevices = form != StepForm.Iteration || WorkerCount.CountShards(trial) <= workers;
+        var advice = AdviseActivations(trial, shards, workers);
+        var hasOwnDevices = WorkerCount.CountShards(trial) <= workers;
         var mayUseNccl = workers > 1 && hasOwnDevices && SweepSpecRules.WantsDirectRoute(resources, isOnGpus: true);
         string?[] parts = [advice, mayUseNccl ? NcclMemory.Advice : null, Guide];
         return string.Join("; ", parts.OfType<string>());
     }
 
-    /// <remarks>Only the step's code knows its updates. So workers count as if it had the most, and skip the numbers of those that don't run.</remarks>
-    internal override int CountUpdates(TrialSpec trial) => PythonStepFields.MaxUpdates;
+    internal override int CountUpdates(TrialSpec trial) => 1;
 
     internal override bool Replaces(string path, TrialSpec trial) =>
         !PythonStepFields.IsShared(path) || PythonStepFields.IsSetByDataset(path, trial);
 
     internal override IEnumerable<Violation> Check(SweepSpec complete, FieldValues space)
     {
-        foreach (
-            var (shorthand, path) in PythonStepFields.Shorthands.Where(pair =>
-                space.IsSet(pair.Key) && space.IsSet(pair.Value)
-            )
-        )
+        if (space.Corners.Any(trial => trial.Precision == "bf16"))
         {
             yield return new(
-                space.FieldOf(shorthand),
-                $"is another name for {path}, which is set too; remove one of them"
+                space.FieldOf("precision"),
+                "bf16 belongs to the built-in tasks, but your own loop trains as it's written. Remove it, and use torch.autocast in the loop; "
+                    + "for Lightning, set trainer={\"precision\": \"bf16-mixed\"}"
             );
         }
     }
@@ -109,35 +100,10 @@ internal sealed class PythonWay : TrainingWay
             ? "add DivCo's contrastive loss or raise its weight, or lower the weight of a loss term that compares samples with their targets"
             : "give the generator a random latent";
 
-    /// <summary>Suggests micro-batches of half the size. Null if no setting helps.</summary>
-    /// <param name="shards">One for each worker, because further ones need copies of the gradient.</param>
-    private static string? AdviseUpdates(TrialSpec trial, int shards)
-    {
-        var present = WorkerCount.CountShards(trial);
-        var rows = WorkerCount.CountMicroBatchRows(trial);
-        var parts = WorkerCount.FindAccumulation(trial, shards, rows / 2);
-        var fewer = trial.BatchSize / shards / parts;
-        if (fewer > rows || (fewer == rows && shards == present))
-        {
-            return null;
-        }
-
-        var setting = $"set trial.{PythonStepFields.Accumulation}: {parts}";
-        var effect = $"the activations of {CountText.Format(fewer, "example")}";
-        if (shards < present)
-        {
-            setting += $" and trial.shards.data: {shards}";
-            effect += " and fewer copies of the gradient";
-        }
-
-        var sampler = PythonStepFields.HasPythonData(trial) ? " (with a batch_sampler, also halve its batches)" : "";
-        return $"{setting}, so that a device holds only {effect}{sampler}";
-    }
-
-    private static string AdviseIteration(TrialSpec trial, int shards, int workers)
+    private static string AdviseActivations(TrialSpec trial, int shards, int workers)
     {
         const string Smaller =
-            "for fewer activations, lower trial.batch_size, or let the iteration call backward() on parts of its batch";
+            "for fewer activations, lower trial.batch_size, or let the loop call backward() on parts of its batch";
         var present = WorkerCount.CountShards(trial);
         if (present <= workers)
         {

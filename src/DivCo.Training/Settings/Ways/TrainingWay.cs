@@ -47,7 +47,7 @@ public abstract class TrainingWay
     public abstract string NameMethod(TrialSpec trial);
 
     /// <summary>Returns the changes with which a trial needs less memory than it did on so many workers.</summary>
-    public abstract string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form);
+    public abstract string AdviseMemory(TrialSpec trial, Resources resources, int workers);
 
     /// <inheritdoc cref="Tasks.UpdatesPerStep"/>
     internal abstract int CountUpdates(TrialSpec trial);
