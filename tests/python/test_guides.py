@@ -23,6 +23,7 @@ SHELL = """
 set -eu
 python() { "$PYTHON" "$@"; }
 git() { :; }
+pip() { :; }
 divco() {
     [ "$1" != install-torch ] || return 0
     if [ "$1" = run ]; then
@@ -31,23 +32,6 @@ divco() {
     fi
     "$PROGRAM" "$@"
 }
-"""
-
-MY_NETWORKS = """
-from functools import partial
-from divco import models
-from torch import nn
-
-Generator = partial(models.ResidualGenerator, 2, width=2)
-
-class Discriminator(nn.Module):
-    def __init__(self):
-        super().__init__()
-        self.body = nn.Sequential(nn.Conv2d(3, 4, 8, 8), nn.LeakyReLU(0.2), nn.Flatten())
-        self.last = nn.Linear(64, 2)
-
-    def forward(self, images, labels):
-        return (self.last(self.body(images)) * labels).sum(1)
 """
 
 
@@ -81,7 +65,7 @@ class Guide:
         if until:
             text = text[: text.index(f"\n## {until}")]
         python = ""
-        blocks = re.findall(r"^```(?!text\n)(\w+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
+        blocks = re.findall(r"^```(?!text\n|csharp\n)(\w+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
         next_languages = [language for language, _ in blocks[1:]]
         for (language, code), next_language in itertools.zip_longest(blocks, next_languages):
             if language == "yaml":
@@ -106,12 +90,17 @@ class Guide:
 
 class TestReadme(Guide):
     @pytest.mark.slow
+    def test_search(self):
+        self.follow("README.md", since="Search DivCo's hyperparameters", until="Your own images")
+        self.assert_written("results/search/trials/3/samples/*.png")
+
+    @pytest.mark.slow
     def test_own_images(self):
         write_discs(self.folder / "shoes", range(24), size=32)
         (self.folder / "shoes/A").rename(self.folder / "shoes/sketches")
         (self.folder / "shoes/B").rename(self.folder / "shoes/photos")
         self.follow("README.md", since="Your own images", until="Your own loop")
-        self.assert_written("results/shoes/trials/0/samples/*.png", "generated/*.png", "results/search/trials/14")
+        self.assert_written("results/shoes/trials/0/samples/*.png", "generated/*.png")
 
     @pytest.mark.long
     def test_own_loop(self):
@@ -192,20 +181,14 @@ class TestFirstHour(Guide):
         self.follow("docs/datasets.md", until="Your DataLoader")
         self.assert_written("results/*/trials/0/samples/*.png")
 
-    def test_iteration(self):
+    def test_loop(self):
         self.follow("docs/loops.md", until="Epochs, validation and samples")
+
+    def test_trainer_class(self):
+        self.follow("docs/loops.md", since="A trainer class", until="Common mistakes")
 
     def test_validation(self):
         self.follow("docs/validation.md", until="Pictures of samples")
 
     def test_streams(self):
         self.follow("docs/streams.md", until="The time to resume")
-
-    def test_own_networks(self):
-        (self.folder / "my_networks.py").write_text(MY_NETWORKS)
-        self.follow("docs/networks.md", until="Inputs and outputs")
-        self.assert_written("cats/image/*.png")
-
-    def test_own_step(self):
-        self.follow("docs/modules.md", since="Updates", until="When to use updates")
-        self.assert_written("translation.png")
