@@ -160,7 +160,7 @@ public sealed class GeneratedFileTests
 
             `tests/generate` writes this page from the declarations in the code; `divco explain FIELD` says the same. Paths are those below `spec`.
             Any field below `trial` may stand in `parameters` instead, by its path there (`tau`, `model.width`), to be searched.
-            A trial with [its own module](modules.md#settings) has only some of them.
+            A trial with [its own loop](loops.md) has only some of them.
 
             """
         );

@@ -34,14 +34,14 @@ public sealed class HintTests : IDisposable
     [InlineData("trial: {model: {reverse_generator: back.py:Back}}")]
     [InlineData("parameters: {gradient_penalty: {values: [1]}}")]
     public async Task Other_losses_and_more_networks_need_a_step(string spec) =>
-        Assert.Mentions((await Validate($"  {spec}")).Error, "docs/modules.md");
+        Assert.Mentions((await Validate($"  {spec}")).Error, "docs/loops.md");
 
     [Theory]
     [InlineData("trial: {model: {generator: mine}}")]
     [InlineData("trial: {model: {encoder: mine}}")]
     [InlineData("parameters: {model.discriminator: {values: [mine]}}")]
     public async Task A_field_of_own_networks_names_the_way_in_Python(string spec) =>
-        Assert.Mentions((await Validate($"  {spec}")).Error, "divco.run", "module=", "recipes", "docs/networks.md");
+        Assert.Mentions((await Validate($"  {spec}")).Error, "Python", "docs/examples.md");
 
     [Theory]
     [InlineData("run \u2013devices cpu x.yaml", "U+2013", "--devices")]

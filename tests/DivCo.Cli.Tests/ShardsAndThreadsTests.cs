@@ -14,7 +14,6 @@ public sealed class ShardsAndThreadsTests
     [Theory]
     [InlineData("batch_size=64", "cpu:32", "1 of 32", "trial.threads: 32", "trial.shards.data: 32,")]
     [InlineData("batch_size=6", "cuda:0,1,2,3", "1 of 4", "set trial.shards.data: 3,")]
-    [InlineData("batch_size=16 gradient_accumulation=8", "cuda:0,1,2,3", "shards.data: 4", "gradient_accumulation: 2")]
     [InlineData("batch_size=7", "cuda:0,1,2,3", "trial.shards.data: 4", "multiple of 4")]
     [InlineData("parameters.batch_size=[6,8] limits.max_concurrent=1", "cuda:0,1,2,3", "max_concurrent", "data: 2,")]
     [InlineData("threads=2", "cpu:8", "2 of 8", "trial.threads: 8", "trial.shards.data: 4,")]
@@ -45,27 +44,15 @@ public sealed class ShardsAndThreadsTests
         Assert.Mentions(DeviceAssignment.ExplainMissingCores(Complete(fields), Parse(servers)), words);
 
     [Theory]
-    [InlineData("batch_size=8 gradient_accumulation=32", "32", "8 examples", "1, 2, 4, 8", "batch_size: 256")]
-    [InlineData(
-        "batch_size=12 shards.data=2 parameters.gradient_accumulation=[2,4,6]",
-        "4",
-        "6 examples",
-        "1, 2, 3, 6"
-    )]
-    public void Micro_batches_must_divide_a_shard(string fields, params string[] words) =>
-        Assert.Mentions(string.Join('\n', SweepSpecRules.Check(Complete(fields))), ["gradient_accumulation", .. words]);
-
-    [Fact]
-    public void A_built_in_task_has_other_settings_than_accumulation()
-    {
-        var spec = SweepDraft.Empty.Change(FieldChanges.Parse(["gradient_accumulation=2"])).Resolve().Spec;
-        Assert.Mentions(
-            string.Join('\n', SweepSpecRules.Check(spec)),
-            "gradient_accumulation",
-            "shards.data",
-            "one_shard"
-        );
-    }
+    [InlineData("optimizer.lr=0.1", "optimizer.lr", "argument", "lr")]
+    [InlineData("optimizers.G.max_grad_norm=1", "optimizers.G.max_grad_norm", "clip_grad_norm_")]
+    [InlineData("optimizer.ema_decay=0.9", "optimizer.ema_decay", "AveragedModel")]
+    [InlineData("parameters.lambda_contra=[0,1]", "lambda_contra", "argument", "lambda_contra")]
+    [InlineData("precision=bf16", "precision", "autocast")]
+    [InlineData("parameters.precision=[float32,bf16]", "precision", "autocast")]
+    [InlineData("start_from=first/0", "start_from", "load_state_dict")]
+    public void A_setting_of_the_built_in_tasks_is_refused_for_a_loop_with_its_fix(string field, params string[] words) =>
+        Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(Complete(field)))}", words);
 
     [Fact]
     public void Each_process_gets_whole_workers()
@@ -86,7 +73,7 @@ public sealed class ShardsAndThreadsTests
     public void Only_several_threads_make_another_trial()
     {
         var usual = Complete("seed=1").Trial;
-        Assert.Equal(usual, Complete("seed=1 threads=1 gradient_accumulation=1").Trial);
+        Assert.Equal(usual, Complete("seed=1 threads=1").Trial);
         Assert.Contains(SettingChanges.List(Complete("seed=1"), Complete("seed=1 threads=2"), _ => true), one =>
             !one.KeepsTrials
         );

@@ -208,13 +208,12 @@ public sealed class StepTrustTests : IDisposable
     {
         string[] values = ["true", "false", "1", "'1'", "''", "[1]", "[[1], a]"];
         var trials = values
-            .Select(value => FieldChanges.Parse([$"arguments.a={value}", "loss_weights.Loss/G.total=2"]))
+            .Select(value => FieldChanges.Parse([$"arguments.a={value}"]))
             .Select(change => SweepDraft.Parse("s.yaml", WriteSweep(_step, "seed: 0")).Change(change).Resolve())
             .Select(file => SweepDefaults.Resolve(SweepDefaults.Apply(file.Spec), []))
             .ToList();
         Assert.Equal(values.Length, trials.Select(TrialHash.Of).Distinct().Count());
         Assert.Equal(("tensors", "python"), (trials[0].Task, trials[0].Dataset.Name));
-        Assert.Equal(2, trials[0].LossWeights["Loss/G.total"]);
     }
 
     /// <summary>Writes the checkpoint of a step, whose state no other has.</summary>

@@ -22,8 +22,6 @@ namespace DivCo.Training.Tests;
 /// <summary>Every numeric field of a sweep file at its largest value. A new field needs a limit, and a place in one of the cases.</summary>
 public sealed class FieldLimitTests
 {
-    private const string Accumulation = "trial.gradient_accumulation";
-
     /// <summary>For each case: the fields that get their largest values, the other fields of the trial, and what is done with the sweep.</summary>
     private static readonly Dictionary<string, (string Fields, string Trial, Action<SweepSpec> Use)> _cases = new()
     {
@@ -118,7 +116,6 @@ public sealed class FieldLimitTests
         var tried = _cases
             .Values.SelectMany(one => one.Fields.Split(' '))
             .Concat(_belowSteps)
-            .Append(Accumulation)
             .Distinct();
         Assert.Equal(numeric.Order(StringComparer.Ordinal), tried.Order(StringComparer.Ordinal));
         Assert.All(numeric.Except(["seed", "trial.seed", "trial.loader.examples"]), path =>
@@ -175,20 +172,6 @@ public sealed class FieldLimitTests
         Assert.Empty(SweepSpecRules.Check(spec));
         Assert.Equal(1, Parse(spec).Optimizer.Schedule.Factor(last));
         EstimateStopping(spec);
-    }
-
-    [Fact]
-    public void The_most_micro_batches_work()
-    {
-        var trial = new TrialSpec
-        {
-            Module = "train.py:Step",
-            BatchSize = 8192,
-            GradientAccumulation = (int)Largest(Accumulation),
-        };
-        var spec = SweepDefaults.Apply(new SweepSpec { Name = "limits", Trial = trial });
-        Assert.Empty(SweepSpecRules.Check(spec));
-        Assert.Equal(8, Parse(spec).MicroBatchRows);
     }
 
     [Fact]

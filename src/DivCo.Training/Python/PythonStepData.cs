@@ -47,7 +47,6 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
 
         var own = dataset is null ? Read(step, SurveyLimit.Ranges) : null;
         var training = own?.Training ?? SplitSurvey.Create(dataset!, SurveyLimit.Ranges.Rows);
-        var name = Violation.Shorten("the loop");
         List<string> errors = [];
         List<string> warnings = [];
         foreach (var (tensor, limits) in step.Definition.Ranges)
@@ -59,7 +58,7 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
             if (training.Tensors.FirstOrDefault(one => one.Name == tensor) is not { } trained)
             {
                 warnings.Add(
-                    $"{name}.ranges has {Violation.Shorten(tensor)}, but the data have no such tensor to check"
+                    $"loop.ranges has {Violation.Shorten(tensor)}, but the data have no such tensor to check"
                 );
                 continue;
             }
@@ -68,15 +67,15 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
             var heldOut = own?.HeldOut?.Tensors.FirstOrDefault(one => one.Name == tensor);
             if (range.FindError(trained, isScaled: dataset is not null) is { } error)
             {
-                errors.Add($"{name} {error}");
+                errors.Add($"the loop {error}");
             }
             else if (heldOut is not null && range.FindError(heldOut, isScaled: dataset is not null) is { } heldOutError)
             {
-                errors.Add($"in the validation examples, {name} {heldOutError}");
+                errors.Add($"in the validation examples, the loop {heldOutError}");
             }
             else if (range.FindWarning(trained) is { } warning)
             {
-                warnings.Add($"{name} {warning}");
+                warnings.Add($"the loop {warning}");
             }
         }
 

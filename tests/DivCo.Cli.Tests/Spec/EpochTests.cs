@@ -19,7 +19,6 @@ public sealed class EpochTests
     [InlineData("shards.data: 3, loader: {examples: 100, batch_size: 8, distributed: true}", 15, 24)]
     [InlineData("shards.data: 3, loader: {examples: 94, batch_size: 8, distributed: true, drop_last: true}", 12, 24)]
     [InlineData("shards.data: 2, loader: {examples: 100, batch_size: 8}", 20, 16)]
-    [InlineData("gradient_accumulation: 4, loader: {examples: 100, batch_size: 8}", 10, 32)]
     public void Three_epochs_have_the_steps_of_the_data(string fields, int steps, int batchSize)
     {
         var file = Resolve($"epochs: 3, {fields}");

@@ -61,39 +61,9 @@ public sealed class OutOfMemoryTests
     }
 
     [Theory]
-    [InlineData(64, 1, 1, 1, "gradient_accumulation: 2,", "32 examples")]
-    [InlineData(64, 8, 2, 2, "gradient_accumulation: 16", "shards.data: 2", "2 examples")]
-    [InlineData(9, 1, 1, 1, "gradient_accumulation: 3,", "3 examples")]
-    [InlineData(8, 8, 1, 3, "gradient_accumulation: 4", "shards.data: 2", "1 example")]
-    [InlineData(8, 2, 4, 2)]
-    public void A_step_gets_smaller_micro_batches_and_a_shard_for_each_worker(
-        int rows,
-        int shards,
-        int parts,
-        int workers,
-        params string[] words
-    )
-    {
-        var trial = new TrialSpec
-        {
-            BatchSize = rows,
-            Shards = new() { Data = shards },
-            GradientAccumulation = parts,
-        };
-        var advice = TrainingWay.Python.AdviseMemory(
-            trial,
-            new() { Workers = WorkerCount.Exactly(1) },
-            workers,
-            StepForm.Updates
-        );
-        Assert.Mentions(advice, [.. words, "docs/memory.md"]);
-        Assert.Equal(words.Length > 0, advice.Contains("trial.", StringComparison.Ordinal));
-    }
-
-    [Theory]
     [InlineData(2, "8 devices, or set trial.shards.data: 2")]
     [InlineData(8, "parts of its batch")]
-    public void An_iteration_gets_a_device_for_each_shard_and_no_accumulation(int workers, string words)
+    public void A_loop_gets_a_device_for_each_shard_and_smaller_batches(int workers, string words)
     {
         var trial = new TrialSpec
         {
@@ -103,21 +73,17 @@ public sealed class OutOfMemoryTests
         var advice = TrainingWay.Python.AdviseMemory(
             trial,
             new() { Workers = WorkerCount.Exactly(1) },
-            workers,
-            StepForm.Iteration
+            workers
         );
-        Assert.Mentions(advice, words);
-        Assert.DoesNotContain("gradient_accumulation", advice, StringComparison.Ordinal);
+        Assert.Mentions(advice, words, "docs/memory.md");
     }
 
     [Theory]
-    [InlineData(StepForm.Updates, 2, "direct", true)]
-    [InlineData(StepForm.Iteration, 8, "direct", true)]
-    [InlineData(StepForm.Iteration, 2, "direct", false)]
-    [InlineData(StepForm.Updates, 1, "direct", false)]
-    [InlineData(StepForm.Updates, 2, "grpc", false)]
+    [InlineData(8, "direct", true)]
+    [InlineData(2, "direct", false)]
+    [InlineData(1, "direct", false)]
+    [InlineData(8, "grpc", false)]
     public void Workers_on_the_direct_route_learn_how_to_shrink_NCCL(
-        StepForm form,
         int workers,
         string route,
         bool learns
@@ -129,7 +95,7 @@ public sealed class OutOfMemoryTests
             Shards = new() { Data = 8 },
         };
         var resources = new Resources { Workers = WorkerCount.Exactly(1), Route = route };
-        var advice = TrainingWay.Python.AdviseMemory(trial, resources, workers, form);
+        var advice = TrainingWay.Python.AdviseMemory(trial, resources, workers);
         Assert.Equal(learns, advice.Contains("NCCL_MAX_CTAS", StringComparison.Ordinal));
     }
 

@@ -7,7 +7,6 @@ public sealed class OtherNameTests
     [Theory]
     [InlineData("optimizer.clip", "optimizer.max_grad_norm")]
     [InlineData("trial.optimizers.G.average", "trial.optimizers.G.ema_decay")]
-    [InlineData("weights.adv", "loss_weights.adv")]
     [InlineData("dataset.held_out", "dataset.validation")]
     [InlineData("resources.loaders", "resources.dataloader_workers")]
     [InlineData("model.clip", null)]

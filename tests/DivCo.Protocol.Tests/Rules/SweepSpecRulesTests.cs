@@ -411,17 +411,6 @@ public sealed class SweepSpecRulesTests
         Assert.Equal(warnings, SweepSpecRules.Warnings(spec).Count(warning => warning.Field == "parameters.precision"));
     }
 
-    [Theory]
-    [InlineData(""" "trial": {"precision": "fp16"} """, "trial.precision")]
-    [InlineData(""" "parameters": {"precision": {"values": ["bf16", "fp16"]}} """, "parameters.precision")]
-    public void A_built_in_task_refuses_fp16(string fields, string field)
-    {
-        var error = Assert.Single(SweepSpecRules.Check(Specs.Of($$"""{"name": "n", {{fields}} }""")));
-
-        Assert.Equal(field, error.Field);
-        Assert.Mentions(error.Description, "fp16", "loss scaling", "bf16");
-    }
-
     [Fact]
     public void Batch_norm_over_shards_of_negatives_warns_and_names_instance_norm()
     {

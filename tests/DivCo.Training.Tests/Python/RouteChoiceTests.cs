@@ -36,12 +36,4 @@ public sealed class RouteChoiceTests
         Assert.False(SweepSpecRules.WantsDirectRoute(new() { Route = "grpc" }, isOnGpus: true));
         Assert.True(SweepSpecRules.WantsDirectRoute(new() { Route = "direct" }, isOnGpus: false));
     }
-
-    [Fact]
-    public void Only_a_long_and_large_loss_names_the_switch()
-    {
-        Assert.Null(RouteChoice.Advise(TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(3)));
-        Assert.Null(RouteChoice.Advise(TimeSpan.FromSeconds(100), TimeSpan.FromSeconds(1000)));
-        Assert.Mentions(RouteChoice.Advise(TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(10))!, "route: direct");
-    }
 }

@@ -58,17 +58,13 @@ Name = Literal[
     "lend_copy",
     "list_shared_state",
     "list_state",
-    "list_tensors",
     "load",
     "release_copy",
-    "start_from",
     "write_state",
-    "apply",
     "close_route",
-    "compute",
-    "exchange",
     "open_route",
     "read_records",
+    "train",
 ]
 
 
@@ -113,12 +109,6 @@ class RecordedMessage(TypedDict):
     files: dict[str, str]
 
 
-class RehearsedUpdate(TypedDict):
-    name: str
-    step: int
-    rates: dict[str, float]
-
-
 class TensorEntry(TypedDict):
     offset: int
     name: str
@@ -143,18 +133,12 @@ TrainingBatch = ServedBatch | DatasetBatch
 
 class StateProof(TypedDict):
     rows: str
-    updates: dict[str, str]
     state: str
 
 
 class CarriedState(TypedDict):
     names: list[str]
     warning: str
-
-
-class ShardLosses(TypedDict):
-    curves: dict[str, float]
-    count: float
 
 
 class OptimizerStep(TypedDict):
@@ -164,21 +148,18 @@ class OptimizerStep(TypedDict):
 
 
 class ChildRecord(TypedDict):
-    has_bad_gradient: bool
-    has_bad_buffers: bool
-    has_overflowed: bool
-    losses: list[ShardLosses]
+    curves: dict[str, float]
     norms: dict[str, float]
     rates: dict[str, float]
     loss_scale: float | None
-    optimizer_steps: list[OptimizerStep] | None
+    optimizer_steps: list[OptimizerStep]
 
 
 class AuditResult(TypedDict):
     proof: StateProof | None
     failure: str | None
     carried: CarriedState | None
-    records: list[ChildRecord] | None
+    record: ChildRecord | None
 
 
 FaultKind = Literal["undefined", "overflow", "half_overflow", "data", "state", "initial"]
@@ -230,7 +211,6 @@ class BatchForm(TypedDict):
 
 
 class ProbeResult(TypedDict):
-    terms: dict[str, list[str]]
     curves: list[str]
     summary: list[str]
     warnings: list[str]
@@ -243,30 +223,20 @@ class ProbeResult(TypedDict):
 
 class WatchedState(TypedDict):
     fault: ChildFinding | None
-    update: str
-    is_after: bool
 
 
 class ChecksRole(Protocol):
-    def audit(
-        self,
-        *,
-        updates: list[RehearsedUpdate],
-        decays: dict[str, float] | None,
-        batch: list[TrainingBatch],
-        may_train: bool,
-    ) -> AuditResult: ...
+    def audit(self, *, step: int, is_past_end: bool, batch: TrainingBatch, may_train: bool) -> AuditResult: ...
 
     def examine(
         self,
         *,
         step: int,
-        update: str,
         shard: int,
-        batch: list[TrainingBatch],
+        batch: TrainingBatch,
         redraw: int,
         seconds: float | None,
-        next_step: int | None,
+        next_step: int,
     ) -> ExaminedShard: ...
 
     def lend_originals(self, *, file: File, entries: list[TensorEntry], is_empty: bool) -> None: ...
@@ -275,15 +245,9 @@ class ChecksRole(Protocol):
 
     def measure_memory(self) -> ChildMemory: ...
 
-    def probe(self, *, updates: list[RehearsedUpdate], batch: list[TrainingBatch], steps: int) -> ProbeResult: ...
+    def probe(self, *, batch: TrainingBatch) -> ProbeResult: ...
 
-    def prove(
-        self,
-        *,
-        updates: list[RehearsedUpdate],
-        decays: dict[str, float] | None,
-        batch: list[TrainingBatch],
-    ) -> StateProof: ...
+    def prove(self, *, step: int, is_past_end: bool, batch: TrainingBatch) -> StateProof: ...
 
     def read_watched_state(self) -> WatchedState: ...
 
@@ -374,7 +338,7 @@ class RouteRole(Protocol):
 
     def poll_route(self, *, seconds: float) -> RouteTask: ...
 
-    def prove_route(self, *, file: File, length: int) -> None: ...
+    def prove_route(self, *, file: File) -> None: ...
 
 
 @final
@@ -477,16 +441,6 @@ class StateEntries(TypedDict):
     optimizer: list[TensorEntry]
 
 
-class OptimizerSettings(TypedDict):
-    decouples_decay: bool
-    beta1: float
-    beta2: float
-    epsilon: float
-    weight_decay: float
-    max_grad_norm: float | None
-    has_average: bool
-
-
 class StepPython(TypedDict):
     program: str
     pytorch: str
@@ -541,20 +495,10 @@ class ObservedStep(TypedDict):
     goals: StepGoals
 
 
-Precision = Literal["tf32", "float32", "bf16", "fp16"]
+Precision = Literal["tf32", "float32", "bf16"]
 
 
 ChildDevice = Literal["cpu", "cuda"]
-
-
-class UpdateDefinition(TypedDict):
-    name: str
-    networks: list[str]
-    every: int
-    start: int
-    weights: int
-    length: int
-    has_after: bool
 
 
 class LoaderDefinition(TypedDict):
@@ -575,13 +519,10 @@ class RowsDefinition(TypedDict):
 
 
 class PythonStepDefinition(TypedDict):
-    name: str
-    updates: list[UpdateDefinition]
-    own_optimizers: list[str]
-    defaults: dict[str, Any]
+    body: str
+    networks: list[str]
     rows: RowsDefinition | None
     versions: dict[str, str]
-    is_iteration: bool
     libraries: dict[str, str]
     ranges: dict[str, list[float]]
     dataloader_workers: int
@@ -603,17 +544,7 @@ class SetupRole(Protocol):
 
     def checksum_tensors(self) -> str: ...
 
-    def configure(
-        self,
-        *,
-        sums_file: File,
-        batches_file: File,
-        changes_file: File,
-        slot_length: int,
-        loss_weights: dict[str, float],
-        optimizers: dict[str, OptimizerSettings],
-        steps_per_epoch: int | None,
-    ) -> None: ...
+    def configure(self, *, batches_file: File, steps_per_epoch: int | None) -> None: ...
 
     def describe_python(self, *, gpus: int) -> StepPython: ...
 
@@ -632,12 +563,10 @@ class SetupRole(Protocol):
         *,
         bundle_file: File,
         arguments: dict[str, Any],
-        numbers: dict[str, float],
         seed: int,
         steps: int | None,
         epochs: int | None,
         shards: int,
-        accumulation: int,
         batch_rows: int,
         threads: int,
         precision: Precision,
@@ -690,39 +619,6 @@ class ListedState(TypedDict):
     non_finite: list[str]
 
 
-class TensorShape(TypedDict):
-    name: str
-    shape: list[int]
-    network: str | None
-    is_frozen: bool
-    has_average: bool
-    was_trained: bool
-    matches_checksum: bool | None
-
-
-class TakenRow(TypedDict):
-    new: int
-    old: int
-
-
-class ClassRows(TypedDict):
-    axis: int
-    rows: list[TakenRow]
-
-
-class TakenTensors(TypedDict):
-    rows: dict[str, ClassRows | None]
-    new: list[str]
-    is_fork: bool
-
-
-class StartedState(TypedDict):
-    restarted: list[str]
-    new_state: list[str]
-    kept: list[str]
-    replaced: list[str]
-
-
 class StateRole(Protocol):
     def compare_state(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> ComparedState: ...
 
@@ -736,82 +632,34 @@ class StateRole(Protocol):
 
     def list_state(self) -> ListedState: ...
 
-    def list_tensors(self, *, optimizer_file: File, entries: list[TensorEntry]) -> list[TensorShape]: ...
-
-    def load(
-        self,
-        *,
-        weights_file: File,
-        optimizer_file: File,
-        entries: StateEntries,
-        starts: dict[str, int],
-    ) -> None: ...
+    def load(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> None: ...
 
     def release_copy(self) -> None: ...
 
-    def start_from(
-        self,
-        *,
-        weights_file: File,
-        optimizer_file: File,
-        entries: StateEntries,
-        starts: dict[str, int],
-        step: int,
-        taken: TakenTensors,
-    ) -> StartedState: ...
-
     def write_state(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> None: ...
-
-
-class AppliedUpdate(TypedDict):
-    record: ChildRecord | None
-
-
-class ShardResults(TypedDict):
-    unreached: list[int]
-    losses: list[ShardLosses] | None
-    data_seconds: float
-    changed_bytes: int
 
 
 class RouteMembership(TypedDict):
     rank: int
     hosts: list[str]
     may_leave_machine: bool
-    counts: list[int]
     order: SumOrder
     seconds: float
 
 
+class TrainedStep(TypedDict):
+    record: ChildRecord | None
+    data_seconds: float
+
+
 class TrainingRole(Protocol):
-    def apply(
-        self,
-        *,
-        unreached: list[int],
-        rates: dict[str, float],
-        decays: dict[str, float] | None,
-        shares: bool,
-        changes: list[int],
-    ) -> AppliedUpdate: ...
-
     def close_route(self) -> None: ...
-
-    def compute(
-        self,
-        *,
-        step: int,
-        update: str,
-        nodes: list[SumOrder],
-        batches: dict[str, list[TrainingBatch]],
-        later: list[DatasetBatch] | None,
-        shares: bool,
-    ) -> ShardResults: ...
-
-    def exchange(self) -> None: ...
 
     def open_route(self, *, membership: RouteMembership) -> None: ...
 
     def read_records(self) -> list[ChildRecord]: ...
+
+    def train(self, *, step: int, batches: dict[str, TrainingBatch], later: list[DatasetBatch]) -> TrainedStep: ...
 
 
 class Child(SetupRole, Protocol):
@@ -888,15 +736,11 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "lend_copy": lambda child: child.state.lend_copy,
     "list_shared_state": lambda child: child.state.list_shared_state,
     "list_state": lambda child: child.state.list_state,
-    "list_tensors": lambda child: child.state.list_tensors,
     "load": lambda child: child.state.load,
     "release_copy": lambda child: child.state.release_copy,
-    "start_from": lambda child: child.state.start_from,
     "write_state": lambda child: child.state.write_state,
-    "apply": lambda child: child.training.apply,
     "close_route": lambda child: child.training.close_route,
-    "compute": lambda child: child.training.compute,
-    "exchange": lambda child: child.training.exchange,
     "open_route": lambda child: child.training.open_route,
     "read_records": lambda child: child.training.read_records,
+    "train": lambda child: child.training.train,
 }

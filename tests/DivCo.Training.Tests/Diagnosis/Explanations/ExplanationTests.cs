@@ -36,7 +36,7 @@ public sealed class ExplanationTests
     [Fact]
     public void No_rate_is_offered_for_a_fault_that_does_not_depend_on_the_weights()
     {
-        foreach (var cause in new[] { FaultCause.Chance, FaultCause.Step, FaultCause.Code, FaultCause.After })
+        foreach (var cause in new[] { FaultCause.Chance, FaultCause.Step, FaultCause.Code })
         {
             foreach (var kind in Enum.GetValues<FaultKind>())
             {

@@ -27,10 +27,10 @@ from torch.utils.weak import WeakIdKeyDictionary
 
 from divco._bundle.sources import is_own
 from divco._child.training import finite
-from divco._child.training.exchange.gradient_sums import as_real
 from divco._core import messages, split
 from divco._core.compiled import name_layers
 from divco._core.errors import PRIVATE_FILES
+from divco._core.tensors import as_real
 
 HUGE = 1e14
 """A gradient with such values may be finite and still have an infinite norm."""

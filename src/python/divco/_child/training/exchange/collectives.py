@@ -23,7 +23,6 @@ from torch import Tensor
 from torch.futures import Future
 from torch.utils._python_dispatch import _disable_current_modes
 
-from divco._child.training.exchange.gradient_sums import as_real
 from divco._child.training.exchange.link import Link, locate_caller
 from divco._core import tensors
 
@@ -180,7 +179,7 @@ class Collectives:
             if tensor.is_sparse:
                 tensor.copy_(_reduce_tree(self._gather_sparse(name, tensor.coalesce()), combine).coalesce())
             elif combine is torch.add and tensor.dtype in _SUMMED_AS_FLOAT32 and tensor.numel():
-                real = as_real(tensor.data)
+                real = tensors.as_real(tensor.data)
                 vector = real.float().contiguous().view(-1)
                 self._add_up(_describe(name, tensor), vector)
                 if vector.data_ptr() != real.data_ptr():
