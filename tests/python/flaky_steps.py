@@ -15,7 +15,7 @@ BAD_ROW = 29
 
 
 def misbehave(fault, here, step=0):
-    """Fails as a string such as "after raise 2 5 6" says: after the optimizers, with an exception, twice in steps 5 and 6."""
+    """Fails as a string such as "after raise 2 5 6" says: after the optimizers, twice in steps 5 and 6."""
     place, kind, times, *steps = fault.split()
     if place != here or str(int(step)) not in steps:
         return

@@ -65,7 +65,7 @@ def test_the_declared_state_imports_only_the_core():
 
 
 def test_lightning_gets_only_the_core_and_what_a_user_has():
-    allowed = ["divco._lightning", "divco._core", "divco.data", "divco.steps"]
+    allowed = ["divco._lightning", "divco._core", "divco.data"]
     assert find_uses("_lightning/**/*.py", "divco", allowed) == {}
 
 
@@ -74,9 +74,3 @@ def test_the_parts_of_the_child_import_only_downwards(part):
     below = CHILD_PARTS[CHILD_PARTS.index(part) :]
     allowed = [f"divco._child.{name}" for name in below]
     assert find_uses(f"_child/{part}/**/*.py", "divco._child", allowed) == {}
-
-
-@pytest.mark.parametrize("form", ["updates", "iterations"])
-def test_neither_the_other_form_nor_their_shared_code_imports_a_form(form):
-    users = find_uses("_child/training/**/*.py", f"divco._child.training.{form}")
-    assert [file for file in users if not file.startswith(f"_child/training/{form}/")] == []

@@ -110,9 +110,7 @@ class Place:
     def explain_absence(self, holder: Any, key: str) -> str:
         known = list(map(str, holder)) if isinstance(holder, dict) else dir(holder)
         similar = difflib.get_close_matches(key, set(known) - {key}, n=1)
-        advice = (
-            f"did you mean {similar[0]!r}?" if similar else "correct the path, or give it a first value"
-        )
+        advice = f"did you mean {similar[0]!r}?" if similar else "correct the path, or give it a first value"
         return f"{PER_SHARD} has {join(*self.keys)!r}, but {type(holder).__name__} has no {key!r}; {advice}"
 
 

@@ -20,7 +20,7 @@ from divco._child.data.loaders import Loaders
 from divco._child.data.rows import Request, Rows
 from divco._child.evaluation import image_features
 from divco._child.evaluation.call_counts import counting_calls
-from divco._child.evaluation.measuring import PROBE, REDUCE, CopyArguments, Measurer, name_results
+from divco._child.evaluation.measuring import PROBE, CopyArguments, Measurer, name_results
 from divco._child.evaluation.pause import Pause
 from divco._child.evaluation.tiling import read_tiling
 from divco._child.process import compilations, interruption
@@ -481,8 +481,7 @@ def _to_batch(indexes: list[int], is_held_out: bool) -> Request:
 
 
 def _call_method(step: Step, switches: Switches, method: str, /, *arguments: Any, **keywords: Any) -> Any:
-    precision = contextlib.nullcontext() if method == REDUCE else step.autocast()
-    with torch.no_grad(), precision, interruption.allowed():
+    with torch.no_grad(), interruption.allowed():
         result = getattr(step.module, method)(*arguments, **keywords)
     switches.check(method)
     return result
