@@ -51,8 +51,10 @@ public sealed class ShardsAndThreadsTests
     [InlineData("precision=bf16", "precision", "autocast")]
     [InlineData("parameters.precision=[float32,bf16]", "precision", "autocast")]
     [InlineData("start_from=first/0", "start_from", "load_state_dict")]
-    public void A_setting_of_the_built_in_tasks_is_refused_for_a_loop_with_its_fix(string field, params string[] words) =>
-        Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(Complete(field)))}", words);
+    public void A_setting_of_the_built_in_tasks_is_refused_for_a_loop_with_its_fix(
+        string field,
+        params string[] words
+    ) => Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(Complete(field)))}", words);
 
     [Fact]
     public void Each_process_gets_whole_workers()

@@ -113,10 +113,7 @@ public sealed class FieldLimitTests
         var numeric = SweepFields
             .Paths.All.Except([.. lists, ClusterFields.Groups])
             .Where(path => SweepFields.Paths.Find(path)!.FieldType is not (FieldType.String or FieldType.Bool));
-        var tried = _cases
-            .Values.SelectMany(one => one.Fields.Split(' '))
-            .Concat(_belowSteps)
-            .Distinct();
+        var tried = _cases.Values.SelectMany(one => one.Fields.Split(' ')).Concat(_belowSteps).Distinct();
         Assert.Equal(numeric.Order(StringComparer.Ordinal), tried.Order(StringComparer.Ordinal));
         Assert.All(numeric.Except(["seed", "trial.seed", "trial.loader.examples"]), path =>
             Assert.InRange(Largest(path), 0, Largest("trial.steps"))

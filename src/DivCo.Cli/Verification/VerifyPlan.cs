@@ -64,12 +64,7 @@ internal static class VerifyPlan
     /// also plans a run in which a process is killed.
     /// </summary>
     /// <param name="steps">Number of steps of each run.</param>
-    public static IReadOnlyList<PlannedRun> PlanRuns(
-        IReadOnlyList<int> counts,
-        bool kill,
-        int processes,
-        int steps
-    )
+    public static IReadOnlyList<PlannedRun> PlanRuns(IReadOnlyList<int> counts, bool kill, int processes, int steps)
     {
         var least = counts.Min();
         var most = counts.Max();

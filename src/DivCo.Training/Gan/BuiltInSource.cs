@@ -61,10 +61,7 @@ public sealed class BuiltInSource
         TorchRuntime.EnterThread();
         using var task = TaskCatalog.CreateBlank(Config.WithoutTraining(), Dataset, ComputeDevice.Cpu);
         var tensors = ListTensors(task);
-        return Describe(
-            tensors,
-            ListSchedules(Continue(tensors).Timeline)
-        );
+        return Describe(tensors, ListSchedules(Continue(tensors).Timeline));
     }
 
     /// <summary>Copies the checkpoint's values into a state that has its initial values. Returns a message that says which tensors it took.</summary>
@@ -278,10 +275,7 @@ public sealed class BuiltInSource
     }
 
     /// <param name="schedules">The networks whose schedules begin with the new trial.</param>
-    private string Describe(
-        List<TensorShape> all,
-        IEnumerable<string> schedules
-    )
+    private string Describe(List<TensorShape> all, IEnumerable<string> schedules)
     {
         var names = all.ConvertAll(one => one.Name);
         var byClass = all.FindAll(one => FindClassRows(one) is not null);
@@ -294,10 +288,7 @@ public sealed class BuiltInSource
 
         List<string> parts = [$"starts from {NameSource()}"];
         AddTensors($"takes {taken.Count} of {all.Count} tensors", taken);
-        Add(
-            "networks of which no layer fits",
-            NetworksOf(all).Except(NetworksOf(taken)).Intersect(oldNetworks)
-        );
+        Add("networks of which no layer fits", NetworksOf(all).Except(NetworksOf(taken)).Intersect(oldNetworks));
         Compare("generated images", Manifest.Format, Dataset.Preparation?.Format);
         Compare("inputs", Manifest.InputFormat, Dataset.Preparation?.InputFormat);
         AddTensors("new", others);

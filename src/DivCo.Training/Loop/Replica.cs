@@ -392,7 +392,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     {
         var problem = $"the trial can't continue exactly from step {manifest.Step}: {change}";
         var inexact = fits ? "go on as inexact by adding inexact=True (--inexact), " : "";
-        var start = Config.Step is null ? $"{StartFields.Field}: {manifest.TrialId}@{manifest.Step}" : "load_state_dict";
+        var start = Config.Step is null
+            ? $"{StartFields.Field}: {manifest.TrialId}@{manifest.Step}"
+            : "load_state_dict";
         return $"{problem}. Its checkpoints are kept. You can undo the change, {inexact}train anew with resume=False (--no-resume), "
             + $"or train on in a new sweep with {start}";
     }

@@ -54,7 +54,10 @@ internal sealed record CheckedStep(PythonStep Python, SharedFile Batches, ProbeR
         var note = ReadNote(numbers.Dequeue());
         var child = new PythonChild(host, new ForkedProcess(note.Process, numbers));
         var batches = OpenFile(numbers.Dequeue());
-        if (CreateKey(config, dataset, host) != note.Key || TryOpen(child, note.Definition, config, host) is not { } python)
+        if (
+            CreateKey(config, dataset, host) != note.Key
+            || TryOpen(child, note.Definition, config, host) is not { } python
+        )
         {
             child.Dispose();
             batches.Dispose();

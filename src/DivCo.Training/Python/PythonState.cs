@@ -343,11 +343,7 @@ internal sealed class PythonState : IDisposable
     {
         TakeFiles(files, step, history);
         using var loan = Python.Borrow(CancellationToken.None);
-        var request = new StateRole.Load(
-            files.Weights.File.Handle,
-            files.Optimizer.File.Handle,
-            files.Entries
-        );
+        var request = new StateRole.Load(files.Weights.File.Handle, files.Optimizer.File.Handle, files.Entries);
         Group.CallEach(request);
     }
 

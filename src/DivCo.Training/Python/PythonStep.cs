@@ -106,10 +106,7 @@ internal sealed class PythonStep : IDisposable
             }
 
             _ = PythonStepLoader.Complete(config, definition.Rows); // refuses epochs that the data don't have
-            return new(group, host, definition)
-            {
-                _bundle = bundle,
-            };
+            return new(group, host, definition) { _bundle = bundle };
         }
         catch
         {

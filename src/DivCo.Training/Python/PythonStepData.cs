@@ -57,9 +57,7 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
                     : throw step.Child.Reject("its ranges are impossible");
             if (training.Tensors.FirstOrDefault(one => one.Name == tensor) is not { } trained)
             {
-                warnings.Add(
-                    $"loop.ranges has {Violation.Shorten(tensor)}, but the data have no such tensor to check"
-                );
+                warnings.Add($"loop.ranges has {Violation.Shorten(tensor)}, but the data have no such tensor to check");
                 continue;
             }
 

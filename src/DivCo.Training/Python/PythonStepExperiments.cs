@@ -117,20 +117,19 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
     /// <param name="Skipped">The step whose rows are replaced.</param>
     /// <param name="Sources">For each row of each shard, the step from which it comes.</param>
     /// <param name="Seconds">The time limit for tracing the NaN. Null to leave that out.</param>
-    private sealed record Experiment(
-        int Skipped,
-        int Step,
-        int[][] Sources,
-        int Redraw,
-        double? Seconds = null
-    )
+    private sealed record Experiment(int Skipped, int Step, int[][] Sources, int Redraw, double? Seconds = null)
     {
         public ChecksRole.Examine CreateRequest(PythonState state, int shard)
         {
             var mixed = state.Batches.Mix(Skipped - 1, shard, [.. Sources[shard].Select(source => source - 1)]);
 
             // A Dataset's own transforms are random too, such as a dropout of words.
-            var batch = mixed is DatasetBatch rows ? rows with { Draws = [.. rows.Draws.Select(draw => draw + Redraw)] } : mixed;
+            var batch = mixed is DatasetBatch rows
+                ? rows with
+                {
+                    Draws = [.. rows.Draws.Select(draw => draw + Redraw)],
+                }
+                : mixed;
             return new(Step - 1, shard, batch, Redraw, Seconds, state.Step);
         }
     }

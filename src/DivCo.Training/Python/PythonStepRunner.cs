@@ -109,7 +109,11 @@ internal sealed class PythonStepRunner : IStepRunner
     {
         var step = _state.Step;
         var batches = Group.OwnShards.ToDictionary(shard => shard, shard => _state.Batches.Get(step, shard));
-        var shards = Group.CallAll(shard => new TrainingRole.Train(step, batches, _state.Batches.Prefetch(step, shard)));
+        var shards = Group.CallAll(shard => new TrainingRole.Train(
+            step,
+            batches,
+            _state.Batches.Prefetch(step, shard)
+        ));
         foreach (var shard in Group.OwnShards)
         {
             _loaderWait += shards[shard].ReadDataWait();

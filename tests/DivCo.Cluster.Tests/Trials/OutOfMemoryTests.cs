@@ -70,11 +70,7 @@ public sealed class OutOfMemoryTests
             BatchSize = 64,
             Shards = new() { Data = 8 },
         };
-        var advice = TrainingWay.Python.AdviseMemory(
-            trial,
-            new() { Workers = WorkerCount.Exactly(1) },
-            workers
-        );
+        var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = WorkerCount.Exactly(1) }, workers);
         Assert.Mentions(advice, words, "docs/memory.md");
     }
 
@@ -83,11 +79,7 @@ public sealed class OutOfMemoryTests
     [InlineData(2, "direct", false)]
     [InlineData(1, "direct", false)]
     [InlineData(8, "grpc", false)]
-    public void Workers_on_the_direct_route_learn_how_to_shrink_NCCL(
-        int workers,
-        string route,
-        bool learns
-    )
+    public void Workers_on_the_direct_route_learn_how_to_shrink_NCCL(int workers, string route, bool learns)
     {
         var trial = new TrialSpec
         {

@@ -7,7 +7,12 @@ namespace DivCo.Training.Tests.Python;
 
 public sealed class PythonStepLossesTests
 {
-    private static readonly PythonStepDefinition _loop = new("run", ["G", "D"], Rows: null, new Dictionary<string, string>());
+    private static readonly PythonStepDefinition _loop = new(
+        "run",
+        ["G", "D"],
+        Rows: null,
+        new Dictionary<string, string>()
+    );
     private static readonly OptimizerStep _applied = new(["D"], IsSkipped: false, HasOverflowed: false);
     private static readonly OptimizerStep _skipped = new(["G"], IsSkipped: true, HasOverflowed: false);
 
@@ -72,7 +77,13 @@ public sealed class PythonStepLossesTests
     }
 
     private static ChildRecord Record(Dictionary<string, double> curves, params OptimizerStep[] calls) =>
-        new(curves, Norms: new Dictionary<string, double>(), Rates: new Dictionary<string, double>(), LossScale: null, calls);
+        new(
+            curves,
+            Norms: new Dictionary<string, double>(),
+            Rates: new Dictionary<string, double>(),
+            LossScale: null,
+            calls
+        );
 
     private static IReadOnlyDictionary<string, double> ListLosses(ChildRecord record) =>
         PythonStepLosses.ListRecords(step: 1, _loop, record)[0].Losses;

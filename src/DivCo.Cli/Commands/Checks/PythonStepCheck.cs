@@ -253,9 +253,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                     $". For {name}, its function sample must return an image with the name and the shape of one in the batch",
                 _ when MetricNames.IsEvaluated(name) =>
                     $". For {name}, the data needs validation examples, and sample must return an image with the name and the shape of one in the batch",
-                _ when MetricNames.IsLoss(name) =>
-                    ". A loop must return its loss, from its first step on. "
-                        + "For a metric that only some steps compute, pass validate= to divco.Loop",
+                _ when MetricNames.IsLoss(name) => ". A loop must return its loss, from its first step on. "
+                    + "For a metric that only some steps compute, pass validate= to divco.Loop",
                 _ => "",
             };
             yield return new(SweepGoal.Field, $"the module doesn't report {name}; {choice}{advice}");

@@ -40,12 +40,7 @@ internal static class StartCheck
             file = file.With([], [new(StartFields.Field, "the tensors can't be compared on this machine")]);
         }
         catch (Exception e)
-            when (e
-                    is RpcException
-                        or CommandException
-                        or CheckpointException
-                        or TrainingConfigException
-            )
+            when (e is RpcException or CommandException or CheckpointException or TrainingConfigException)
         {
             var reason = e is RpcException failure ? $"can't be found: {RpcFailure.Reason(failure)}" : e.Message;
             file = file.With([new Violation(StartFields.Field, reason.Replace($"{StartFields.Field}: ", ""))], []);

@@ -28,7 +28,8 @@ internal static class ChecksRole
 
     /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
     /// <param name="MayTrain">True if the child should keep the rehearsal as its next step, unless it finds something.</param>
-    public sealed record Audit(int Step, bool IsPastEnd, TrainingBatch Batch, bool MayTrain) : ChildRequest<AuditResult>;
+    public sealed record Audit(int Step, bool IsPastEnd, TrainingBatch Batch, bool MayTrain)
+        : ChildRequest<AuditResult>;
 
     /// <summary>Computes one shard of a step, and looks for gradients that aren't finite.</summary>
     /// <param name="Step">Number of completed steps.</param>
@@ -63,9 +64,7 @@ internal sealed record StateProof(string Rows, string State)
     /// <summary>Returns one proof for those of all shards.</summary>
     public static StateProof Combine(IReadOnlyList<StateProof> shards)
     {
-        return shards is [var only]
-            ? only
-            : new(Hash(proof => proof.Rows), Hash(proof => proof.State));
+        return shards is [var only] ? only : new(Hash(proof => proof.Rows), Hash(proof => proof.State));
 
         string Hash(Func<StateProof, string> part) =>
             Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join(' ', shards.Select(part)))));
@@ -76,12 +75,7 @@ internal sealed record StateProof(string Rows, string State)
 /// <param name="Failure">The reason why a new child would compute other bits. Null if it wouldn't.</param>
 /// <param name="Carried">Null if the child has found none so far.</param>
 /// <param name="Record">The numbers of the step, if the child has trained it. Null if its state is the same as before.</param>
-internal sealed record AuditResult(
-    StateProof? Proof,
-    string? Failure,
-    CarriedState? Carried,
-    ChildRecord? Record
-);
+internal sealed record AuditResult(StateProof? Proof, string? Failure, CarriedState? Carried, ChildRecord? Record);
 
 /// <summary>The way in which a batch holds its values, such as a list of two. Only Python reads it.</summary>
 /// <param name="Names">The names of the values, in their order.</param>

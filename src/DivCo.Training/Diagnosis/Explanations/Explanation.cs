@@ -134,8 +134,7 @@ internal static class Explanation
                 $"{Capitalize(lowerRate)} Against single spikes of the gradient's norm, also {clip}."
                     + (kind == FaultKind.HalfOverflow ? otherwise : ""),
             FaultCause.Code when kind == FaultKind.Data => $"Fix the data.{otherwise}",
-            FaultCause.Chance or FaultCause.Step or FaultCause.Code when guard is not null =>
-                Capitalize(guard),
+            FaultCause.Chance or FaultCause.Step or FaultCause.Code when guard is not null => Capitalize(guard),
             FaultCause.Code when !trial.HasOwnCode => "Check the data, the weights of the losses and their settings.",
             FaultCause.Unknown when isFatal => AdviseBlindly(trial),
             _ => null,

@@ -36,11 +36,7 @@ public sealed partial record PythonStepExport(
     /// <summary>Writes the files to an existing folder.</summary>
     /// <param name="checkpoint">The checkpoint's folder.</param>
     /// <exception cref="CheckpointException">The checkpoint is damaged, or has a name that no file can have.</exception>
-    public static PythonStepExport Write(
-        string checkpoint,
-        CheckpointManifest manifest,
-        string folder
-    )
+    public static PythonStepExport Write(string checkpoint, CheckpointManifest manifest, string folder)
     {
         var outline = PythonStepOutline.Read(checkpoint, manifest);
         using var weights = TensorFile.Read(checkpoint, CheckpointReader.WeightsFile, manifest);

@@ -381,13 +381,7 @@ public sealed record TrainingConfig
     internal OptimizerConfig GetOptimizer(string network) => Optimizers.GetValueOrDefault(network, Optimizer);
 
     /// <summary>Returns the config for networks that only generate. They may have fewer images than a batch.</summary>
-    internal TrainingConfig WithoutTraining() =>
-        this with
-        {
-            BatchSize = 1,
-            DataShards = 1,
-            NegativeShards = 1,
-        };
+    internal TrainingConfig WithoutTraining() => this with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };
 }
 
 /// <summary>A term of the generator's loss.</summary>

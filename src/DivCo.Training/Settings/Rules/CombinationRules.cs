@@ -153,8 +153,7 @@ internal static class CombinationRules
     private static Violation? CheckShardSize(FieldValues space) =>
         (
             from trial in space.Corners
-            let conditions = (long)trial.BatchSize
-                / Math.Max(1, trial.Shards.Data)
+            let conditions = (long)trial.BatchSize / Math.Max(1, trial.Shards.Data)
             let contrasted = trial.HasNegatives ? ((conditions - 1) / Math.Max(1, trial.ContrastEvery)) + 1 : 0
             let images = (2 * conditions) + (contrasted * (1 + (trial.Negatives / Math.Max(1, trial.Shards.Negatives))))
             let model = trial.Model

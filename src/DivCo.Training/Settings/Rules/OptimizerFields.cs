@@ -27,8 +27,7 @@ public static class OptimizerFields
             yield return declared with
             {
                 Path = $"{Named}.{ParameterPath.AnyName}.{name}",
-                Help =
-                    $"Like {declared.Path}, for one network: G, D, E or D_content.",
+                Help = $"Like {declared.Path}, for one network: G, D, E or D_content.",
                 Default = new($"{declared.Path}, else the network's own"),
                 OtherNames = [],
             };

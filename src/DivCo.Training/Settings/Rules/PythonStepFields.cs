@@ -61,8 +61,7 @@ public static class PythonStepFields
 
     /// <summary>Returns true if a path, or its start, is a field that a trial with its own step can have.</summary>
     public static bool HasMeaning(string path) =>
-        _fields.Contains(path.Split('.')[0])
-        || (ParameterPath.Find(path) is not null && IsShared(path));
+        _fields.Contains(path.Split('.')[0]) || (ParameterPath.Find(path) is not null && IsShared(path));
 
     /// <summary>Returns true if a step could report a metric of this name.</summary>
     internal static bool IsMetric(string name) =>

@@ -96,6 +96,5 @@ public sealed record TrainedNetworks(IReadOnlyList<string> Names, TrialSpec Defa
     }
 
     /// <summary>Returns the networks that a field sets.</summary>
-    private IEnumerable<string> ListNetworks(string path) =>
-        ParameterPath.NameIn(path) is { } name ? [name] : Names;
+    private IEnumerable<string> ListNetworks(string path) => ParameterPath.NameIn(path) is { } name ? [name] : Names;
 }
