@@ -41,7 +41,6 @@ def serve_rank(rank, gpus, connection):
         "rank": rank,
         "hosts": ["127.0.0.1"] * size,
         "may_leave_machine": "NCCL_SOCKET_IFNAME" in os.environ,
-        "counts": [1] * size,
         "order": pair_up(0, size),
         "seconds": PATIENCE_SECONDS,
     }
@@ -50,7 +49,7 @@ def serve_rank(rank, gpus, connection):
     route.connect_route(invitation=connection.recv())
     connection.send(route.poll_route(seconds=PATIENCE_SECONDS))
     connection.recv()
-    route.prove_route(file=file, length=LENGTH)
+    route.prove_route(file=file)
     task = route.poll_route(seconds=PATIENCE_SECONDS)
     connection.send(task | {"is_right": bool((vector == size).all()), "gpu_bytes": measure_outside_pytorch()})
     connection.recv()

@@ -66,14 +66,15 @@ class Struck(Gan):
         calls = collections.Counter()
 
         @contextlib.contextmanager
-        def swap_and_strike(route, sums):
-            with swapping(route, sums) as parts:
+        def swap_and_strike(route, piece):
+            with swapping(route, piece) as received:
+                parts = list(received)
                 yield parts
-            is_last = route._rank == len(route._counts) - 1
+            is_last = route._rank == route._size - 1
             if calls[route] == 0:
                 strike(proof, parts)
             elif calls[route] == STRUCK_EXCHANGE and is_last and claim(f"struck-{exchange}"):
-                sums[0].zero_()  # as if earlier pieces of the total had arrived
+                piece.zero_()  # as if earlier pieces of the total had arrived
                 strike(exchange, parts)
             calls[route] += 1
 

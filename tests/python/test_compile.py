@@ -260,8 +260,7 @@ class Limited(Base):
 @pytest.mark.parametrize("is_exact", [True, False])
 def test_only_an_exact_trial_limits_inductor(is_exact):
     [record] = Trial(Limited.main, is_exact=is_exact).train(1).records
-    [losses] = record["losses"]
-    assert losses["curves"]["is_limited"] == is_exact
+    assert record["curves"]["is_limited"] == is_exact
 
 
 class Gan(Base):

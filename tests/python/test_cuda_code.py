@@ -268,7 +268,7 @@ class TestOnGpu:
         first, same, other = (Trial(Step.main, device="cuda", seed=seed) for seed in (1, 1, 2))
         assert first.hash() == same.hash()
         assert not find_trainer(first).alphas.equal(find_trainer(other).alphas)
-        assert first.children[0].opened["rows"] == other.children[0].opened["rows"]
+        assert first.rows == other.rows
 
     def test_compiled_code_is_redirected_too(self, unchecked_rows):
         class Step(cuda_steps.NamedByString):

@@ -115,7 +115,7 @@ class TestVariants:
 
         def work(seat):
             trial = Shard(seat, Spoiled.main)
-            place = {"step": 0, "next_step": 0, "update": "train_step", "shard": seat.shard}
+            place = {"step": 0, "next_step": 0, "shard": seat.shard}
             return send(trial.worker.checks.examine, **place, batch=trial.find_batch(seat.shard), redraw=0, seconds=600)
 
         innocent, guilty = run_shards(2, work)

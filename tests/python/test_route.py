@@ -40,9 +40,7 @@ def list_listeners():
 
 def describe_member(rank, ranks, order):
     hosts = ["127.0.0.1"] * ranks
-    return RouteMembership(
-        rank=rank, hosts=hosts, may_leave_machine=False, counts=[1] * ranks, order=order, seconds=PATIENCE_SECONDS
-    )
+    return RouteMembership(rank=rank, hosts=hosts, may_leave_machine=False, order=order, seconds=PATIENCE_SECONDS)
 
 
 @contextlib.contextmanager
@@ -70,7 +68,7 @@ def finish(routes):
 def add_up(routes, vectors):
     """Replaces the vector of each rank with the total. Each rank needs a thread, because it waits for the others."""
     with concurrent.futures.ThreadPoolExecutor(len(routes)) as threads:
-        list(threads.map(lambda route, own: route.queue_sum([own]), routes, vectors))
+        list(threads.map(direct_route.Route.queue_sum, routes, vectors))
 
 
 def start_proof(route, length=1000):
@@ -78,7 +76,7 @@ def start_proof(route, length=1000):
     with create_files(1) as [file]:
         os.ftruncate(file, 4 * length)
         vector = torch.frombuffer(mmap.mmap(file, 0), dtype=torch.float32).fill_(1)
-        route.prove_route(file=file, length=length)
+        route.prove_route(file=file)
     return vector
 
 

@@ -145,7 +145,7 @@ class TestAudits:
             trial = Shard(seat, type("Leaves", (Remembers,), {"start_anew": start_anew}).main).train(1)
             before = copy.deepcopy(find_trainer(trial).state_dict())
             result = trial.rehearse(functools.partial(trial.worker.checks.audit, may_train=True))
-            assert result["records"] is None
+            assert result["record"] is None
             assert_equal(find_trainer(trial).state_dict(), before)
             return result["failure"]
 
@@ -216,10 +216,10 @@ class TestDrift:
     @pytest.mark.parametrize(
         ("kind", "words"),
         [
-            (steps.AssignsGradients, ["G.weight", "autograd.grad", '`per_shard = ("G",)`']),
-            (steps.BypassesWrapper, ["G.module.weight", "bypasses", '`per_shard = ("G.module",)`']),
-            (steps.ForgetsHead, ["head.0.weight", "Wrap its network", '`per_shard = ("head",)`']),
-            (steps.AveragesInFirst, ["average.weight", "No optimizer", '`per_shard = ("head", "average")`']),
+            (steps.AssignsGradients, ["G.weight", "autograd.grad", '`per_shard=("G",)`']),
+            (steps.BypassesWrapper, ["G.module.weight", "bypasses", '`per_shard=("G.module",)`']),
+            (steps.ForgetsHead, ["head.0.weight", "Wrap its network", '`per_shard=("head",)`']),
+            (steps.AveragesInFirst, ["average.weight", "No optimizer", '`per_shard=("head", "average")`']),
         ],
     )
     def test_the_error_names_the_tensor_the_cause_and_a_line_that_works(self, kind, words):

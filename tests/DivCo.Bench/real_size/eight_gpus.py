@@ -27,7 +27,7 @@ HOST_SURVEY_SECONDS = 1e-3  # Python looks at the graph before a backward pass, 
 
 _COLLECTIVE = "record_param_comms"  # PyTorch's name for each of them
 _SHOWN = ("peer_bytes", "peer_copies", "host_bytes", "waits", "announcements", "round_trips")
-_BETWEEN_STEPS = 4  # the ranks share their records and their wishes, and the child gets two messages
+_BETWEEN_STEPS = 3  # the ranks share their records and their wishes, and the child gets a message
 
 
 def select_step(lines, step):

@@ -68,7 +68,7 @@ def watch_collectives():
         setattr(pkgutil.resolve_name(owner), name, log_and_call)
 
     watch("exchange.link.Link._call", lambda kind, *_: f"announce {kind}")
-    watch("exchange.direct_route.Route.queue_sum", lambda sums: f"sum {sums[0].nbytes}")
+    watch("exchange.direct_route.Route.queue_sum", lambda vector: f"sum {vector.nbytes}")
     watch("iterations.gradient_mean._Bucket.assign", lambda _: "assign")
 
 

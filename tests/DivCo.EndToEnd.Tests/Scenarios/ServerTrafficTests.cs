@@ -13,8 +13,7 @@ public sealed class ServerTrafficTests(ITestOutputHelper output)
     private const int FirstStep = 9;
     private const int EndStep = 15;
 
-    /// <summary>A user's step counts as 16 updates.</summary>
-    private const int KilledUpdate = 18 * 16;
+    private const int KilledStep = 18;
 
     [Theory]
     [InlineData(2)]
@@ -31,7 +30,7 @@ public sealed class ServerTrafficTests(ITestOutputHelper output)
         await Serve("north", nodes[0], kill: null);
         var alone = await (await Submit(workers: "1")).WaitForSuccess();
 
-        var south = await Serve("south", nodes[1], $"device=south/,update={KilledUpdate},phase=after_first_chunk");
+        var south = await Serve("south", nodes[1], $"device=south/,update={KilledStep},phase=after_first_chunk");
         var firstGate = Directory.CreateDirectory(Path.Combine(scenario.Folder, $"gate-{FirstStep}"));
         var endGate = Directory.CreateDirectory(Path.Combine(scenario.Folder, $"gate-{EndStep}"));
         var sweep = await Submit(workers: $"[{devices}, {shards}]");

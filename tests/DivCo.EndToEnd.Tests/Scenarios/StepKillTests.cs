@@ -3,9 +3,6 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// <summary>Real servers train the loops of tests/python/killed_steps.py, while children, loaders and servers are killed.</summary>
 public sealed class StepKillTests
 {
-    /// <summary>The number by which a scripted kill names a step. A user's step counts as 16 updates.</summary>
-    private const int UpdatesPerStep = 16;
-
     /// <summary>The files in which the loop records its kills.</summary>
     private static readonly string[] _kills = ["killed-loader", "killed-child", "killed-in-exchange"];
 
@@ -50,8 +47,8 @@ public sealed class StepKillTests
         Assert.All(_kills, kill => Assert.True(File.Exists(Path.Combine(scenario.Folder, kill)), kill));
 
         await east.Stop();
-        var south = await Serve("south", gpu: 1, $"device=south/,update={12 * UpdatesPerStep},phase=after_first_chunk");
-        var west = await Serve("west", gpu: 2, $"device=west/,update={13 * UpdatesPerStep},phase=before_send");
+        var south = await Serve("south", gpu: 1, "device=south/,update=12,phase=after_first_chunk");
+        var west = await Serve("west", gpu: 2, "device=west/,update=13,phase=before_send");
         Assert.Equal(alone, await Train("workers: [1, 3], dataloader_workers: 2", kills: false));
         Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
         Assert.Equal(128 + (int)Signal.Kill, await west.Process.WaitForExit());
