@@ -207,7 +207,7 @@ class Loops(Way):
         for replay in replays:
             torch.testing.assert_close(replay.module.G.weight, saved["G.weight"])
             assert replay.is_exact or "other bits" in replay.difference, replay.difference
-        mean = sum(replay.losses["train_step"]["loss"] for replay in replays) / 2
+        mean = sum(replay.losses["loss"] for replay in replays) / 2
         metrics = read_manifest(find_checkpoint(self.reference, 8))["metrics"]
         assert metrics["train_loss"] == pytest.approx(mean, abs=5e-6)
 
@@ -304,7 +304,7 @@ print(trial.replay(6, using=opened_steps.main).is_exact, trial.replay(6, using=o
         assert [f"example {index}" for index in batch["index"].tolist()] == batch.names
         [shard] = [shard for shard, rows in enumerate(batch.shards) if BLANK in rows["index"]]
         with contextlib.redirect_stderr(io.StringIO()) as printed:
-            assert self.trial.replay(step, shard=shard).skipped == ["train_step"]
+            assert self.trial.replay(step, shard=shard).is_skipped
         assert re.search(r"(?s)aten\.div.*opened_steps\.py:\d+", printed.getvalue())
 
     def test_a_trial_that_has_raised_an_error_raises_it_in_a_replay(self):

@@ -184,7 +184,7 @@ def load_without_program(trial, create):
 
     answer = {
         "expect": {"reads": [], "results": None, "refusals": {}},
-        "open": trial.children[0].open_fields | {"dataloader_workers": None},
+        "open": trial.open_fields | {"dataloader_workers": None},
         "bundle": f"{os.environ['DIVCO_TRUSTED_CODE']}/{digest}.zip",
         "weights": store("weights", weights),
         "optimizer": store("optimizer", optimizer) if listed["has_declared_state"] else None,
