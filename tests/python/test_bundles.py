@@ -304,6 +304,20 @@ class TestNotebooks(InProject):
 
         assert describe(0, 1) == describe(1, 0)
 
+    @pytest.mark.parametrize(
+        "edited", ["def main(x=1): return x.cos()", "def main(x=2): return x.sin()"], ids=["a name", "a default"]
+    )
+    def test_each_part_of_a_function_counts(self, edited):
+        def describe(code):
+            variables = {"__name__": "__main__"}
+            exec(code, variables)
+            identity = Identity()
+            identity.add("step", variables["main"])
+            return identity.parts
+
+        original = "def main(x=1): return x.sin()"
+        assert describe(original) == describe(original) != describe(edited)
+
     def test_a_network_never_loses_a_hook(self):
         assert ["would lose its gradient hook" in refusal for refusal in self.fork(HOOKED)] == [True, True]
 

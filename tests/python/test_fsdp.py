@@ -167,6 +167,15 @@ class TestFrozenWeights:
         assert_equal(resumed, last)
         assert measured_again == measured
 
+    def test_a_checkpoint_has_one_that_only_the_last_shard_has_changed(self):
+        class Changing(steps.Second):
+            def move_average(self):
+                if distributed.get_rank() == 1:
+                    self.teacher.first.weight.to_local().zero_()
+
+        weights, _ = train_to(1, Changing)
+        assert weights["teacher.first.weight"].any(dim=1).tolist() == [True] * 4 + [False] * 3
+
     @pytest.mark.slow
     def test_other_values_in_one_part_are_noticed(self):
         class Changed(steps.Second):
@@ -238,7 +247,7 @@ class TestRefusals:
             slow(Offloads, ["student", "offload_policy"]),
             slow(NeedsParts, ["FSDP switched off", "to_local", "isinstance"]),
             slow(ForgetsCritic, ["critic.first.weight", "Wrap its network"]),
-            slow(SeedsEachCopy, ["student.first", "one seed"]),
+            (SeedsEachCopy, ["student.first", "one seed"]),
         ],
     )
     def test_the_error_names_the_cause_and_the_fix(self, kind, words):

@@ -104,6 +104,15 @@ public sealed class FairShareTests
     }
 
     [Fact]
+    public void The_cores_of_further_threads_count_as_use()
+    {
+        var pool = new TestPool(CreateServer("a", 4));
+        pool.Ask(new("ann/0", 1) { Owner = "ann", Threads = 3 });
+        pool.Wait(Hour);
+        Assert.Equal(3, Assert.Single(pool.State.Uses).Present);
+    }
+
+    [Fact]
     public void Use_in_one_group_does_not_count_in_another()
     {
         var pool = new TestPool([.. CreateGroup("a", 2), .. CreateGroup("b", 8)]);

@@ -79,6 +79,19 @@ public sealed class SeedComparisonTests
         Assert.Equal(0, Weight(TrialRanking.FindBest(state)!));
     }
 
+    [Fact]
+    public void The_verdict_does_not_wait_for_a_collapsed_repeat_that_was_stopped()
+    {
+        var state = Confirm([1, 2, 3, 4], [5, 6, 7, 8]);
+        var stopped = state.Trials[2] with
+        {
+            Phase = TrialPhase.Stopped,
+            Values = [new StepValues(1, [1.0])],
+            Collapse = new() { Found = new(1, "alike") },
+        };
+        Assert.Equal(36 / 70.0, SeedComparison.Create(state.With([stopped])).Test!.PValue, 1e-12);
+    }
+
     [Theory]
     [InlineData("maximize", false)]
     [InlineData("minimize", true)]
