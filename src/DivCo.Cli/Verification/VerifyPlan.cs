@@ -64,22 +64,14 @@ internal static class VerifyPlan
     /// also plans a run in which a process is killed.
     /// </summary>
     /// <param name="steps">Number of steps of each run.</param>
-    public static IReadOnlyList<PlannedRun> PlanRuns(
-        IReadOnlyList<int> counts,
-        bool kill,
-        int processes,
-        int steps,
-        TrialRuntime runtime = TrialRuntime.Libtorch
-    )
+    public static IReadOnlyList<PlannedRun> PlanRuns(IReadOnlyList<int> counts, bool kill, int processes, int steps)
     {
         var least = counts.Min();
         var most = counts.Max();
         var runs = counts.Select(count => new PlannedRun($"{count}", [Stage(count, steps)])).ToList();
         if (kill)
         {
-            // An own step skips the numbers of the updates that it doesn't have, but never the first number of a step.
-            var update = (steps - 2) * (runtime == TrialRuntime.Python ? PythonStepFields.MaxUpdates : 1);
-            runs.Add(new PlannedRun($"{most}-killed", [Stage(most, steps) with { KillAtUpdate = update }]));
+            runs.Add(new PlannedRun($"{most}-killed", [Stage(most, steps) with { KillAtUpdate = steps - 2 }]));
         }
 
         runs.Add(new PlannedRun($"{least}-to-{most}", [Stage(least, (steps + 1) / 2), Stage(most, steps)]));
