@@ -247,7 +247,7 @@ class TestRefusals:
             slow(Offloads, ["student", "offload_policy"]),
             slow(NeedsParts, ["FSDP switched off", "to_local", "isinstance"]),
             slow(ForgetsCritic, ["critic.first.weight", "Wrap its network"]),
-            (SeedsEachCopy, ["student.first", "one seed"]),
+            (SeedsEachCopy, [".first", "one seed"]),
         ],
     )
     def test_the_error_names_the_cause_and_the_fix(self, kind, words):

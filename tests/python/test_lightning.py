@@ -64,7 +64,7 @@ def open_trial(create, datamodule=None, trainer=None, data=None, seat=None, epoc
 def list_curves(trial):
     curves = collections.defaultdict(list)
     for record in trial.records:
-        for name, value in record["losses"][0]["curves"].items():
+        for name, value in record["curves"].items():
             curves[name].append(value)
     return dict(curves)
 
@@ -327,7 +327,7 @@ class TestValidation:
     )
     def test_the_server_learns_its_period(self, modules, trainer, steps):
         trial = open_trial(modules.Classifier, modules.Points(), trainer)
-        assert trial.children[0].opened["validation_every"] == steps
+        assert trial.opened["validation_every"] == steps
 
     @pytest.mark.slow
     def test_each_batch_is_progress_also_if_the_shards_have_other_numbers(self, modules):
