@@ -30,12 +30,12 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
     internal static DataSurvey CheckRows(PythonStep step, TrainingConfig config, SurveyLimit limit)
     {
         var survey = Read(step, limit);
-        return survey.FindBadRows(config.MicroBatchRows) is { } badRows
+        return survey.FindBadRows(config.ShardRows) is { } badRows
             ? throw new ChildException(ChildFault.Refused, badRows) { IsBadRow = true }
             : survey;
     }
 
-    /// <summary>Compares a few rows with the step's ranges, and returns the warnings. Call it before the first update, whose errors would say less.</summary>
+    /// <summary>Compares a few rows with the step's ranges, and returns the warnings. Call it before the first step, whose errors would say less.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <exception cref="TrainingConfigException">Values aren't in the step's ranges. The message has a line for each tensor.</exception>
     internal static List<string> CheckRanges(PythonStep step, Dataset? dataset)
@@ -47,7 +47,6 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
 
         var own = dataset is null ? Read(step, SurveyLimit.Ranges) : null;
         var training = own?.Training ?? SplitSurvey.Create(dataset!, SurveyLimit.Ranges.Rows);
-        var name = Violation.Shorten(step.Definition.Name);
         List<string> errors = [];
         List<string> warnings = [];
         foreach (var (tensor, limits) in step.Definition.Ranges)
@@ -58,9 +57,7 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
                     : throw step.Child.Reject("its ranges are impossible");
             if (training.Tensors.FirstOrDefault(one => one.Name == tensor) is not { } trained)
             {
-                warnings.Add(
-                    $"{name}.ranges has {Violation.Shorten(tensor)}, but the data have no such tensor to check"
-                );
+                warnings.Add($"loop.ranges has {Violation.Shorten(tensor)}, but the data have no such tensor to check");
                 continue;
             }
 
@@ -68,15 +65,15 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
             var heldOut = own?.HeldOut?.Tensors.FirstOrDefault(one => one.Name == tensor);
             if (range.FindError(trained, isScaled: dataset is not null) is { } error)
             {
-                errors.Add($"{name} {error}");
+                errors.Add($"the loop {error}");
             }
             else if (heldOut is not null && range.FindError(heldOut, isScaled: dataset is not null) is { } heldOutError)
             {
-                errors.Add($"in the validation examples, {name} {heldOutError}");
+                errors.Add($"in the validation examples, the loop {heldOutError}");
             }
             else if (range.FindWarning(trained) is { } warning)
             {
-                warnings.Add($"{name} {warning}");
+                warnings.Add($"the loop {warning}");
             }
         }
 
