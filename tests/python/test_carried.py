@@ -17,7 +17,10 @@ from plain_training import find_trainer
 from stand_in import Trial
 from torch import nn
 
-pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
+pytestmark = [
+    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.filterwarnings("ignore"),
+]
 
 SEEN = []
 

@@ -12,7 +12,10 @@ from plain_training import find_trainer
 from stand_in import send
 from torch.utils.data import ConcatDataset, Subset
 
-pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
+pytestmark = [
+    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.filterwarnings("ignore"),
+]
 
 BAD_STEP = cases.BAD_ROW // stand_in.ROWS
 
@@ -20,7 +23,7 @@ BAD_STEP = cases.BAD_ROW // stand_in.ROWS
 def examine(trial, step, seconds=60, redraw=0):
     rows, epoch = stand_in.choose_rows(48, 1, step, 0)
     batch = {"indexes": rows, "draws": [epoch] * len(rows), "epoch": epoch}
-    fields = {"step": step, "next_step": step, "update": "train_step", "shard": 0, "batch": [batch]}
+    fields = {"step": step, "next_step": step, "shard": 0, "batch": batch}
     return send(trial.worker.checks.examine, **fields, redraw=redraw, seconds=seconds)
 
 

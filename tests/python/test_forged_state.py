@@ -16,7 +16,7 @@ from divco._state.found import ROOT, StoredValues
 from ordinary_steps import Base
 from stand_in import Trial
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows")
+pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
 
 CALLS = []
 
@@ -56,7 +56,7 @@ def write_export(nodes, tensors=None):
     """`nodes` has the values of the loop's variables."""
     safetensors.torch.save_file(main().G.state_dict(), "G.safetensors")
     found = StoredValues({f"{ROOT}.{name}": node for name, node in nodes.items()}, {}.get, [], [], [])
-    tree = pack({"declared": {"paths": {}}})
+    tree = pack({"declared": {}})
     safetensors.torch.save_file(tree | found.list_tensors([]) | (tensors or {}), "module.state.safetensors")
     pathlib.Path("module.json").write_text('{"changed": ["G"], "attributes": {}}')
 

@@ -19,7 +19,10 @@ from ordinary_steps import Base
 from stand_in import Trial
 from torch import nn
 
-pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
+pytestmark = [
+    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.filterwarnings("ignore"),
+]
 
 AUDITS = (0, 1, 2, 4)
 TOTALS = {}

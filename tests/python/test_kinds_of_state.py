@@ -20,7 +20,10 @@ from stand_in import Trial
 from test_child import assert_as_in_pytorch, assert_shards_continue
 from torch import nn
 
-pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
+pytestmark = [
+    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.filterwarnings("ignore"),
+]
 
 Point = collections.namedtuple("Point", "x y")
 Phase = enum.Enum("Phase", "early late")

@@ -10,7 +10,6 @@ import divco
 import iteration_steps as steps
 import pytest
 import safetensors.torch
-import stand_in
 import torch
 from assertions import assert_mentions
 from divco._core.errors import StepError
@@ -18,7 +17,7 @@ from plain_training import assert_same, find_trainer, train_plainly
 from stand_in import Trial, send
 from torch import nn
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows")
+pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
 
 KINDS = [
     steps.Plain,
@@ -35,6 +34,17 @@ KINDS = [
     steps.Wrapped,
     steps.WithTrainer,
 ]
+
+
+def prove_past_end(trial):
+    return send(trial.worker.checks.prove, step=trial.step, is_past_end=True, batch=trial.find_batch(0))
+
+
+def audit_past_end(trial):
+    fields = {"step": trial.step, "is_past_end": True, "batch": trial.find_batch(0), "may_train": False}
+    result = send(trial.worker.checks.audit, **fields)
+    assert result["failure"] is None
+    return result["proof"]
 
 
 def list_flags(trial, name):
@@ -79,7 +89,7 @@ def test_a_measurement_leaves_pending_gradients_alone():
     assert_same(trial.train(2), train_plainly(Probing, range(2)))
 
 
-def test_a_schedule_may_end_with_the_trial(monkeypatch):
+def test_a_schedule_may_end_with_the_trial():
     class OneCycle(steps.Plain):
         def __init__(self):
             super().__init__()
@@ -93,20 +103,18 @@ def test_a_schedule_may_end_with_the_trial(monkeypatch):
     with pytest.raises(ValueError, match="total steps"):
         trial.audit()
     loaded = Trial(OneCycle.main).load(4, trial.read_state())
-    monkeypatch.setattr(stand_in.Trial, "list_decays", lambda _: None)  # as after the last step
-    assert trial.audit() == loaded.prove()
+    assert audit_past_end(trial) == prove_past_end(loaded)
     assert_same(trial, train_plainly(OneCycle, range(4)))
 
 
-def test_any_error_past_the_last_step_only_ends_the_proof(monkeypatch):
+def test_any_error_past_the_last_step_only_ends_the_proof():
     class Decaying(steps.Plain):
         def train_step(self, batch):
             torch.bernoulli(1 - batch["step"])
             return super().train_step(batch)
 
     trial = Trial(Decaying.main).train(2)
-    monkeypatch.setattr(stand_in.Trial, "list_decays", lambda _: None)
-    assert trial.audit() == trial.prove()
+    assert audit_past_end(trial) == prove_past_end(trial)
 
 
 def test_a_check_replaces_no_file_that_the_loop_has_saved():
@@ -148,7 +156,7 @@ def test_each_check_gives_it_the_number_of_the_steps_that_its_weights_have_had(c
 
     trial = Trial(Counting.main).train(3, audits=[0, 1, 2])
     trial.prove()
-    fields = {"update": "train_step", "shard": 0, "redraw": 0, "seconds": None}
+    fields = {"shard": 0, "redraw": 0, "seconds": None}
     send(trial.worker.checks.examine, step=1, next_step=3, batch=trial.find_batch(0), **fields)
     assert_mentions(trial.warning, "calls")
     assert set(capfd.readouterr().out.split()) == {"0"}
@@ -176,7 +184,7 @@ class TestCurves:
         ],
     )
     def test_they_are_what_the_body_returns(self, kind, names):
-        assert [list(record["losses"][0]["curves"]) for record in Trial(kind.main).train(2).records] == names
+        assert [list(record["curves"]) for record in Trial(kind.main).train(2).records] == names
 
     def test_norms_and_rates_are_those_of_the_optimizers_step(self):
         first, second = Trial(steps.Accumulating.main).train(2).records
@@ -279,7 +287,7 @@ class TestNotFinite:
         trial = Trial(kind.main, arguments={"bad_row": 0})
         bad = trial.find_batch(0)
         before = trial.train(1).hash()
-        fields = {"step": 0, "next_step": 1, "update": "train_step", "shard": 0, "redraw": 0}
+        fields = {"step": 0, "next_step": 1, "shard": 0, "redraw": 0}
         examine = functools.partial(send, trial.worker.checks.examine, **fields)
         assert_mentions(examine(batch=bad, seconds=600)["fault"], "G.0.weight", 'batch["x"]')
         assert examine(batch=trial.find_batch(0), seconds=None) == {"fault": None, "blocker": None, "finite_calls": 0}
@@ -308,7 +316,7 @@ class TestProgram:
         step = train_plainly(steps.WithTrainer, range(10))
         torch.testing.assert_close(trial.load(at_step=10).self.state_dict(), step.state_dict(), rtol=0, atol=0)
         replay = trial.replay(8)
-        assert (replay.difference, list(replay.losses["train_step"])) == (None, ["g", "d"])
+        assert (replay.difference, list(replay.losses)) == (None, ["g", "d"])
 
     def test_a_bad_row_is_named_and_a_spoiled_state_is_not_saved(self, server):
         kinds = {"arguments.kind": ["Accumulating", "Normalized"]}
@@ -318,6 +326,6 @@ class TestProgram:
         assert_mentions(skips, "Step 4 skipped the optimizer step of G", "since step 3", "The cause is example 9")
         assert (sweep[0].state, sweep[0].metrics["skipped_updates"]) == ("succeeded", 10)
         replay = sweep[0].replay(4)
-        assert (replay.difference, replay.skipped) == (None, ["train_step"])
+        assert (replay.difference, replay.is_skipped) == (None, True)
         assert_mentions(sweep[1].reason, "after step 100", "G.1.running_mean", 'batch["x"]', "can't undo")
         assert not list(pathlib.Path("results", sweep.id, "trials/1").glob("checkpoints/step-*"))

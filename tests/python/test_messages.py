@@ -10,7 +10,7 @@ from divco._child.worker import Worker
 from divco._core import tensors
 from stand_in import Trial, create_files, place
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows")
+pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
 
 
 def ask(worker, name, files=None, **fields):
@@ -33,7 +33,7 @@ def assert_needs(reply, needed):
 
 @pytest.mark.parametrize(
     ("name", "needed"),
-    [("name_row", "open"), ("compute", "configure"), ("sample", "begin_sampling"), ("measure_rows", "open_metric")],
+    [("name_row", "open"), ("train", "configure"), ("sample", "begin_sampling"), ("measure_rows", "open_metric")],
 )
 def test_a_new_child_names_the_message_that_creates_a_role(name, needed):
     assert_needs(ask(Worker(), name), needed)
@@ -52,8 +52,7 @@ def test_a_sign_of_progress_is_no_answer_and_waits_for_the_server():
 
 def test_a_role_names_the_message_that_must_come_first():
     worker = Trial(ordinary_steps.Logs.main).worker
-    assert_needs(ask(worker, "apply", unreached=[], rates={}, decays=None, shares=False, changes=[]), "compute")
-    assert_needs(ask(worker, "exchange"), "open_route")
+    assert_needs(ask(worker, "prove_route"), "open_route")
     assert_needs(ask(worker, "read_watched_state"), "watch_state")
 
 
@@ -62,7 +61,7 @@ def test_nothing_trains_or_saves_the_weights_of_a_sampling():
     before = ask(worker, "inspect_state")
     files = {"weights_file": None, "optimizer_file": None, "entries": {"weights": [], "optimizer": []}}
     ask(worker, "begin_sampling", **files, frozen={}, lost=[], step=0)
-    replies = [ask(worker, name) for name in ("compute", "prove", "list_state")]
+    replies = [ask(worker, name) for name in ("train", "prove", "list_state")]
     ask(worker, "end_sampling")
     for reply in replies:
         assert_needs(reply, "end_sampling")

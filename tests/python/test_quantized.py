@@ -15,7 +15,7 @@ from quantized_steps import Adapted, Lora, Merging, MovingLinear, ScaledLinear
 from stand_in import Trial, send
 from torch.utils.data import default_collate
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows")
+pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
 
 
 def from_library(library, base, optimizer):

@@ -57,7 +57,7 @@ class TestChild:
 
     def test_an_experiment_that_fails_with_a_moved_weight_is_undone(self):
         trial = stand_in.Trial(lambda: flaky_steps.main("d raise 1 2")).train(2)
-        fields = {"step": 2, "next_step": 2, "update": "train_step", "shard": 0, "redraw": 0, "seconds": None}
+        fields = {"step": 2, "next_step": 2, "shard": 0, "redraw": 0, "seconds": None}
         before = trial.hash()
         assert "Stale file handle" in trial.worker.checks.examine(batch=trial.find_batch(0), **fields)["blocker"]
         assert trial.hash() == before

@@ -14,7 +14,10 @@ from stand_in import send
 from torch import optim
 from torch.utils.data import default_collate
 
-pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
+pytestmark = [
+    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.filterwarnings("ignore"),
+]
 
 BAD_STEPS = (0, 3)
 
