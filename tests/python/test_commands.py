@@ -6,8 +6,11 @@ import pathlib
 
 import divco
 import pytest
+import stand_in
 from assertions import assert_mentions
 from divco import _program, metrics
+from divco._core.errors import StepError
+from torch import nn
 
 STATUS = {"id": "old/3", "state": "STATE_SUCCEEDED", "reason": "", "step": 8, "metrics": {}, "parameters": {}}
 SERVER = "cluster:7000"
@@ -190,6 +193,16 @@ class TestSources:
         with pytest.raises(TypeError) as refusal:
             divco.run(**given)
         assert_mentions(refusal.value, *words)
+
+    @pytest.mark.parametrize("module", [nn.Linear(1, 1), nn.Linear], ids=["instance", "class"])
+    def test_a_plain_module_is_refused_before_the_program_starts(self, module):
+        with pytest.raises(divco.InputError) as refusal:
+            divco.run(module, data=[1, 2])
+        assert_mentions(refusal.value, "torch.nn.Module Linear", "divco.Loop", "LightningModule")
+
+    def test_a_worker_refuses_a_main_that_returns_a_plain_module(self):
+        with pytest.raises(StepError, match="torch.nn.Module Linear.*divco.Loop"):
+            stand_in.Trial(lambda: nn.Linear(1, 1))
 
 
 class TestSweep:

@@ -248,7 +248,7 @@ class TestPositions:
     )
     def test_parameters_after_the_batch_say_where_the_training_is(self, data, expected):
         trial = stand_in.Trial(lambda: count_positions(data)).train(5)
-        assert [record["losses"][0]["curves"]["at"] for record in trial.records] == expected
+        assert [record["curves"]["at"] for record in trial.records] == expected
 
     def test_another_parameter_is_refused(self):
         def main():

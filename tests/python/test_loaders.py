@@ -500,7 +500,7 @@ class TestSamplers:
     def test_a_loop_counts_its_epochs_even_within_a_step(self):
         def train(seat):
             shard = Shard(seat, lambda: fit(divco.Data(Curriculum(), batch_sampler=[[0], [1, 2], [3]]))).train(5)
-            return [record["losses"][0]["curves"]["at"] for record in shard.records]
+            return [record["curves"]["at"] for record in shard.records]
 
         assert run_shards(2, train) == [[0, 0, 1, 2, 2]] * 2
 

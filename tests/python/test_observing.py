@@ -272,8 +272,6 @@ def test_stored_code_never_runs(project):
     assert project.open(project.pack(), first).attribute == 1
 
 
-@pytest.mark.long
-@pytest.mark.needs("safetensors")
 def test_weights_that_safetensors_reads_are_noted(project):
     from safetensors.torch import save_file
 
@@ -342,7 +340,7 @@ def test_a_memory_map_and_its_views_travel_without_their_values(project):
 
 def test_an_open_handle_gets_advice(project):
     project.write("model.py", write_step("import mmap\nrows = Rows(options=mmap.mmap(-1, 1))"))
-    with pytest.raises(StepError, match="mmap.*load_data"):
+    with pytest.raises(StepError, match="mmap.*main"):
         project.pack()
 
 

@@ -16,7 +16,7 @@ import numpy as np
 import PIL.Image
 import pytest
 import torch
-from assertions import assert_trained
+from assertions import assert_mentions, assert_trained
 from divco import _program, metrics
 from torch import nn
 from torch.nn import functional as F
@@ -155,6 +155,15 @@ class TestFirstRun:
             divco.run(train_classes, data=photos, devices="cpu:1", model={"image_size": 32}, **SMALL)
         assert not list(pathlib.Path().glob("results/photos-*"))
 
+    def test_the_settings_of_the_built_in_tasks_are_refused_for_a_loop(self):
+        settings = {"optimizer": {"lr": 0.1}, "precision": "bf16", "start_from": "first/0"}
+        with pytest.raises(divco.InputError) as raised:
+            divco.run(train_classes, steps=2, batch_size=4, devices="cpu:1", **settings)
+        fixes = {"trial.optimizer.lr": "argument", "trial.precision": "autocast", "trial.start_from": "load_state_dict"}
+        assert {error.field for error in raised.value.errors} == fixes.keys()
+        for error in raised.value.errors:
+            assert_mentions(error, fixes[error.field])
+
     def test_a_trial_that_a_limit_cut_short_is_marked(self):
         status = {"id": "s/0", "state": "STATE_STOPPED", "reason": "", "step": 1, "parameters": {}, "metrics": {}}
         assert divco.Trial(None, {**status, "state": "STATE_CUT_SHORT"}).state == "cut short"
@@ -280,7 +289,7 @@ class TestTasks:
     ("name", "value"), [("generator", nn.Tanh()), ("discriminator", (nn.Tanh(),) * 2), ("losses", {"own": torch.dist})]
 )
 def test_a_module_as_a_setting_points_to_the_loops(name, value):
-    with pytest.raises(TypeError, match=f"{name}.*: .*docs/"):
+    with pytest.raises(TypeError, match=f"{name}.*: .*divco.Loop.*docs/loops.md"):
         divco.run(spec={}, **{name: value})
 
 

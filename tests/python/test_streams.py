@@ -326,8 +326,8 @@ class TestSteps:
     def test_shards_are_ranks_with_their_own_epochs(self):
         def train(seat):
             shard = Shard(seat, main).train(5)
-            names = shard.worker.dataset.read(shard.find_micro_batch(1))["name"]
-            return [record["losses"][0]["curves"]["at"] for record in shard.records], names
+            names = shard.worker.dataset.read(shard.find_batch(1))["name"]
+            return [record["curves"]["at"] for record in shard.records], names
 
         numbers = random.Random(1).sample(range(16), 16)[1::2][2:4]
         assert run_shards(2, train) == [([0, 0, 0, 1, 10], [f"point {number}" for number in numbers])] * 2
@@ -429,7 +429,7 @@ class TestRuns:
         assert calm.weights_sha256 == killed.weights_sha256
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.needs("lightning", "torchmetrics")
 @pytest.mark.filterwarnings("ignore")
 class TestLightning:
@@ -461,10 +461,10 @@ class TestLightning:
                 optimizer = torch.optim.SGD(self.parameters(), 0.1)
                 return [optimizer], [torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.5)]
 
-        trial = stand_in.Trial(Fitted, shards=1, epochs=3).train(9, audits=[2])
+        trial = stand_in.Trial(Fitted, epochs=3).train(9)
         divco.manual_seed(0)
         expected = Fitted()
         quiet = {"logger": False, "enable_checkpointing": False, "enable_progress_bar": False}
         lightning.Trainer(max_epochs=3, accelerator="cpu", **quiet).fit(expected)
         assert_equal(trial.worker.step.module.module.state_dict(), expected.state_dict())
-        assert trial.children[0].opened["rows"]["loader"]["epoch_rows"] == 12
+        assert trial.opened["rows"]["loader"]["epoch_rows"] == 12
