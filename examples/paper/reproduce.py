@@ -17,7 +17,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import divco
 from divco._program import Json, call, execute, find_program, to_options, write_notice
 from downloads import Download, DownloadError, fetch_file, fetch_folder, hash_file
-from table import COLUMNS, Metrics, Table, format_table, read_published
+from table import COLUMNS, Metrics, Table, format_table
 
 Settings = Mapping[str, object]
 """Changes to a sweep file, as for `divco run --set`. None removes a field."""
@@ -379,10 +379,9 @@ def main(arguments: Sequence[str]) -> None:
     print_plan(options)
     networks = prepare_networks(options)
     print(f"{check_known_fid(options, networks)}\n", flush=True)
-    published = read_published()
     for experiment in options.experiments:
         for table in run_experiment(experiment, options, networks):
-            print(format_table(table, published), flush=True)
+            print(format_table(table), flush=True)
 
 
 if __name__ == "__main__":

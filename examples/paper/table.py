@@ -1,9 +1,7 @@
-"""Formats the metrics of all seeds as a table in Markdown, beside the values of published.csv."""
+"""Formats the metrics of all seeds as a table in Markdown."""
 
-import csv
 import dataclasses
 import math
-import pathlib
 import statistics
 from collections.abc import Mapping, Sequence
 
@@ -33,7 +31,7 @@ class Table:
     """The results on one data set, or in one direction of translation.
 
     Attributes:
-        data: The name in published.csv, such as "facades" or "yosemite AtoB".
+        data: The title, such as "facades" or "yosemite AtoB".
         methods: The metrics of each seed, by method.
         has_published_networks: True if InceptionV3 and LPIPS have computed the metrics.
         deviations: The reasons why no value can be compared with a published one.
@@ -47,11 +45,6 @@ class Table:
     notes: Sequence[str]
 
 
-def read_published() -> list[dict[str, str]]:
-    with pathlib.Path(__file__).with_name("published.csv").open(encoding="utf-8", newline="") as file:
-        return list(csv.DictReader(file))
-
-
 def format_mean(values: Sequence[float | None], decimals: int) -> str:
     """Returns the mean and its standard error. A seed without a value isn't left out: it could be the worst."""
     finite = [value for value in values if value is not None]
@@ -63,25 +56,19 @@ def format_mean(values: Sequence[float | None], decimals: int) -> str:
     return f"{mean} ± {statistics.stdev(finite) / math.sqrt(len(finite)):.{decimals}f}"
 
 
-def format_table(table: Table, published: Sequence[Mapping[str, str]]) -> str:
-    theirs = {row["method"]: row for row in published if row["data"] == table.data}
+def format_table(table: Table) -> str:
     rows = [["method", "seeds"]]
     for column in COLUMNS:
         name = column.published_name if table.has_published_networks else column.default_name
-        rows[0] += [f"{name} {column.arrow}", f"published {column.published_name}"]
+        rows[0].append(f"{name} {column.arrow}")
     for method, seeds in table.methods.items():
-        rows.append([method, str(len(seeds))])
-        for column in COLUMNS:
-            ours = format_mean([seed.get(column.metric) for seed in seeds], column.decimals)
-            rows[-1] += [ours, theirs.get(method, {}).get(column.metric, "")]
+        means = [format_mean([seed.get(column.metric) for seed in seeds], column.decimals) for column in COLUMNS]
+        rows.append([method, str(len(seeds)), *means])
 
-    sources = sorted({row["source"] for row in theirs.values()})
     notes = [
         *_explain_columns(table.deviations),
         *table.notes,
-        "Our values are means over seeds ± their standard errors.",
-        *(f"Published values: {source}." for source in sources),
-        "An empty cell means that we don't have the published value.",
+        "The values are means over seeds ± their standard errors.",
     ]
     return "\n".join([f"## {table.data}", "", *_align(rows), "", *(f"* {note}" for note in notes), ""])
 

@@ -173,24 +173,10 @@ class TestTable:
     @pytest.mark.parametrize(("has_networks", "name"), [(True, "FID ↓"), (False, "Fréchet distance ↓")])
     def test_only_inception_gives_a_column_fid(self, has_networks, name):
         seeds = [{"frechet_distance": 10}, {"frechet_distance": 14}]
-        published = [
-            {"data": "maps", "method": "MSGAN", "frechet_distance": "9.5", "source": "the-source"},
-            {"data": "other", "method": "DivCo", "frechet_distance": "1", "source": "another-source"},
-        ]
-        text = table.format_table(
-            table.Table("maps", {"MSGAN": seeds, "DivCo": seeds}, has_networks, [], []), published
-        )
+        text = table.format_table(table.Table("maps", {"MSGAN": seeds, "DivCo": seeds}, has_networks, [], []))
         cells = read_cells(text)
-        assert [cells["MSGAN"][column] for column in ("seeds", name, "published FID")] == ["2", "12.00 ± 2.00", "9.5"]
-        assert cells["DivCo"]["published FID"] == ""
+        assert [cells["MSGAN"][column] for column in ("seeds", name)] == ["2", "12.00 ± 2.00"]
         assert ("LPIPS ↑" in cells["DivCo"]) == has_networks
-        assert "the-source" in text
-
-    def test_each_published_row_has_a_source_and_a_row_of_ours(self):
-        for row in table.read_published():
-            experiment = reproduce.EXPERIMENTS[row["data"].split()[0]]
-            assert row["method"] in (experiment.baseline, "MSGAN", "DivCo")
-            assert row["source"]
 
     def test_each_direction_has_a_table(self):
         sets = [
