@@ -1,7 +1,7 @@
 """Runs a test program for tests/run, and records each test method as soon as it ends, so that a later run can skip it.
 
     results.py run FILE SOURCES MODE PART COMMAND...   runs the tests that FILE lacks
-    results.py skip FILE REASON                        records that a program can't run on this machine
+    results.py skip FILE NAME REASON                   records that a program can't run on this machine
     results.py slowest FOLDER                          prints the 20 slowest tests
     results.py failures FOLDER                         prints the failed tests
     results.py count FOLDER SOURCES                    prints the counts, and fails unless all tests have passed
@@ -210,9 +210,9 @@ def run(file, sources, mode, part, *command):
     return 0
 
 
-def skip(file, reason):
-    """Records a whole check or language that can't run. It counts as one test, so `count` repeats the reason."""
-    test = {"name": Path(file).stem, "outcome": "skipped", "seconds": 0, "text": reason}
+def skip(file, name, reason):
+    """Records a whole check or language that can't run. It counts as one test, so `count` repeats its name."""
+    test = {"name": name, "outcome": "skipped", "seconds": 0, "text": reason}
     print_outcome(test)
     Path(file).write_text(json.dumps({"tests": [test], "end": True, "is_left_out": True}) + "\n")
 
@@ -236,7 +236,8 @@ def count(folder, sources):
     if unfinished:
         print(f"Not finished, and counted as failed: {', '.join(unfinished)}. To continue, run tests/run --continue.")
 
-    for test in list_tests([record for record in records if record.get("is_left_out")]):
+    left_out = list_tests([record for record in records if record.get("is_left_out")])
+    for test in left_out:
         print(f"NOT RUN, and counted as one skipped test: {test['text']}")
 
     passed = len(list_tests(records, "passed"))
@@ -248,6 +249,8 @@ def count(folder, sources):
     outdated = list_tests([record for record in records if record.get("sources") != sources], "passed")
     if outdated:
         line += f"; {len(outdated)} of them passed before the sources changed, and haven't run since"
+    if left_out:
+        line += f"; NOT RUN: {', '.join(test['name'] for test in left_out)}"
     print(line)
     return int(failed > 0 or passed == 0)
 
