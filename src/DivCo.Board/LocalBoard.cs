@@ -27,7 +27,7 @@ public static class LocalBoard
             new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory }
         );
         builder.Logging.SetMinimumLevel(LogLevel.Warning);
-        builder.Logging.AddFilter("Microsoft.Extensions.Hosting", LogLevel.None); // the caller reports a port that is taken
+        builder.Logging.AddDefaultLevel("Microsoft.Extensions.Hosting", LogLevel.None); // the caller reports a port that is taken
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, port));
 
         // Browsers log in with a random secret instead of the user's token, so that other users of this machine can't get the token.

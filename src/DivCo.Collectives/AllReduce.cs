@@ -275,7 +275,13 @@ internal sealed class AllReduce<T>
         {
             MessageKind.Contribution => path?.Sources.GetValueOrDefault(from)?.Contains(message.Node) == true,
             MessageKind.Result => path?.Target == from && message.Node == Root,
-            _ => false,
+            MessageKind.Hello
+            or MessageKind.Heartbeat
+            or MessageKind.Piece
+            or MessageKind.Leave
+            or MessageKind.Object
+            or MessageKind.Unspecified => false,
+            _ => false, // a kind of a newer server
         };
         if (!expected)
         {

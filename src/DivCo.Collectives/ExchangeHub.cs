@@ -173,7 +173,7 @@ public sealed class ExchangeHub
 
     /// <summary>Returns the mailbox that a peer's stream delivers to. Waits until the mailbox's rank has joined the quorum.</summary>
     /// <exception cref="RpcException">
-    /// FAILED_PRECONDITION: the quorum is outdated. DEADLINE_EXCEEDED: the rank didn't join in time. RESOURCE_EXHAUSTED: too many streams are already
+    /// FAILED_PRECONDITION: the quorum is outdated. ABORTED: the rank didn't join in time. RESOURCE_EXHAUSTED: too many streams are already
     /// waiting.
     /// </exception>
     internal async Task<Mailbox> AdmitAsync(PeerMessage hello, CancellationToken cancellation)
@@ -210,9 +210,10 @@ public sealed class ExchangeHub
         }
         catch (TimeoutException)
         {
+            // The peer's channel would turn DEADLINE_EXCEEDED into a cancellation, and drop the reason.
             _ = Admit(hello, out _, out var reason);
             throw new RpcException(
-                new Status(StatusCode.DeadlineExceeded, $"waited {ParkTimeout.TotalSeconds:0.###} s: {reason}")
+                new Status(StatusCode.Aborted, $"waited {ParkTimeout.TotalSeconds:0.###} s: {reason}")
             );
         }
         finally
@@ -246,8 +247,10 @@ public sealed class ExchangeHub
                 case Admission.Stale:
                     CountStale();
                     throw new RpcException(new Status(StatusCode.FailedPrecondition, reason));
-                default:
+                case Admission.Invalid:
                     throw new RpcException(new Status(StatusCode.InvalidArgument, reason));
+                default:
+                    throw new UnreachableException($"{admission} has no case");
             }
         }
     }

@@ -108,7 +108,7 @@ public sealed partial record DeviceChoice
             Kind.AllCores => Cpu(Math.Clamp(cores, 1, MaxDevices)),
             Kind.All when gpus == 0 => Cpu(Math.Clamp(cores, 1, MaxDevices)),
             Kind.All or Kind.AllGpus => Cuda(Enumerable.Range(0, gpus)),
-            _ => this,
+            Kind.Cpu or Kind.Gpus or Kind.Simulated => this,
         };
 
     /// <summary>
@@ -131,7 +131,7 @@ public sealed partial record DeviceChoice
             Kind.AllCores => "cpu",
             Kind.Cpu => $"cpu:{Threads}",
             Kind.Simulated => $"sim:{Threads}",
-            _ => $"cuda:{string.Join(',', Gpus)}",
+            Kind.Gpus => $"cuda:{string.Join(',', Gpus)}",
         };
 
     private static DeviceChoice? ParseNumbers(string text)

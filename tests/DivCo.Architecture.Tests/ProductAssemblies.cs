@@ -6,17 +6,18 @@ namespace DivCo.Architecture.Tests;
 /// <summary>All compiled projects of the product. All tests share them, because loading takes most of the tests' time.</summary>
 internal static class ProductAssemblies
 {
-    public static readonly ArchUnitNET.Domain.Architecture Compiled = new ArchLoader()
-        .LoadAssemblies(
-            Assembly.Load("DivCo.Api"),
-            Assembly.Load("DivCo.Protocol"),
-            Assembly.Load("DivCo.Collectives"),
-            Assembly.Load("DivCo.Losses"),
-            Assembly.Load("DivCo.Training"),
-            Assembly.Load("DivCo.Board"),
-            Assembly.Load("DivCo.Cluster"),
-            Assembly.Load("DivCo.Client"),
-            Assembly.Load("divco")
-        )
-        .Build();
+    public static readonly Assembly[] All =
+    [
+        Assembly.Load("DivCo.Api"),
+        Assembly.Load("DivCo.Protocol"),
+        Assembly.Load("DivCo.Collectives"),
+        Assembly.Load("DivCo.Losses"),
+        Assembly.Load("DivCo.Training"),
+        Assembly.Load("DivCo.Board"),
+        Assembly.Load("DivCo.Cluster"),
+        Assembly.Load("DivCo.Client"),
+        Assembly.Load("divco"),
+    ];
+
+    public static readonly ArchUnitNET.Domain.Architecture Compiled = new ArchLoader().LoadAssemblies(All).Build();
 }

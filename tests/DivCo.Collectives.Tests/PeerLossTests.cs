@@ -1,4 +1,5 @@
 using DivCo.Collectives.Exchange;
+using Grpc.Core;
 
 namespace DivCo.Collectives.Tests;
 
@@ -194,21 +195,41 @@ public sealed class PeerLossTests
     }
 
     [Fact]
-    public async Task Parking_is_bounded_in_time_and_number()
+    public async Task Parking_is_bounded_in_time()
     {
         await using var server = await ExchangeServer.StartAsync(
-            new ExchangeHub { ParkTimeout = TimeSpan.FromMilliseconds(300), MaxParkedStreams = 1 }
+            new ExchangeHub { ParkTimeout = TimeSpan.FromMilliseconds(300) }
         );
         await using var other = await ExchangeServer.StartAsync();
-        var quorum = ExchangeServer.QuorumOf([server.Address, server.Address, other.Address]);
-        using var communicator = other.Hub.Join(quorum, 2, Patient, Cancellation);
+        var quorum = ExchangeServer.QuorumOf([server.Address, other.Address]);
+        using var communicator = other.Hub.Join(quorum, 1, Patient, Cancellation);
         var lost = await OnThread(() =>
             Assert.Throws<PeerLostException>(() =>
-                communicator.AllReduce(new Operation(0, 0), Leaves.Draw(3, 10, seed: 1), 10)
+                communicator.AllReduce(new Operation(0, 0), Leaves.Draw(2, 10, seed: 1), 10)
             )
         );
-        Assert.Matches("1 streams.*waiting|0.3 s.*quorum 1.*sweep/0", lost.Message);
+        Assert.Mentions(lost.Message, "0.3 s", "quorum 1", "sweep/0");
         Assert.Equal(0, server.Hub.StaleStreams);
+    }
+
+    [Fact]
+    public async Task Parking_is_bounded_in_number()
+    {
+        var hub = new ExchangeHub { MaxParkedStreams = 1 };
+        var quorum = ExchangeServer.QuorumOf([
+            .. Enumerable.Range(1, 3).Select(port => new Uri($"http://127.0.0.1:{port}")),
+        ]);
+        using var leave = new CancellationTokenSource();
+        var parked = hub.AdmitAsync(PeerMessage.Hello(quorum, 2, 0, 1), leave.Token);
+
+        var refusal = await Assert.ThrowsAsync<RpcException>(() =>
+            hub.AdmitAsync(PeerMessage.Hello(quorum, 2, 1, 2), Cancellation)
+        );
+
+        Assert.Equal(StatusCode.ResourceExhausted, refusal.StatusCode);
+        Assert.Equal(0, hub.StaleStreams);
+        await leave.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => parked);
     }
 
     private static Task<T> OnThread<T>(Func<T> work) => GrpcExchangeTests.OnThread(work);

@@ -56,9 +56,11 @@ public sealed class StateTransferTests
     public async Task A_source_that_never_offers_or_is_not_there_is_lost_after_its_timeout()
     {
         await using var server = await ExchangeServer.StartAsync();
-        var quick = new ExchangeTimeouts { Peer = TimeSpan.FromSeconds(1), Join = TimeSpan.FromSeconds(1) };
-        Assert.Mentions((await LostAsync(server.Address, 3, quick)).Message, "no state", "quorum 3", "sweep/0");
-        var gone = await LostAsync(_nowhere, 3, quick);
+
+        // Each case shortens only the limit that it tests, so the other one can't end first.
+        var absent = await LostAsync(server.Address, 3, _patient with { Join = TimeSpan.FromSeconds(1) });
+        Assert.Mentions(absent.Message, "no state", "quorum 3", "sweep/0");
+        var gone = await LostAsync(_nowhere, 3, _patient with { Peer = TimeSpan.FromSeconds(1) });
         Assert.Equal((-1, OfferedState.Source), (gone.Rank, gone.Member));
         Assert.Contains("http://127.0.0.1:9/", gone.Message);
     }

@@ -72,7 +72,7 @@ public sealed class FieldLimitTests
         ["loader"] = ("trial.loader.batch_size", $"module=train.py:Step@sha256:{new string('a', 64)}", spec =>
             Assert.Equal(8192, SweepDefaults.Apply(spec).Trial.BatchSize)
         ),
-        ["negatives"] = ("trial.negatives trial.shards.negatives", "model.norm=instance", Train),
+        ["negatives"] = ("trial.negatives trial.shards.negatives", "model.norm=instance contrast_every=1", Train),
         ["width"] = (
             "trial.model.width trial.model.image_size trial.model.latent_dim",
             "dataset.name=image-folder dataset.path=images",

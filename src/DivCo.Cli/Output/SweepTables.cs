@@ -52,9 +52,9 @@ internal static class SweepTables
         var room = Math.Max(3, height - LinesAround - reasons.Count);
         var shown = sweep
             .Status.Trials.OrderBy(trial =>
-                trial.State switch
+                trial switch
                 {
-                    State.Running or State.Stopping => 0,
+                    { State: State.Running or State.Stopping } => 0,
                     _ when trial.Id == sweep.Status.Best => 1,
                     _ => 2,
                 }
@@ -404,7 +404,8 @@ internal static class SweepTables
                 State.Failed => Color.Red,
                 State.Stopping or State.Stopped or State.CutShort or State.Interrupted => Color.Yellow,
                 State.Paused => Color.Grey,
-                _ => null,
+                State.Queued or State.Unspecified => null,
+                _ => null, // a state of a newer server
             }
         );
 

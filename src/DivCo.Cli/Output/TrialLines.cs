@@ -72,7 +72,15 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
         {
             State.Queued => trial.HasProblem || explainsQueue,
             State.Running => trial.Waiting != "" || trial.Start == "",
-            _ => false,
+            State.Stopping
+            or State.Stopped
+            or State.Succeeded
+            or State.Failed
+            or State.Paused
+            or State.CutShort
+            or State.Interrupted
+            or State.Unspecified => false,
+            _ => false, // a state of a newer server
         };
         if (!isWaiting)
         {

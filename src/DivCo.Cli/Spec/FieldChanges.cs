@@ -53,22 +53,13 @@ internal static class FieldChanges
     {
         var change = value.NestIn(FindPath(field));
 
-        // A list is short for {values: [...]}.
-        foreach (var (name, search) in change.At("spec", Parameters).ListEntries())
-        {
-            if (search is YamlTree.Sequence)
-            {
-                change = change.Merge(search.NestIn("spec", Parameters, name, "values"));
-            }
-        }
-
         // A new goal replaces the old one. Mappings would be merged, but lists aren't.
         if (change.At("spec", SweepGoal.Field) is YamlTree.Mapping goal)
         {
             change = change.Merge(new YamlTree.Sequence(goal.Place, [goal]).NestIn("spec", SweepGoal.Field));
         }
 
-        return change.MarkArguments();
+        return SpecReader.Normalize(change);
     }
 
     /// <summary>Returns true for a pattern of files without quotes, whose star or brace YAML would take for an alias or a mapping.</summary>

@@ -25,6 +25,22 @@ internal sealed class SpecReader(List<Finding> findings)
     /// <summary>The errors about keys that name no field.</summary>
     public List<Finding> UnknownKeys { get; } = [];
 
+    /// <summary>Expands short forms and marks the arguments of steps. All settings pass through here, whether from a file, an option or Python.</summary>
+    /// <param name="settings">They have the layout of a sweep file.</param>
+    public static YamlTree Normalize(YamlTree settings)
+    {
+        // A list is short for {values: [...]}.
+        foreach (var (name, search) in settings.At("spec", "parameters").ListEntries())
+        {
+            if (search is YamlTree.Sequence)
+            {
+                settings = settings.Merge(search.NestIn("spec", "parameters", name, "values"));
+            }
+        }
+
+        return settings.MarkArguments();
+    }
+
     public void Read(IMessage message, YamlTree tree, string path)
     {
         var known = ListKeys(message);
@@ -162,7 +178,7 @@ internal sealed class SpecReader(List<Finding> findings)
         {
             var entries = field.Name switch
             {
-                "parameters" => "trial fields with the values to search, such as tau: {values: [0.1, 1]}",
+                "parameters" => "trial fields with the values to search, such as tau: [0.1, 1]",
                 "metrics" =>
                     "names with their modules, such as edges: metrics.py:Edges; the metrics that rank trials belong in goal",
                 "optimizers" => "networks with their settings, such as G: {lr: 0.001}",

@@ -134,6 +134,8 @@ internal static class SpecSchema
             }
 
             var parameter = BuildMapping(properties);
+            parameter["type"] = new JsonArray("object", "array");
+            parameter["items"] = BuildValues(row.Rule, type);
             parameter["description"] = Description(row);
             if (ParameterPath.NameIn(path) is { } name)
             {

@@ -42,7 +42,8 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
     public static SweepDraft Parse(string path, string text)
     {
         List<Finding> errors = [];
-        return new(path, YamlReader.Read(text, errors)?.MarkArguments(), errors);
+        var tree = YamlReader.Read(text, errors);
+        return new(path, tree is null ? null : SpecReader.Normalize(tree), errors);
     }
 
     /// <summary>Returns a copy that suggests the trial of another sweep file.</summary>
@@ -116,11 +117,17 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         foreach (var choice in _choices.TakeWhile(_ => suggested is not null && file.Errors.Count > 0))
         {
             var other = Combine(Remove(suggested!, choice));
-            file = other.Errors.Count < file.Errors.Count ? other : file;
+            file = CountChoiceErrors(other) < CountChoiceErrors(file) ? other : file;
         }
 
         return file;
     }
+
+    /// <summary>Counts the errors that may change the objective or the networks. Shards and resources only divide the work, so theirs must not.</summary>
+    private static int CountChoiceErrors(SweepFile file) =>
+        file.Errors.Count(error =>
+            error.Field.Split('.') is not (["trial" or Parameters, "shards", ..] or ["resources", ..])
+        );
 
     private SweepFile Combine(YamlTree? suggested)
     {

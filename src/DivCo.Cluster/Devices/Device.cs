@@ -56,7 +56,12 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     public bool Fits(int threads) => threads == 1 || threads <= SiloCores;
 
     /// <summary>Returns the hardware class for a runtime. Empty if the device lacks it.</summary>
-    public string GetClass(TrialRuntime runtime) => runtime == TrialRuntime.Python ? StepHardwareClass : HardwareClass;
+    public string GetClass(TrialRuntime runtime) =>
+        runtime switch
+        {
+            TrialRuntime.Python => StepHardwareClass,
+            TrialRuntime.Libtorch => HardwareClass,
+        };
 
     /// <summary>Returns the device after a restart that leaves its process alone. Its workers have lost their states, and it needs a test.</summary>
     /// <param name="count">The number of such restarts in this process, including this one.</param>

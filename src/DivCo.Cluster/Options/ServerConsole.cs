@@ -1,33 +1,31 @@
 using System.Diagnostics;
+using DivCo.Board;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Logging.Console;
 
 namespace DivCo.Cluster.Options;
 
-/// <summary>Logging to standard error: one line for each entry, with the time in UTC, and the trace id if the trace is recorded.</summary>
+/// <summary>
+/// Logging to standard error: one line for each entry, with the time in UTC, and the trace id if the trace is recorded. These are only defaults, which
+/// .NET's settings below <c>Logging</c> replace.
+/// </summary>
 internal static class ServerConsole
 {
     public static ILoggingBuilder AddServerConsole(this ILoggingBuilder logging)
     {
-        logging
-            .AddConsole(console =>
-            {
-                console.QueueFullMode = ConsoleLoggerQueueFullMode.DropWrite; // a pipe that nobody reads must not block trials
-                console.FormatterName = OneLine.Named;
-                console.LogToStandardErrorThreshold = LogLevel.Trace;
-            })
-            .AddConsoleFormatter<OneLine, ConsoleFormatterOptions>();
+        logging.AddConsole().AddConsoleFormatter<OneLine, ConsoleFormatterOptions>();
+        logging.Services.AddOptions<ConsoleLoggerOptions>().Configure<IConfiguration>(ConfigureConsole);
         foreach (var library in (string[])["Microsoft", "Grpc", "OpenTelemetry"])
         {
-            logging.AddFilter(library, LogLevel.Warning);
+            logging.AddDefaultLevel(library, LogLevel.Warning);
         }
 
         // When Orleans places a grain while a silo stops, Polly logs every retry. Hide these entries: if all retries fail, the caller logs the
         // exception.
-        logging.AddFilter("Polly", LogLevel.None);
+        logging.AddDefaultLevel("Polly", LogLevel.None);
 
         // Each probe of a cordoned server would log a warning.
-        logging.AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.Error);
+        logging.AddDefaultLevel("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.Error);
 
         return logging;
     }
@@ -49,8 +47,18 @@ internal static class ServerConsole
                 ]
         )
         {
-            logging.AddFilter(category, level => level >= LogLevel.Error && isUp());
+            logging.AddDefaultLevel(category, LogLevel.Error, isUp);
         }
+    }
+
+    private static void ConfigureConsole(ConsoleLoggerOptions console, IConfiguration configuration)
+    {
+        console.QueueFullMode = ConsoleLoggerQueueFullMode.DropWrite; // a pipe that nobody reads must not block trials
+        console.FormatterName = OneLine.Named;
+        console.LogToStandardErrorThreshold = LogLevel.Trace;
+
+        // .NET has read the user's settings before this method, but they must win.
+        configuration.GetSection("Logging:Console").Bind(console);
     }
 
     internal sealed class OneLine(TimeProvider time) : ConsoleFormatter(Named)

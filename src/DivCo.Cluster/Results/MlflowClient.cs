@@ -125,7 +125,8 @@ internal sealed class MlflowClient(HttpClient http)
             State.Failed => "FAILED",
             State.Stopped or State.CutShort or State.Interrupted => "KILLED",
             State.Queued => "SCHEDULED",
-            _ => "RUNNING",
+            State.Running or State.Stopping or State.Paused or State.Unspecified => "RUNNING",
+            _ => "RUNNING", // a state of a newer server
         };
         var end = trial.EndedAt?.ToDateTimeOffset().ToUnixTimeMilliseconds();
         await Post(

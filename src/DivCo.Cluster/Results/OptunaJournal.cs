@@ -49,7 +49,8 @@ internal static class OptunaJournal
             State.Stopped or State.CutShort => value is null ? Failed : Pruned,
             State.Failed => Failed,
             State.Queued or State.Interrupted => Waiting,
-            _ => Running,
+            State.Running or State.Stopping or State.Paused or State.Unspecified => Running,
+            _ => Running, // a state of a newer server
         };
         var drawn = trial.Parameters.ToDictionary(
             parameter => parameter.Key,

@@ -125,12 +125,12 @@ internal static class Server
 
         progress.Begin("saving its address and its key for clients");
         app.Services.GetRequiredService<StartupCheck>().MarkStarted();
-        if (options.Role != ServerRole.Silo && key.SaveForClients(options.ApiPort) is { } reason)
+        if (options.Role != ServerRole.Silo && key.SaveForClients(options.ApiPort, LocalKey.Folders()) is { } reason)
         {
             warnings =
             [
                 .. warnings,
-                $"'divco' cannot find this server's key automatically ({reason}); set DIVCO_TOKEN to it",
+                $"'divco' cannot find this server's key, because it can't be saved ({reason}); fix that, or use --tokens and DIVCO_TOKEN",
             ];
         }
 

@@ -1,4 +1,5 @@
 using System.Net;
+using DivCo.Board;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Collectives;
@@ -37,7 +38,7 @@ internal static class ServerEndpoints
     )
     {
         builder.Services.AddGrpc(grpc => grpc.Interceptors.Add<MalformedRequests>());
-        builder.Logging.AddFilter(MalformedRequests.LogOfGrpc, LogLevel.None);
+        builder.Logging.AddDefaultLevel(MalformedRequests.LogOfGrpc, LogLevel.None);
         builder.Services.AddSingleton<ConnectionCloser>();
         builder.Services.AddHostedService(services => services.GetRequiredService<ConnectionCloser>());
         builder.WebHost.UseKestrelHttpsConfiguration();

@@ -1,4 +1,5 @@
 using System.Net;
+using DivCo.Board;
 using DivCo.Protocol;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
@@ -100,15 +101,15 @@ internal static class Clustering
     /// </summary>
     private static void QuietOrleans(ILoggingBuilder logging) =>
         logging
-            .AddFilter("Orleans", LogLevel.Warning)
-            .AddFilter("Orleans.Messaging", LogLevel.Critical) // failed calls to other silos: the callers get an exception
-            .AddFilter("Orleans.Runtime.Messaging", LogLevel.Error)
-            .AddFilter("Orleans.Runtime.MembershipService.MembershipTableManager", LogLevel.Error)
-            .AddFilter("Orleans.Runtime.MembershipService.LocalSiloHealthMonitor", LogLevel.Error)
-            .AddFilter("Orleans.Runtime.Scheduler", LogLevel.Error)
-            .AddFilter("Orleans.Runtime.Silo", LogLevel.Error)
-            .AddFilter("Orleans.Runtime.Watchdog", LogLevel.Error)
-            .AddFilter("Orleans.Hosting.ReminderOptionsValidator", LogLevel.Error);
+            .AddDefaultLevel("Orleans", LogLevel.Warning)
+            .AddDefaultLevel("Orleans.Messaging", LogLevel.Critical) // failed calls to other silos: the callers get an exception
+            .AddDefaultLevel("Orleans.Runtime.Messaging", LogLevel.Error)
+            .AddDefaultLevel("Orleans.Runtime.MembershipService.MembershipTableManager", LogLevel.Error)
+            .AddDefaultLevel("Orleans.Runtime.MembershipService.LocalSiloHealthMonitor", LogLevel.Error)
+            .AddDefaultLevel("Orleans.Runtime.Scheduler", LogLevel.Error)
+            .AddDefaultLevel("Orleans.Runtime.Silo", LogLevel.Error)
+            .AddDefaultLevel("Orleans.Runtime.Watchdog", LogLevel.Error)
+            .AddDefaultLevel("Orleans.Hosting.ReminderOptionsValidator", LogLevel.Error);
 }
 
 /// <summary>Retry policy of a gateway that starts before its silos: logs each failed attempt and keeps trying.</summary>

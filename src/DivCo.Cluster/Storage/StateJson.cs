@@ -17,7 +17,7 @@ internal static class StateJson
         PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
         NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals,
         DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
-        Converters = { new JsonStringEnumConverter(), new ProtobufJsonConverter() },
+        Converters = { new JsonStringEnumConverter(allowIntegerValues: false), new ProtobufJsonConverter() },
     };
 
     /// <summary>The same options for <see cref="UntrustedJson"/>.</summary>

@@ -73,25 +73,30 @@ internal sealed class CoordinatorGrain(
 
     public async Task<SweepChange> Submit(Submission submission)
     {
-        await RequireFolder();
-        if (SubmissionRules.FindConflict(State, Folder, submission) is { } conflict)
+        if (await IsTrainedElsewhere())
         {
-            return new SweepChange(null, $"{conflict}; choose another id");
+            return new SweepChange(null, $"another cluster is training {Id}") { IsTrainedElsewhere = true };
         }
 
-        var lost = LostResults.Judge(State, Folder, await _removal.FindLost(State));
-        if (lost.Refusal is not null)
+        if (submission.TrustsCode)
         {
-            return lost;
+            await TrustCode();
         }
 
-        if (_record.IsKnown || await IsLeftByEarlierRun())
+        var change = await Admit(submission);
+        if (change.Refusal is not null)
         {
-            return lost with { Refusal = await Repeat(submission) };
+            return change;
         }
 
-        var refusal = await Register(submission);
-        return new SweepChange(null, refusal) { Notice = _record.Notice ?? lost.Notice };
+        // Only those who may change a sweep may say where its images are.
+        if (submission.Given is { } given && (!submission.HasNewPlaces || submission.Requester.MayChange(State)))
+        {
+            await SavePlaces(given);
+        }
+
+        var sweep = await Read(withTrials: false, changedAfter: 0);
+        return change with { Sweep = sweep is null ? null : SweepAnswers.Summarize(sweep) };
     }
 
     public async Task<SweepChange> KeepTrials(Submission submission, DateTimeOffset submittedAt)
@@ -129,15 +134,7 @@ internal sealed class CoordinatorGrain(
             DeactivateOnIdle(); // don't keep a grain for every id that somebody asks for
         }
 
-        var sweep = await _reader.GetSweep(withTrials, changedAfter);
-        sweep?.Status.Warning = _files.Warning;
-        if (sweep is not null && _record.Unavailable is { } reason)
-        {
-            sweep.Status.IsUnavailable = true;
-            sweep.Status.Reason = $"waiting: {reason}; last status: {sweep.Status.Reason}";
-        }
-
-        return sweep;
+        return await Read(withTrials, changedAfter);
     }
 
     public async Task Refresh()
@@ -312,6 +309,43 @@ internal sealed class CoordinatorGrain(
             await _record.CompleteCopy();
             await _timer.Stop();
         }
+    }
+
+    private async Task<Sweep?> Read(bool withTrials, ulong changedAfter)
+    {
+        var sweep = await _reader.GetSweep(withTrials, changedAfter);
+        sweep?.Status.Warning = _files.Warning;
+        if (sweep is not null && _record.Unavailable is { } reason)
+        {
+            sweep.Status.IsUnavailable = true;
+            sweep.Status.Reason = $"waiting: {reason}; last status: {sweep.Status.Reason}";
+        }
+
+        return sweep;
+    }
+
+    /// <summary>Starts a new sweep, or repeats the submission of the present one. Returns a change without the sweep.</summary>
+    private async Task<SweepChange> Admit(Submission submission)
+    {
+        await RequireFolder();
+        if (SubmissionRules.FindConflict(State, Folder, submission) is { } conflict)
+        {
+            return new SweepChange(null, $"{conflict}; choose another id");
+        }
+
+        var lost = LostResults.Judge(State, Folder, await _removal.FindLost(State));
+        if (lost.Refusal is not null)
+        {
+            return lost;
+        }
+
+        if (_record.IsKnown || await IsLeftByEarlierRun())
+        {
+            return lost with { Refusal = await Repeat(submission) };
+        }
+
+        var refusal = await Register(submission);
+        return new SweepChange(null, refusal) { Notice = _record.Notice ?? lost.Notice };
     }
 
     /// <summary>Saves the places and the resources of a repeated submission. Returns why that isn't allowed, or else null.</summary>

@@ -117,7 +117,7 @@ internal static class SweepPhases
         {
             TrialConflict.NotExact => !state.Inexact,
             TrialConflict.Unusable => true,
-            _ => false,
+            TrialConflict.None => false,
         };
 
     public static bool HasEnded(this SweepPhase phase) =>

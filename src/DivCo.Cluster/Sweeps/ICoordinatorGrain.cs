@@ -7,14 +7,14 @@ namespace DivCo.Cluster.Sweeps;
 /// <summary>The grain of one sweep. Its key is the sweep's id. Every operation can be repeated safely.</summary>
 public interface ICoordinatorGrain : ISweepReports
 {
-    /// <summary>Returns true if another cluster on the same results folder trains the sweep. Call this before you submit or change it.</summary>
+    /// <summary>Returns true if another cluster on the same results folder trains the sweep. Call this before you change it.</summary>
     Task<bool> IsTrainedElsewhere();
 
     /// <summary>Reads the sweep anew if a user has removed, renamed or replaced its folder. The methods that only read call this by themselves.</summary>
     Task Refresh();
 
-    /// <summary>Saves the sweep and starts it. Submitting it again only changes its resources, tags and note.</summary>
-    /// <returns>A change without the sweep. It has a refusal if the sweep can't have this id.</returns>
+    /// <summary>Saves the sweep and its places, and starts it. Submitting it again only changes its places, resources, tags and note.</summary>
+    /// <returns>The sweep without its trials, or a refusal if the sweep can't have this id.</returns>
     Task<SweepChange> Submit(Submission submission);
 
     /// <summary>Keeps the sweep's folder as a snapshot, and gives the id a stopped sweep with its <see cref="KeptTrials"/> and another spec or call.</summary>

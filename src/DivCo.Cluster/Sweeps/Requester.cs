@@ -5,6 +5,8 @@ namespace DivCo.Cluster.Sweeps;
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record Requester(string Name, bool IsOperator, string? Team = null)
 {
+    internal bool MayChange(CoordinatorState sweep) => IsOperator || sweep.SubmittedBy == Name;
+
     /// <summary>Returns true for an operator who changes another user's sweep.</summary>
     internal bool Overrules(CoordinatorState sweep) => IsOperator && sweep.SubmittedBy is { } owner && owner != Name;
 }

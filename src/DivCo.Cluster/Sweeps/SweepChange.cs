@@ -14,6 +14,9 @@ public sealed record SweepChange(Sweep? Sweep, string? Refusal = null)
     /// <summary>Tells the submitter that an earlier sweep with this id was orphaned or kept, or that trials are lost. Otherwise null.</summary>
     public string? Notice { get; init; }
 
+    /// <summary>True if a submission was refused because another cluster trains the sweep.</summary>
+    public bool IsTrainedElsewhere { get; init; }
+
     /// <summary>Size of the files of deleted trials.</summary>
     public long Bytes { get; init; }
 }

@@ -190,7 +190,7 @@ internal static class SweepControl
                     trial,
                     "resumed, because its limit was raised"
                 ),
-                _ => trial,
+                TrialHalt.None or TrialHalt.Stop or TrialHalt.Time => trial,
             };
     }
 

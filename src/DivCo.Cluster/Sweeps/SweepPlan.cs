@@ -163,11 +163,12 @@ internal static class SweepPlan
             PauseStep = trial.PauseStep,
             EarlyTerminate = state.Spec.EarlyTerminate,
             WatchedMetric = state.Spec.Goal.FirstOrDefault(),
-            StopsAs = trial switch
+            StopsAs = trial.Halt switch
             {
-                { Halt: TrialHalt.Time } => State.CutShort,
-                { Halt: TrialHalt.Pause } or { Stop: false, PauseStep: not null } => State.Paused,
-                _ => State.Stopped,
+                TrialHalt.Time => State.CutShort,
+                TrialHalt.Pause => State.Paused,
+                TrialHalt.None or TrialHalt.Stop when trial is { Stop: false, PauseStep: not null } => State.Paused,
+                TrialHalt.None or TrialHalt.Stop => State.Stopped,
             },
             Owner = state.SubmittedBy,
             Team = state.Team,

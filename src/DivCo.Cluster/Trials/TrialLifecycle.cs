@@ -37,7 +37,9 @@ internal static class TrialLifecycle
             {
                 TrialPhase.Queued => NextWhileQueued(state, view),
                 TrialPhase.Running => NextWhileRunning(state, view, timeouts),
-                _ => NextAfterEnd(state),
+                TrialPhase.Stopped or TrialPhase.Succeeded or TrialPhase.Failed or TrialPhase.Paused => NextAfterEnd(
+                    state
+                ),
             };
         return CrashLimit.Track(decision, view);
     }
@@ -300,10 +302,17 @@ internal static class TrialLifecycle
     private static bool IsIncident(QuorumState before, QuorumDecision decision, QuorumView view) =>
         decision.Cause switch
         {
-            null => decision.State.Failures > before.Failures,
             QuorumCause.First or QuorumCause.Join => false,
             QuorumCause.Leave => before.Members.Any(member => view.FindReport(member) is { Report.Leaving: true }),
-            _ => true,
+            QuorumCause.Refused
+            or QuorumCause.Failed
+            or QuorumCause.Lost
+            or QuorumCause.PeerLost
+            or QuorumCause.Silent
+            or QuorumCause.SyncTimeout
+            or QuorumCause.Diverged
+            or QuorumCause.Superseded => true,
+            null => decision.State.Failures > before.Failures,
         };
 
     /// <summary>Pauses a trial that has no quorum which could write a checkpoint. Each worker saves what it has.</summary>

@@ -205,7 +205,7 @@ internal static class TrialPhases
             TrialPhase.Stopped => State.Stopped,
             TrialPhase.Succeeded => State.Succeeded,
             TrialPhase.Paused => State.Paused,
-            _ => State.Failed,
+            TrialPhase.Failed => State.Failed,
         };
 
     public static bool HasEnded(this TrialPhase phase) =>

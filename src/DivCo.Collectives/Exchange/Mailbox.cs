@@ -80,7 +80,12 @@ internal sealed class Mailbox : IDisposable
                 case var _ when State == MailboxState.Closed:
                     message.Payload?.Release();
                     return;
-                default:
+                case MessageKind.Contribution
+                or MessageKind.Result
+                or MessageKind.Piece
+                or MessageKind.Object
+                or MessageKind.Unspecified:
+                default: // the collective that reads the message refuses a kind that it doesn't expect
                     peer.Messages.Enqueue(message);
                     peer.QueuedBytes += SizeOf(message);
                     break;

@@ -66,7 +66,7 @@ internal static class StreamAdmission
         {
             MailboxState.Open => (Admission.Admit, ""),
             MailboxState.Closed => (Admission.Stale, $"rank {hello.ToRank} has left {newest}"),
-            _ => (Admission.Park, $"rank {hello.ToRank} has not joined {newest} yet"),
+            MailboxState.Awaited => (Admission.Park, $"rank {hello.ToRank} has not joined {newest} yet"),
         };
     }
 }

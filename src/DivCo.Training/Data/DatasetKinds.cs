@@ -22,7 +22,7 @@ public static class DatasetKinds
         {
             DatasetKind.ImagePairs => Tasks.Paired,
             DatasetKind.ImageDomains => Tasks.Unpaired,
-            _ => Tasks.ClassConditional,
+            DatasetKind.LabelledImages => Tasks.ClassConditional,
         };
 
     internal static TrainingConfigException Mismatch(Dataset dataset, string task) =>

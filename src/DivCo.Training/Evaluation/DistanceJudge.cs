@@ -167,7 +167,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
                 Array.ConvertAll(directions, MeasureInputFit),
                 Array.ConvertAll(directions, one => one.Real.Images)
             ),
-            _ => null,
+            FitKind.None or FitKind.Label or FitKind.Target => null,
         };
         return ImageDistance.Report(realism, fit);
 

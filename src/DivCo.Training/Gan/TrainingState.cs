@@ -250,7 +250,7 @@ internal sealed class TrainingState : IDisposable
             _ = layout.Tensors[i].Update switch
             {
                 StateUpdate.Sum => kept.add_(given, Layers.One),
-                _ => kept.mul_(_rest).add_(given, _momentum),
+                StateUpdate.MovingAverage => kept.mul_(_rest).add_(given, _momentum),
             };
         }
 

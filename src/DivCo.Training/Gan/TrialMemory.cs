@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DivCo.Collectives.Shards;
 using DivCo.Protocol.V1;
 using DivCo.Training.Gan.Alternating;
@@ -98,8 +97,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
                 new ResNetEncoder(model).Parameters,
             ],
             GanScheme.Pix2Pix => [new UNet(model).Parameters, Patches()],
-            GanScheme.Drit => Unpaired(config.Unpaired!.Reconstruction == Reconstruction.CrossCycle),
-            var other => throw new UnreachableException($"{other} has no networks"),
+            GanScheme.Drit => Unpaired(config.Unpaired!.EncodesAttributes),
         };
         return [.. layouts.Select(layout => layout.Parameters)];
 

@@ -43,7 +43,11 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
             FaultCause.Rows => "too many batches have bad examples",
             FaultCause.Chance or FaultCause.Step or FaultCause.Code or FaultCause.After =>
                 "the training keeps computing NaNs or infinities",
-            _ => "the training has diverged",
+            FaultCause.Unknown
+            or FaultCause.NotRepeated
+            or FaultCause.Weights
+            or FaultCause.Optimizer
+            or FaultCause.Iteration => "the training has diverged",
         };
         return new($"{verdict}: {Reason}\n{explanation}");
     }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
@@ -85,6 +84,5 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
                 .SelectMany(batch => source.DrawRows(config, batch)),
             GanScheme.BicycleGan or GanScheme.Pix2Pix => ShardBatch.ListRows(config, (ImagePairs)dataset, step),
             GanScheme.Drit => new DomainBatches(config, (ImageDomains)dataset).ListRows(step),
-            var other => throw new UnreachableException($"{other} has no batches"),
         };
 }

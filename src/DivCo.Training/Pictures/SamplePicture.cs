@@ -287,15 +287,15 @@ internal sealed class SamplePicture
     private static ImageSize ChooseSize(TensorView view, int height)
     {
         var width = view.Size.Width * height / view.Size.Height;
-        return view switch
+        return view.Kind switch
         {
-            { Kind: ViewKind.Number } => new(height, NumberWidth),
-            { Kind: ViewKind.Curves or ViewKind.Sound or ViewKind.Text } => new(height, view.Size.Width),
-            { Channels: 3 } when width > TensorView.MaxWidth => new(
+            ViewKind.Number => new(height, NumberWidth),
+            ViewKind.Curves or ViewKind.Sound or ViewKind.Text => new(height, view.Size.Width),
+            ViewKind.Map or ViewKind.Labels when view.Channels == 3 && width > TensorView.MaxWidth => new(
                 Math.Max(1, height * TensorView.MaxWidth / width),
                 TensorView.MaxWidth
             ),
-            _ => new(height, Math.Clamp(width, LeastWidth, TensorView.MaxWidth)),
+            ViewKind.Map or ViewKind.Labels => new(height, Math.Clamp(width, LeastWidth, TensorView.MaxWidth)),
         };
     }
 

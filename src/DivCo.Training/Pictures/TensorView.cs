@@ -77,7 +77,7 @@ internal sealed record TensorView(ViewKind Kind, int Channels, ImageSize Size, f
             ViewKind.Map or ViewKind.Sound => Resample(SampleGrid.ToVisible(scaled, Channels, colours: 3), Size, size),
             ViewKind.Labels => Resample(ColourLabels(), Size, size),
             ViewKind.Curves => DrawCurves(scaled, size),
-            _ => [.. Enumerable.Repeat(-1f, 3 * size.Pixels)],
+            ViewKind.Number or ViewKind.Text => [.. Enumerable.Repeat(-1f, 3 * size.Pixels)],
         };
     }
 

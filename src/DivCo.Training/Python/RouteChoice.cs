@@ -23,10 +23,10 @@ internal sealed record RouteChoice(bool IsDirect, bool IsLocal, string? Warning 
         {
             (true, RouteReach.Off) =>
                 "sends its gradients through the host's memory and gRPC, because a server has --direct-route off",
-            (false, not RouteReach.Network) =>
+            (false, RouteReach.Off or RouteReach.Machine) =>
                 "sends its gradients over gRPC between machines, because the direct route has no TLS; if you trust the network, "
                     + "start every server with --direct-route network, or with DIVCO_SERVER_DIRECT_ROUTE=network",
-            _ => null,
+            (true, RouteReach.Machine) or (_, RouteReach.Network) => null,
         };
         return new(IsDirect: warning is null, isLocal, warning);
     }

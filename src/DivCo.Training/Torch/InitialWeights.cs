@@ -68,10 +68,12 @@ internal static class InitialWeights
         stream.Uniforms(0, NumberOf(tensor.Name), 0, uniforms, first);
         for (var i = 0; i < values.Length; i++)
         {
-            var unit =
-                distribution == InitialDistribution.Normal
-                    ? NormalDistribution.Quantile(uniforms[i])
-                    : (2 * uniforms[i]) - 1;
+            var unit = distribution switch
+            {
+                InitialDistribution.Normal => NormalDistribution.Quantile(uniforms[i]),
+                InitialDistribution.Uniform => (2 * uniforms[i]) - 1,
+                InitialDistribution.Constant => 1,
+            };
             values[i] = (float)(parameter * unit);
         }
     }

@@ -20,7 +20,11 @@ internal sealed class NormLayers(Norm norm, FlatTensors? statistics, bool traini
 
     /// <summary>Returns the scale and bias of a normalisation layer. Empty if there is no normalisation.</summary>
     public static IEnumerable<TensorSpec> Parameters(Norm norm, string layer, long channels) =>
-        norm == Norm.None ? [] : Convolution.ScaleAndBias(layer, channels);
+        norm switch
+        {
+            Norm.None => [],
+            Norm.Batch or Norm.Instance => Convolution.ScaleAndBias(layer, channels),
+        };
 
     /// <summary>Returns the running mean and variance of a batch norm layer. Empty for other norms.</summary>
     public static IEnumerable<TensorSpec> Statistics(Norm norm, string layer, long channels) =>
@@ -41,7 +45,6 @@ internal sealed class NormLayers(Norm norm, FlatTensors? statistics, bool traini
                 Instance(x, parameters[$"{layer}.weight"], parameters[$"{layer}.bias"])
             ),
             Norm.Batch => Batch(layer, parameters, x),
-            _ => throw new ArgumentOutOfRangeException(nameof(x), norm, "not a norm"),
         };
 
     /// <summary>

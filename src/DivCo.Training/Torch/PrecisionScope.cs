@@ -42,7 +42,11 @@ internal sealed unsafe class PrecisionScope : IDisposable
     /// <exception cref="InvalidOperationException">The thread has already set a precision, so it would wait for itself.</exception>
     public static PrecisionScope? Enter(Precision precision, DeviceType device, bool isForward)
     {
-        var casts = precision == Precision.Bf16 && isForward;
+        var casts = precision switch
+        {
+            Precision.Bf16 => isForward,
+            Precision.Tf32 or Precision.Float32 or Precision.Fp16 => false,
+        };
         if (device == DeviceType.CPU && !casts)
         {
             return null;

@@ -476,4 +476,65 @@ public sealed class SweepFileTests
                 iter: 3000
             );
     }
+
+    [Theory]
+    [InlineData("tau", "[0.1, 1]", 0)]
+    [InlineData("model.norm", "[instance, \"none\"]", 0)]
+    [InlineData("arguments.sizes", "[[1, 2], null]", 0)]
+    [InlineData("tau", "[0.1, -1]", 1)]
+    [InlineData("tau", "[]", 1)]
+    public void A_list_of_values_means_the_same_in_a_file_and_in_an_option(string field, string list, int errors)
+    {
+        var trial = field.StartsWith("arguments.", StringComparison.Ordinal) ? "{module: a.py:A}" : "{}";
+        var start = $"apiVersion: divco/v1\nkind: Sweep\nmetadata: {{name: a}}\nspec:\n  trial: {trial}\n";
+
+        var written = SweepFile.Parse("f", $"{start}  parameters: {{{field}: {list}}}");
+        var spelledOut = SweepFile.Parse("f", $"{start}  parameters: {{{field}: {{values: {list}}}}}");
+        var typed = SweepDraft.Parse("f", start).Change(FieldChanges.Parse([$"parameters.{field}={list}"])).Resolve();
+
+        Assert.Equal(spelledOut.Spec, written.Spec);
+        Assert.Equal(typed.Spec, written.Spec);
+        Assert.Equal(
+            errors,
+            written.Errors.Count(error => error.Field.StartsWith("parameters", StringComparison.Ordinal))
+        );
+    }
+
+    [Theory]
+    [InlineData("R", "radius")]
+    [InlineData("N", "negatives")]
+    [InlineData("num_negative", "negatives")]
+    [InlineData("B", "batch_size")]
+    [InlineData("τ", "tau")]
+    [InlineData("λ", "lambda_contra")]
+    [InlineData("lambda", "lambda_contra")]
+    [InlineData("λ_contra", "lambda_contra")]
+    [InlineData(@"\lambda_{contra}", "lambda_contra")]
+    [InlineData("lambda_contrastive", "lambda_contra")]
+    [InlineData("λ_opt", "lambda_l1")]
+    [InlineData("λ_KL", "lambda_kl")]
+    [InlineData("λ_z", "lambda_z")]
+    [InlineData("nz", "latent_dim")]
+    [InlineData("model.Z", "latent_dim")]
+    [InlineData("featnorm", "feature_norm")]
+    [InlineData("optimizer.β1", "beta1")]
+    public void A_symbol_of_the_paper_gets_a_hint_at_its_field(string symbol, string field)
+    {
+        foreach (var change in (string[])[$"{symbol}=1", $"parameters.{symbol}=[1, 2]"])
+        {
+            var file = SweepDraft.Parse("f", Valid).Change(FieldChanges.Parse([change])).Resolve();
+            Assert.Matches($@"did you mean [\w.]*{field}\?", Assert.Single(file.Errors).Description);
+        }
+    }
+
+    [Fact]
+    public void Shards_never_replace_a_suggested_objective()
+    {
+        var draft = SweepDraft.Empty.Suggest("spec: {trial: {diversity_loss: none}}");
+
+        var file = draft.Change(FieldChanges.Parse(["shards.negatives=2"])).Resolve();
+
+        Assert.Equal("none", file.Spec.Trial.DiversityLoss);
+        Assert.Equal("trial.shards.negatives", Assert.Single(file.Errors).Field);
+    }
 }

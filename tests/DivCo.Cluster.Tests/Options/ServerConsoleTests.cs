@@ -1,9 +1,15 @@
 using System.Net.Sockets;
+using DivCo.Board;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Logging.Console;
+using Microsoft.Extensions.Options;
 using Microsoft.Extensions.Time.Testing;
 
 namespace DivCo.Cluster.Tests.Options;
@@ -103,6 +109,57 @@ public sealed class ServerConsoleTests
                 )
             );
         }
+    }
+
+    [Theory]
+    [InlineData("LogLevel:Other", "Trace", "Orleans.Runtime.Catalog", LogLevel.Warning)]
+    [InlineData("LogLevel:Other", "Trace", "Orleans.Runtime.Silo", LogLevel.None)]
+    [InlineData("LogLevel:Orleans", "Information", "Orleans.Runtime.Catalog", LogLevel.Information)]
+    [InlineData("LogLevel:Orleans", "Information", "Orleans.Runtime.Silo", LogLevel.Information)]
+    [InlineData("LogLevel:orleans.*", "Debug", "Orleans.Runtime.Silo", LogLevel.Debug)]
+    [InlineData("LogLevel:Microsoft", "Debug", "Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.Debug)]
+    [InlineData("LogLevel:Polly", "Warning", "Polly", LogLevel.Warning)]
+    [InlineData("LogLevel:Default", "Debug", "DivCo.Cluster", LogLevel.Debug)]
+    [InlineData("LogLevel:Default", "Debug", "Grpc", LogLevel.Warning)]
+    [InlineData("LogLevel:Default", "Critical", "Grpc", LogLevel.Critical)]
+    [InlineData("Console:LogLevel:Orleans", "Debug", "Orleans.Runtime.Silo", LogLevel.Debug)]
+    public void The_configuration_comes_before_the_default_levels(
+        string key,
+        string value,
+        string category,
+        LogLevel least
+    )
+    {
+        using var host = BuildHost(key, value);
+
+        var log = host.Services.GetRequiredService<ILoggerFactory>().CreateLogger(category);
+
+        Assert.Equal(least, Enum.GetValues<LogLevel>().FirstOrDefault(log.IsEnabled, LogLevel.None));
+    }
+
+    [Theory]
+    [InlineData("Console:FormatterName", "json", "json")]
+    [InlineData("Console:MaxQueueLength", "10", ServerConsole.OneLine.Named)]
+    public void The_configuration_may_choose_the_format(string key, string value, string format)
+    {
+        using var host = BuildHost(key, value);
+
+        var console = host.Services.GetRequiredService<IOptions<ConsoleLoggerOptions>>().Value;
+
+        Assert.Equal((format, LogLevel.Trace), (console.FormatterName, console.LogToStandardErrorThreshold));
+    }
+
+    private static IHost BuildHost(string key, string value)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(settings: null);
+        builder.Configuration.AddInMemoryCollection([new($"Logging:{key}", value)]);
+        builder.Services.AddSingleton(TimeProvider.System);
+        builder.Logging.AddConfiguration(builder.Configuration.GetSection("Logging"));
+        builder
+            .Logging.AddServerConsole()
+            .AddDefaultLevel("Orleans", LogLevel.Warning)
+            .HideStartupErrors(isUp: () => false);
+        return builder.Build();
     }
 
     private static string Write(ServerConsole.OneLine console, Exception exception) =>

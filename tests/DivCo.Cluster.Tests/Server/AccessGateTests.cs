@@ -43,6 +43,23 @@ public sealed class AccessGateTests
         Assert.Equal((null, StatusCode.Unauthenticated), await Call("Submit", _key, Remote));
     }
 
+    [Fact]
+    public async Task A_server_without_tokens_names_the_file_that_has_its_key()
+    {
+        using var keys = new TemporaryFolder();
+        var key = new ClusterKey(_key);
+        Assert.Null(key.SaveForClients(7000, ["/proc/keys-of-divco", keys.Path]));
+        using var limits = new RateLimits();
+        var gate = new AccessGate(new(NullLogger<AccessLog>.Instance), limits, TimeProvider.System, key);
+        var call = new DefaultHttpContext();
+        call.Connection.RemoteIpAddress = IPAddress.Loopback;
+
+        await gate.Authenticate(call, _ => Task.CompletedTask);
+
+        var file = Uri.UnescapeDataString(call.Response.Headers["grpc-message"].ToString()).Split(' ')[^1];
+        Assert.Equal(_key, File.ReadAllText(file).Trim());
+    }
+
     private static string CreateToken(byte value) => AccessToken.Create([.. Enumerable.Repeat(value, 32)]);
 
     /// <returns>The caller that the service sees, or null if the call was refused; and the status.</returns>

@@ -64,7 +64,7 @@ public sealed partial class OneHashTests
 
     [Theory]
     [InlineData("{data: 8}")]
-    [InlineData("{data: 4, negatives: 2}")]
+    [InlineData("{data: 4, negatives: 2}\n    contrast_every: 1")]
     [Trait("speed", "long")]
     public async Task One_two_three_five_and_eight_workers_give_one_hash(string shards)
     {

@@ -432,4 +432,27 @@ public sealed class SweepSpecRulesTests
         Assert.Equal("trial.model.norm", warning.Field);
         Assert.Contains("norm: instance", warning.Description);
     }
+
+    [Theory]
+    [InlineData("class_conditional")]
+    [InlineData("paired")]
+    [InlineData("unpaired")]
+    public void Shards_and_resources_change_no_other_default(string task)
+    {
+        var plain = Complete(""" "resources": {}""", "{}");
+
+        Assert.Equal(8, plain.ContrastEvery);
+        Assert.Equal(plain, Complete(""" "resources": {}""", """{"negatives": 2}"""));
+        Assert.Equal(plain, Complete(""" "resources": {}""", """{"data": 8, "negatives": 5}"""));
+        Assert.Equal(plain, Complete(""" "parameters": {"shards.negatives": {"values": [1, 2]}}""", "{}"));
+        Assert.Equal(plain, Complete(""" "resources": {"workers": 2, "activation_memory": "one_shard"}""", "{}"));
+
+        TrialSpec Complete(string fields, string shards)
+        {
+            var spec = Specs.Of(
+                $$"""{"name": "n", {{fields}}, "trial": {"task": "{{task}}", "shards": {{shards}} } }"""
+            );
+            return new(SweepDefaults.Apply(spec).Trial) { Shards = null };
+        }
+    }
 }

@@ -67,6 +67,11 @@ internal static class NamesakeDifferences
         {
             ObservationKind.Rows or ObservationKind.DataFile => "data",
             ObservationKind.State or ObservationKind.Proof => null,
-            _ => "code",
+            ObservationKind.Source
+            or ObservationKind.Variable
+            or ObservationKind.Library
+            or ObservationKind.File
+            or ObservationKind.Cache
+            or ObservationKind.Environment => "code",
         };
 }

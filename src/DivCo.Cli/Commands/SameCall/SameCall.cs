@@ -42,13 +42,15 @@ internal static class SameCall
             (Situation.NoWork, _) or (_, Resume.No) => CallAction.Begin,
             (Situation.SameUnfinished, _) => CallAction.Continue,
             (Situation.SameFinished, Resume.Default) => CallAction.Begin,
-            (Situation.SameFinished, _) => CallAction.Continue,
+            (Situation.SameFinished, Resume.Yes or Resume.Named) => CallAction.Continue,
             (Situation.MoreOfUnfinished, Resume.Default) => CallAction.Stop,
             (Situation.MoreOfFinished, Resume.Default) => CallAction.Begin,
-            (Situation.MoreOfUnfinished or Situation.MoreOfFinished, _) => CallAction.KeepTrials,
-            (_, Resume.Named) when old.Conflicts.Count == 0 => CallAction.KeepTrials,
+            (Situation.MoreOfUnfinished or Situation.MoreOfFinished, Resume.Yes or Resume.Named) =>
+                CallAction.KeepTrials,
+            (Situation.OtherFinishedOrRunning or Situation.OtherInterrupted, Resume.Named)
+                when old.Conflicts.Count == 0 => CallAction.KeepTrials,
             (Situation.OtherFinishedOrRunning, _) => CallAction.Begin,
-            _ => CallAction.Stop,
+            (Situation.OtherInterrupted, _) => CallAction.Stop,
         };
         return Explain(action, old, choice);
     }
@@ -99,7 +101,11 @@ internal static class SameCall
                 $"{facts}. {OfferToContinue(old)}"
             ),
             CallAction.Begin => new(action, old, $"{facts}; that sweep stays as it is"),
-            _ => new(action, old, old.HasWork || !old.IsSameCall ? facts : null),
+            CallAction.Continue or CallAction.KeepTrials => new(
+                action,
+                old,
+                old.HasWork || !old.IsSameCall ? facts : null
+            ),
         };
 
         CallDecision Stop(string offers) => new(CallAction.Stop, old, $"{facts}.\n{offers} Nothing is deleted.");

@@ -58,7 +58,7 @@ internal sealed class SweepFinder(
             CallAction.Stop => throw new CommandException(ExitCode.Usage, decision.Reason!.Split('\n')),
             CallAction.Continue => Continue(file, call, old!),
             CallAction.KeepTrials => KeepTrials(file, call with { HasChanged = decision.Sweep!.Edits.Count > 0 }, old!),
-            _ => await BeginAsync(file, call, all),
+            CallAction.Begin => await BeginAsync(file, call, all),
         };
         Explain(chosen, decision, old);
         if (old is null && ChosenId is null)
@@ -280,7 +280,8 @@ internal sealed class SweepFinder(
                 CallAction.Begin => $"training anew as {chosen.Id}: {reason}",
                 CallAction.KeepTrials =>
                     $"{reason}. Its trials continue from the weights of their checkpoints if their proofs hold",
-                _ =>
+                CallAction.Stop => reason,
+                CallAction.Continue =>
                     $"{reason}, and this call {(old!.IsFinished ? "returns its result" : "continues it")}: {DescribeComparison(chosen, old)}",
             }
         );

@@ -15,7 +15,11 @@ internal abstract class LocalRuntime
     public virtual bool HasSlowCheck => false;
 
     public static LocalRuntime Of(TrialRuntime runtime) =>
-        runtime == TrialRuntime.Python ? new LocalPython() : new LocalLibtorch();
+        runtime switch
+        {
+            TrialRuntime.Python => new LocalPython(),
+            TrialRuntime.Libtorch => new LocalLibtorch(),
+        };
 
     public static LocalRuntime Of(TrainingWay way) => Of(way.Runtime);
 

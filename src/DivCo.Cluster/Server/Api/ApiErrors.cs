@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using DivCo.Protocol;
 using Google.Protobuf.WellKnownTypes;
 using Google.Rpc;
@@ -8,6 +9,9 @@ namespace DivCo.Cluster.Server;
 
 internal static class ApiErrors
 {
+    /// <summary>Limit for the errors in a status message. It travels twice in the headers, and many clients accept only 8 KiB of those.</summary>
+    private const int MaxMessageBytes = 2000;
+
     /// <summary>
     /// Rejects a call before its body is read. The status is in the headers, and the response has no body. gRPC calls this Trailers-Only.
     /// </summary>
@@ -40,9 +44,30 @@ internal static class ApiErrors
         return new Google.Rpc.Status
         {
             Code = (int)Code.InvalidArgument,
-            Message =
-                $"the spec has errors ({violations.Count}); the first is {violations[0].Field}: {violations[0].Description}",
+            Message = Describe(violations),
             Details = { Any.Pack(details) },
         }.ToRpcException();
+    }
+
+    /// <summary>Lists the violations for clients that only show the message, one in each line.</summary>
+    private static string Describe(IReadOnlyList<Violation> violations)
+    {
+        List<string> lines = [$"the request has {CountText.Format(violations.Count, "error")}:"];
+        var bytes = 0;
+        foreach (var (index, violation) in violations.Index())
+        {
+            bytes += Encoding.UTF8.GetByteCount($"{violation}\n");
+            if (index > 0 && bytes > MaxMessageBytes)
+            {
+                lines.Add(
+                    $"and {violations.Count - index} more; the status's details have all of them, as google.rpc.BadRequest"
+                );
+                break;
+            }
+
+            lines.Add($"{violation}");
+        }
+
+        return string.Join('\n', lines);
     }
 }

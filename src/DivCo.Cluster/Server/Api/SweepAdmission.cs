@@ -30,9 +30,16 @@ internal sealed class SweepAdmission(
     /// <param name="id">Id of the sweep, whose results may exist even if the sweep is new to this cluster.</param>
     /// <param name="spec">The complete spec of the new trials.</param>
     /// <param name="existing">The sweep that gets the trials. Null for a new sweep.</param>
+    /// <param name="hasSucceeded">True if the submission repeats a sweep that has succeeded.</param>
     /// <returns>The spec to store. For images that have moved, it has the path under which the sweep knows them.</returns>
     /// <exception cref="RpcException">A check failed.</exception>
-    public async Task<SweepSpec> Check(string id, SweepSpec spec, Sweep? existing, ServerCallContext context)
+    public async Task<SweepSpec> Check(
+        string id,
+        SweepSpec spec,
+        Sweep? existing,
+        ServerCallContext context,
+        bool hasSucceeded = false
+    )
     {
         Refuse([.. SweepSpecRules.Check(spec), .. EpochFields.CheckCounted(spec)]);
         var call = existing is null ? null : SweepCall.Read(options.GetSweepFolder(id));
@@ -50,8 +57,7 @@ internal sealed class SweepAdmission(
         try
         {
             var places = new DatasetPlaces(options.GetSweepFolder(id));
-            var mustFinish = existing is null && await HasSucceeded(id);
-            if (await CheckDataWhereItIs(id, spec, mustFinish) is { } fault)
+            if (await CheckDataWhereItIs(id, spec, mustFinish: hasSucceeded) is { } fault)
             {
                 throw new DatasetException(fault);
             }
@@ -116,9 +122,6 @@ internal sealed class SweepAdmission(
         var ofGroups = await grains.GetGrain<IDevicePoolGrain>(0).ListWarnings(request);
         return [.. ofQuotas.Concat(ofGroups).Select(warning => $"warning: {warning}")];
     }
-
-    private async Task<bool> HasSucceeded(string id) =>
-        await grains.GetGrain<ICoordinatorGrain>(id).Get(withTrials: false) is { Status.State: State.Succeeded };
 
     private static string DescribeUncompared(string id, string reason) =>
         $"dataset: sweep {id} has succeeded, but {reason}, so its results may belong to other images; try again, or see its results with divco get {id}";

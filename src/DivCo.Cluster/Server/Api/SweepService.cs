@@ -36,7 +36,7 @@ internal sealed class SweepService(
 
     public override async Task<Sweep> Submit(SubmitRequest request, ServerCallContext context)
     {
-        var spec = SweepDefaults.Apply(request.Spec ?? new SweepSpec());
+        var spec = Complete(request.Spec ?? new SweepSpec(), request.Id);
         if (request.Id != "" && !SweepId.IsValid(request.Id))
         {
             throw ApiErrors.InvalidSpec([
@@ -56,22 +56,18 @@ internal sealed class SweepService(
             kept = await KeepTrials(id, spec, given, request, context);
         }
 
-        var known = await _admission.Check(id, spec, existing: null, context);
-        var requester = GetRequester(context);
-        await RefuseIfTrainedElsewhere(id);
-        var recorded = SweepCall.Read(options.GetSweepFolder(id));
-        var call = given is null ? null : await AdmitCall(id, spec, given, recorded, context);
-        known = (call ?? recorded)?.WithKnownNames(known) ?? known;
+        RefuseIfInOtherRun(id);
         var existing = await GetCoordinator(id).Get(withTrials: false);
+        var hasSucceeded = existing is { Status.State: State.Succeeded };
+        var known = await _admission.Check(id, spec, existing: null, context, hasSucceeded);
+        var requester = GetRequester(context);
+        var recorded = SweepCall.Read(options.GetSweepFolder(id));
+        var call = given is null ? null : AdmitCall(id, spec, given, recorded, existing, context);
+        known = (call ?? recorded)?.WithKnownNames(known) ?? known;
         var warnings = await _admission.CheckDemand(spec, existing?.Status.SubmittedBy ?? requester.Name);
         if (existing is not null && !known.Equals(SettingChanges.WithResourcesOf(known, existing.Spec)))
         {
-            await GetForChange(id, context);
-        }
-
-        if (request.TrustCode)
-        {
-            await GetCoordinator(id).TrustCode();
+            RequireMayChange(existing, context);
         }
 
         options.Trust.Admit(CodeInput.List(spec));
@@ -89,21 +85,26 @@ internal sealed class SweepService(
             Trace = Traces.Current,
             Inexact = request.Inexact,
             Source = source,
+            Given = spec,
+            TrustsCode = request.TrustCode,
         };
         var submitted = await GetCoordinator(id).Submit(submission);
+        if (submitted.IsTrainedElsewhere)
+        {
+            throw RefuseForOtherCluster(id);
+        }
+
         if (submitted.Refusal is { } reason)
         {
             throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, reason));
         }
 
-        if (!known.Equals(spec))
+        var answer = new Sweep(submitted.Sweep ?? throw await ExplainMissing(id));
+        if (submission.HasNewPlaces)
         {
-            await GetForChange(id, context); // only those who may change a sweep may say where its images are
+            RequireMayChange(answer, context); // otherwise the coordinator hasn't saved the places
         }
 
-        await GetCoordinator(id).SavePlaces(spec);
-
-        var answer = await Get(id);
         answer.SubmitNotice = string.Join('\n', warnings.Prepend(submitted.Notice).Prepend(kept).OfType<string>());
         return answer;
     }
@@ -290,8 +291,8 @@ internal sealed class SweepService(
             ]);
         }
 
-        var spec = request.Spec is null ? null : SweepDefaults.Apply(request.Spec);
         var sweep = await GetForChange(RequireValidId(request.Id), context);
+        var spec = request.Spec is null ? null : Complete(request.Spec, sweep.Spec.Name);
         if (spec is not null)
         {
             await _sources.SetOrigin(sweep.Id, spec);
@@ -314,6 +315,18 @@ internal sealed class SweepService(
         IServerStreamWriter<LogLine> responseStream,
         ServerCallContext context
     ) => SendLines(request.TrialId, request.Follow, files => files.ReadLog(), responseStream, context);
+
+    /// <summary>Returns a spec with its defaults. If it has no name, it gets one from <paramref name="id"/>.</summary>
+    internal static SweepSpec Complete(SweepSpec given, string id)
+    {
+        var spec = SweepDefaults.Apply(given);
+        if (spec.Name == "" && SweepId.NameFrom(id) is { } name)
+        {
+            spec.Name = name;
+        }
+
+        return spec;
+    }
 
     private static Requester GetRequester(ServerCallContext context)
     {
@@ -382,15 +395,16 @@ internal sealed class SweepService(
     }
 
     /// <summary>Returns the record to save: that of a new sweep, or the old one with new places. Null if there is nothing to save.</summary>
-    private async Task<SweepCall?> AdmitCall(
+    /// <param name="sweep">The sweep with this id. Null if there is none.</param>
+    private static SweepCall? AdmitCall(
         string id,
         SweepSpec spec,
         SweepCall call,
         SweepCall? recorded,
+        Sweep? sweep,
         ServerCallContext context
     )
     {
-        var sweep = await GetCoordinator(id).Get(withTrials: false);
         if (recorded is null)
         {
             return sweep is null || FindDenial(sweep, context) is null ? call : null;
@@ -404,13 +418,18 @@ internal sealed class SweepService(
             );
         }
 
-        var moved = sweep is null ? recorded : recorded.Move(sweep.Spec, spec);
+        if (sweep is null)
+        {
+            return null;
+        }
+
+        var moved = recorded.Move(sweep.Spec, spec);
         if (moved.Places.SequenceEqual(recorded.Places))
         {
             return null;
         }
 
-        await GetForChange(id, context);
+        RequireMayChange(sweep, context);
         return moved;
     }
 
@@ -482,11 +501,7 @@ internal sealed class SweepService(
     private async Task<SweepChange> DeleteUnreadable(Sweep sweep, ServerCallContext context)
     {
         RefuseOutsideRun(sweep.Id);
-        if (FindDenial(sweep, context) is { } denial)
-        {
-            throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial));
-        }
-
+        RequireMayChange(sweep, context);
         if (!sweep.Status.State.HasEnded() || FindOtherRun(sweep.Id) is not null)
         {
             throw ApiErrors.Refused($"another cluster or run is training {sweep.Id}; stop it there first");
@@ -499,11 +514,23 @@ internal sealed class SweepService(
     /// <summary>Returns a sweep, without its trials, if the caller may change it.</summary>
     private async Task<Sweep> GetForChange(string id, ServerCallContext context)
     {
-        await RefuseIfTrainedElsewhere(id);
+        RefuseIfInOtherRun(id);
+        if (await GetCoordinator(id).IsTrainedElsewhere())
+        {
+            throw RefuseForOtherCluster(id);
+        }
+
         var sweep = await Get(id);
-        return FindDenial(sweep, context) is { } denial
-            ? throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial))
-            : sweep;
+        RequireMayChange(sweep, context);
+        return sweep;
+    }
+
+    private static void RequireMayChange(Sweep sweep, ServerCallContext context)
+    {
+        if (FindDenial(sweep, context) is { } denial)
+        {
+            throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial));
+        }
     }
 
     private static string? FindDenial(Sweep sweep, ServerCallContext context)
@@ -522,20 +549,18 @@ internal sealed class SweepService(
         }
     }
 
-    private async Task RefuseIfTrainedElsewhere(string id)
+    private void RefuseIfInOtherRun(string id)
     {
         if (FindOtherRun(id) is { } holder)
         {
             throw ApiErrors.Refused(holder.DescribeRefusal());
         }
-
-        if (await GetCoordinator(id).IsTrainedElsewhere())
-        {
-            throw ApiErrors.Refused(
-                $"another cluster is training {id} in {options.Results}; use that cluster, or stop the sweep there first"
-            );
-        }
     }
+
+    private RpcException RefuseForOtherCluster(string id) =>
+        ApiErrors.Refused(
+            $"another cluster is training {id} in {options.Results}; use that cluster, or stop the sweep there first"
+        );
 
     private async Task<Sweep> Get(string id) =>
         SweepAnswers.Summarize(await Find(id, withTrials: false) ?? throw await ExplainMissing(id));

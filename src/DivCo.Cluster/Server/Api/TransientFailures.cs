@@ -4,7 +4,7 @@ using Grpc.Core;
 namespace DivCo.Cluster.Server;
 
 /// <summary>
-/// An interceptor for temporary failures. After a silo was lost, some grains can't be reached for a few seconds. The interceptor then tells clients
+/// An interceptor for temporary failures. If a silo is lost or overloaded, some grains can't be reached for a few seconds. The interceptor then tells clients
 /// to retry, so that they don't report an error. While the cluster's records (its stored state) are lost, the interceptor rejects all calls with an
 /// error that says what to do.
 /// </summary>
@@ -42,7 +42,7 @@ internal sealed class TransientFailures(RedisRecords? records = null) : CallWrap
         {
             var reason = Blocker.FromException(e) is { IsRedis: true }
                 ? "the Redis server with the cluster's records doesn't answer; training continues, try again later"
-                : $"the cluster is recovering from the loss of a server; try again ({e.Message.Split('\n')[0].TrimEnd()})";
+                : $"a server of the cluster didn't answer; try again ({e.Message.Split('\n')[0].TrimEnd()})";
             throw new RpcException(new Status(StatusCode.Unavailable, reason, e));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

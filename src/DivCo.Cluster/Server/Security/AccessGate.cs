@@ -100,10 +100,7 @@ internal sealed class AccessGate(
 
         string? authorization = call.Request.Headers.Authorization;
         var (holder, refusal) = tokens is null
-            ? (
-                null,
-                "only the user running this server has access; divco finds the key automatically. Other programs send 'authorization: Bearer KEY', with the key from the file 'key' in the records folder"
-            )
+            ? (null, ExplainKey())
             : AccessRules.Authorize(tokens.Current, authorization, call.Request.Path.Value ?? "", time.GetUtcNow());
         if (refusal is null)
         {
@@ -124,6 +121,11 @@ internal sealed class AccessGate(
             new Status(holder is null ? StatusCode.Unauthenticated : StatusCode.PermissionDenied, refusal)
         );
     }
+
+    private string ExplainKey() =>
+        key.ClientFile is { } file
+            ? $"only the user running this server has access; divco finds the key automatically. Other programs on this machine send 'authorization: Bearer KEY', with the key from the file {file}"
+            : "only the user running this server has access, but the server hasn't saved its key; try again once it's up, or see its log";
 }
 
 /// <param name="Name">Name that identifies the caller. All callers admitted by <c>--insecure</c> have the same name.</param>

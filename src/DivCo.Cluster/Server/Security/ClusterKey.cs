@@ -20,6 +20,9 @@ internal sealed class ClusterKey(string token)
 
     public string Token => token;
 
+    /// <summary>The first file that <see cref="SaveForClients"/> has written. Null if there is none.</summary>
+    public string? ClientFile { get; private set; }
+
     public static string CreateToken() => AccessToken.Create(RandomNumberGenerator.GetBytes(32));
 
     /// <summary>
@@ -57,9 +60,9 @@ internal sealed class ClusterKey(string token)
 
     /// <summary>Writes the key to the folders where clients of the same user look for it.</summary>
     /// <returns>Null if at least one folder now has the key, otherwise the errors.</returns>
-    public string? SaveForClients(int port)
+    public string? SaveForClients(int port, IEnumerable<string> keyFolders)
     {
-        var refusals = LocalKey.Folders().Select(folder => SaveIn(folder, port)).ToList();
+        var refusals = keyFolders.Select(folder => SaveIn(folder, port)).ToList();
         return refusals.Contains(null) ? null : string.Join("; ", refusals);
     }
 
@@ -102,7 +105,9 @@ internal sealed class ClusterKey(string token)
         try
         {
             LocalKey.CreateFolder(folder);
-            AtomicFile.Write(Path.Combine(folder, $"{port}"), token + "\n", AtomicFile.Private);
+            var file = Path.Combine(folder, $"{port}");
+            AtomicFile.Write(file, token + "\n", AtomicFile.Private);
+            ClientFile ??= file;
             return null;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

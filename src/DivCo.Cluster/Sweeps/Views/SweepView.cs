@@ -273,7 +273,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             SweepPhase.Stopping => Protocol.V1.State.Stopping,
             SweepPhase.Stopped => Protocol.V1.State.Stopped,
             SweepPhase.Succeeded => Protocol.V1.State.Succeeded,
-            _ => Protocol.V1.State.Failed,
+            SweepPhase.Failed => Protocol.V1.State.Failed,
         };
 }
 

@@ -61,7 +61,7 @@ internal static class QuorumLifecycle
             QuorumPhase.Syncing when IsTooLarge(state, wanted) => Shrink(state, view),
             QuorumPhase.Syncing => Sync(state, view, timeouts),
             QuorumPhase.Running => Run(state, view, wanted, timeouts),
-            _ => new QuorumDecision(state, [], FindLost(view), state.Reason),
+            QuorumPhase.Finished => new QuorumDecision(state, [], FindLost(view), state.Reason),
         };
     }
 
@@ -338,9 +338,18 @@ internal static class QuorumLifecycle
             ? []
             : view.FindReport(state.Members[0], state.Epoch)?.Phase switch
             {
-                null => [new Halt(state.Members[0], state.Epoch), Start(state)],
                 QuorumMemberPhase.Halted => [Start(state)],
-                _ => CreateGoCommands(state, view),
+                QuorumMemberPhase.Idle
+                or QuorumMemberPhase.Running
+                or QuorumMemberPhase.Halting
+                or QuorumMemberPhase.Syncing
+                or QuorumMemberPhase.Ready
+                or QuorumMemberPhase.Completed
+                or QuorumMemberPhase.Stopped
+                or QuorumMemberPhase.PeerLost
+                or QuorumMemberPhase.Failed
+                or QuorumMemberPhase.Refused => CreateGoCommands(state, view),
+                null => [new Halt(state.Members[0], state.Epoch), Start(state)],
             };
 
     private static Prepare Start(QuorumState state) =>

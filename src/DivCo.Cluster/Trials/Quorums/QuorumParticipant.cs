@@ -103,18 +103,19 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
         }
 
         var isRefusal = exit is QuorumExit.Refused or QuorumExit.Diverged;
-        var phase = (Phase, exit) switch
+        var ended = exit switch
         {
-            (QuorumMemberPhase.Halting, _) => QuorumMemberPhase.Halted,
-            (_, QuorumExit.Failed) => QuorumMemberPhase.Failed,
-            _ when isRefusal => QuorumMemberPhase.Refused,
-            (QuorumMemberPhase.Syncing, QuorumExit.Received) => Assignment!.StartsWithoutGo
+            QuorumExit.Failed => QuorumMemberPhase.Failed,
+            QuorumExit.Refused or QuorumExit.Diverged => QuorumMemberPhase.Refused,
+            QuorumExit.Received when Phase == QuorumMemberPhase.Syncing => Assignment!.StartsWithoutGo
                 ? QuorumMemberPhase.Running
                 : QuorumMemberPhase.Ready,
-            (QuorumMemberPhase.Running, QuorumExit.Completed) => QuorumMemberPhase.Completed,
-            (QuorumMemberPhase.Running, QuorumExit.Stopped) => QuorumMemberPhase.Stopped,
-            _ => QuorumMemberPhase.PeerLost,
+            QuorumExit.Completed when Phase == QuorumMemberPhase.Running => QuorumMemberPhase.Completed,
+            QuorumExit.Stopped when Phase == QuorumMemberPhase.Running => QuorumMemberPhase.Stopped,
+            QuorumExit.Received or QuorumExit.Completed or QuorumExit.Stopped => QuorumMemberPhase.PeerLost,
+            QuorumExit.Halted or QuorumExit.PeerLost or QuorumExit.Interrupted => QuorumMemberPhase.PeerLost,
         };
+        var phase = Phase == QuorumMemberPhase.Halting ? QuorumMemberPhase.Halted : ended;
         return this with
         {
             Phase = phase,

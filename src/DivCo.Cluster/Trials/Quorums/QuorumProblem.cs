@@ -68,15 +68,30 @@ internal sealed record QuorumProblem(string Reason, string? LeftOut, QuorumCause
         };
     }
 
-    private static QuorumCause CauseOf(Device member, QuorumState state, QuorumView view) =>
-        view.FindReport(member, state.Epoch)?.Phase switch
+    private static QuorumCause CauseOf(Device member, QuorumState state, QuorumView view)
+    {
+        var phase = view.FindReport(member, state.Epoch)?.Phase;
+        if (phase != QuorumMemberPhase.Failed && !view.Has(member))
+        {
+            return QuorumCause.Lost;
+        }
+
+        return phase switch
         {
             QuorumMemberPhase.Failed => QuorumCause.Failed,
-            _ when !view.Has(member) => QuorumCause.Lost,
             QuorumMemberPhase.PeerLost => QuorumCause.PeerLost,
             QuorumMemberPhase.Idle => QuorumCause.Lost,
-            _ => QuorumCause.Silent,
+            null
+            or QuorumMemberPhase.Running
+            or QuorumMemberPhase.Halting
+            or QuorumMemberPhase.Halted
+            or QuorumMemberPhase.Syncing
+            or QuorumMemberPhase.Ready
+            or QuorumMemberPhase.Completed
+            or QuorumMemberPhase.Stopped
+            or QuorumMemberPhase.Refused => QuorumCause.Silent,
         };
+    }
 
     private static bool IsSilent(Device member, QuorumState state, QuorumView view, QuorumTimeouts timeouts)
     {

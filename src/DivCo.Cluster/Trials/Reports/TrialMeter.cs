@@ -48,6 +48,12 @@ internal sealed class TrialMeter(TrialId id, TimeProvider time)
             case TrialTransition.Ended or TrialTransition.Failed:
                 ClusterTelemetry.Live.End($"{id}", ReadValues(now, metrics).ListAtEnd());
                 break;
+            case null
+            or TrialTransition.Requested
+            or TrialTransition.Started
+            or TrialTransition.Interrupted
+            or TrialTransition.Changed:
+                break;
         }
     }
 

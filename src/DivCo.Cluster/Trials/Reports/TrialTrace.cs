@@ -36,7 +36,12 @@ internal sealed class TrialTrace(TrialId id, TimeProvider time, ILogger log)
         {
             TrialTransition.Failed => LogLevel.Error,
             TrialTransition.Interrupted => LogLevel.Warning,
-            _ => LogLevel.Information,
+            TrialTransition.Requested
+            or TrialTransition.Started
+            or TrialTransition.Preempted
+            or TrialTransition.Moved
+            or TrialTransition.Changed
+            or TrialTransition.Ended => LogLevel.Information,
         };
         log.Log(
             level,

@@ -45,9 +45,22 @@ internal static class TrialTransitions
             TrialPhase.Running when hasNewPhase => TrialTransition.Started,
             TrialPhase.Queued when before is { PauseReason: not null, IsPreempted: true } => TrialTransition.Preempted,
             TrialPhase.Queued when before.PauseReason is not null => TrialTransition.Moved,
-            _ when after.Incidents?.Count > (before.Incidents?.Count ?? 0) => TrialTransition.Interrupted,
-            _ when hasNewPhase || before.Reason != after.Reason => TrialTransition.Changed,
-            _ => null,
+            TrialPhase.Queued
+            or TrialPhase.Running
+            or TrialPhase.Paused
+            or TrialPhase.Stopped
+            or TrialPhase.Succeeded
+            or TrialPhase.Failed => FindOther(),
         };
+
+        TrialTransition? FindOther()
+        {
+            if (after.Incidents?.Count > (before.Incidents?.Count ?? 0))
+            {
+                return TrialTransition.Interrupted;
+            }
+
+            return hasNewPhase || before.Reason != after.Reason ? TrialTransition.Changed : null;
+        }
     }
 }

@@ -434,6 +434,8 @@ internal sealed class TrainingSession : IDisposable
     {
         switch (action)
         {
+            case QuorumAction.None:
+                break;
             case QuorumAction.Cancel:
                 _ = _abort.CancelAsync();
                 break;

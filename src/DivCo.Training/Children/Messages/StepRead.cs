@@ -33,13 +33,14 @@ internal sealed record StepRead(ReadKind Kind, string Name, string Digest, strin
 
     /// <summary>Leaves out a file's folder, because a config or weights at another place must still be the same.</summary>
     public Observation ToObservation() =>
-        Kind switch
-        {
-            _ when Digest == Written => new(ObservationKind.Cache, "the files that your code writes", Digest),
-            ReadKind.Variable => new(ObservationKind.Environment, Describe(), Digest),
-            ReadKind.File => new(ObservationKind.File, Describe(Path.GetFileName(Name)), Digest),
-            _ => new(ObservationKind.DataFile, Describe(), Digest),
-        };
+        Digest == Written
+            ? new(ObservationKind.Cache, "the files that your code writes", Digest)
+            : Kind switch
+            {
+                ReadKind.Variable => new(ObservationKind.Environment, Describe(), Digest),
+                ReadKind.File => new(ObservationKind.File, Describe(Path.GetFileName(Name)), Digest),
+                ReadKind.DataFile or ReadKind.Declared => new(ObservationKind.DataFile, Describe(), Digest),
+            };
 
     private string Describe(string name)
     {

@@ -97,11 +97,16 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
 
         var advice = Kind switch
         {
-            _ when request.Patterns.InputHalf is not null => $"train; name the files with {ImagePatterns.ImagesField}",
             DatasetKind.LabelledImages =>
                 $"train/CLASS or CLASS; name the files with {ImagePatterns.ImagesField}, and write {FilePattern.ClassWord} for the class",
-            _ => $"trainA and trainB; name the files with {ImagePatterns.InputField} and {ImagePatterns.TargetField}",
+            DatasetKind.ImagePairs or DatasetKind.ImageDomains =>
+                $"trainA and trainB; name the files with {ImagePatterns.InputField} and {ImagePatterns.TargetField}",
         };
+        if (request.Patterns.InputHalf is not null)
+        {
+            advice = $"train; name the files with {ImagePatterns.ImagesField}";
+        }
+
         throw new DatasetException(
             $"dataset.path: expected the images of task {DatasetKinds.TaskOf(Kind)} in {advice} (docs/image-folders.md).\n{FolderSummary.Describe(root)}"
         );

@@ -288,7 +288,7 @@ internal sealed class FolderSource : CachedSource
             DatasetKind.ImagePairs when form.IsInputRight => "pairs BtoA",
             DatasetKind.ImagePairs => form.IsSideBySide ? "pairs" : "pairs of files",
             DatasetKind.ImageDomains => "domains",
-            _ => "classes",
+            DatasetKind.LabelledImages => "classes",
         };
         return new SourceFacts(
             Identify(kind, usable, images),

@@ -22,7 +22,7 @@ internal static class UsualFolders
             DatasetKind.ImagePairs when inputHalf is not null => FindImages(root, "*"),
             DatasetKind.ImagePairs => FindSides(root) ?? FindPix2Pix(root),
             DatasetKind.ImageDomains => FindSides(root),
-            _ => FindClasses(root),
+            DatasetKind.LabelledImages => FindClasses(root),
         };
 
     /// <summary>Returns the patterns for the folders A and B. Null if there are none.</summary>

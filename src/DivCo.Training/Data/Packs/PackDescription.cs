@@ -60,5 +60,10 @@ internal sealed record PackDescription(
             _ => null,
         };
 
-    private static int CountParts(DatasetKind kind) => kind == DatasetKind.ImagePairs ? 2 : 1;
+    private static int CountParts(DatasetKind kind) =>
+        kind switch
+        {
+            DatasetKind.ImagePairs => 2,
+            DatasetKind.LabelledImages or DatasetKind.ImageDomains => 1,
+        };
 }

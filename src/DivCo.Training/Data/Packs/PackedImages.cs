@@ -61,7 +61,7 @@ internal sealed class PackedImages(
         {
             DatasetKind.ImagePairs => new Pairs(this),
             DatasetKind.ImageDomains => new Domains(this),
-            _ => new Labelled(this),
+            DatasetKind.LabelledImages => new Labelled(this),
         };
 
     /// <summary>Returns the name of a sample: its file below the data set's folder. Null if it has none.</summary>

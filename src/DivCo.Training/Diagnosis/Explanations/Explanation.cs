@@ -45,11 +45,22 @@ internal static class Explanation
             FaultCause.After =>
                 $"In step {step}, a method after the {trial.Call} {update} spoiled {target ?? "the state"}.",
             FaultCause.Iteration => $"In step {step}, {update}() spoiled {target ?? "the state"}.",
-            _ when finding.SkippedIn is { } later =>
-                $"Step {later} skipped {skipped}, because {target} wasn't finite since step {step}.",
-            _ when target is null => $"Step {step} skipped {skipped}.",
-            _ => $"Step {step} skipped {skipped}, because {target} wasn't finite.",
+            FaultCause.Unknown
+            or FaultCause.NotRepeated
+            or FaultCause.Rows
+            or FaultCause.Chance
+            or FaultCause.Step
+            or FaultCause.Weights
+            or FaultCause.Code => DescribeSkip(),
         };
+
+        string DescribeSkip() =>
+            (finding.SkippedIn, target) switch
+            {
+                ({ } later, _) => $"Step {later} skipped {skipped}, because {target} wasn't finite since step {step}.",
+                (null, null) => $"Step {step} skipped {skipped}.",
+                _ => $"Step {step} skipped {skipped}, because {target} wasn't finite.",
+            };
     }
 
     private static IEnumerable<string> DescribeOrigin(FaultOrigin? origin)
@@ -105,7 +116,7 @@ internal static class Explanation
             FaultCause.Code => $"The {call} has never been finite, and no other examples help.",
             FaultCause.Iteration =>
                 "A skip only leaves out an optimizer's step. It can't undo what an iteration writes to buffers, pools or averages.",
-            _ => null,
+            FaultCause.Unknown or FaultCause.Optimizer or FaultCause.After => null,
         };
 
     private static string? ChooseCure(Finding finding, IReadOnlyList<string> badRows, TrialFacts trial, bool isFatal)
@@ -140,24 +151,31 @@ internal static class Explanation
                 Capitalize(guard),
             FaultCause.Code when !trial.HasOwnCode => "Check the data, the weights of the losses and their settings.",
             FaultCause.Unknown when isFatal => AdviseBlindly(trial),
-            _ => null,
+            FaultCause.Unknown
+            or FaultCause.NotRepeated
+            or FaultCause.Chance
+            or FaultCause.Step
+            or FaultCause.Code
+            or FaultCause.After => null,
         };
     }
 
     /// <summary>Returns a clause that says how to change the code at the origin. Null if the user can't.</summary>
     private static string? DescribeGuard(FaultKind? kind, TrialFacts trial) =>
-        kind switch
-        {
-            FaultKind.HalfOverflow when trial.IsIteration => "autocast to bfloat16, or compute that line in float32",
-            FaultKind.HalfOverflow when trial.HasOwnCode =>
-                "set precision: bf16, or compute that line in float32, without autocast",
-            _ when !trial.HasOwnCode => null,
-            FaultKind.Undefined => "guard the input of that operator, for example with clamp or a small epsilon",
-            FaultKind.Overflow => "limit the values in that line, for example with clamp",
-            FaultKind.Data => "replace such values before the module computes with them, for example with nan_to_num",
-            FaultKind.State or FaultKind.Initial => "check the code that creates that tensor",
-            _ => "check the roots, logarithms and divisions in your code",
-        };
+        !trial.HasOwnCode
+            ? null
+            : kind switch
+            {
+                FaultKind.HalfOverflow when trial.IsIteration =>
+                    "autocast to bfloat16, or compute that line in float32",
+                FaultKind.HalfOverflow => "set precision: bf16, or compute that line in float32, without autocast",
+                FaultKind.Undefined => "guard the input of that operator, for example with clamp or a small epsilon",
+                FaultKind.Overflow => "limit the values in that line, for example with clamp",
+                FaultKind.Data =>
+                    "replace such values before the module computes with them, for example with nan_to_num",
+                FaultKind.State or FaultKind.Initial => "check the code that creates that tensor",
+                null => "check the roots, logarithms and divisions in your code",
+            };
 
     private static string DescribeRates(TrialFacts trial) =>
         string.Join(" or ", trial.Rates.Select(rate => DescribeRate(rate.Key, rate.Value)));

@@ -18,7 +18,7 @@ internal sealed class AdversarialLoss(AdversarialForm form)
         {
             AdversarialForm.Bce => NegativeLogSigmoid(logits),
             AdversarialForm.Hinge => BelowMargin(logits),
-            _ => Square(logits.sub(One)),
+            AdversarialForm.Lsgan => Square(logits.sub(One)),
         };
 
     /// <summary>Returns the discriminator's loss on generated samples: bce log(1 + exp(x)), hinge max(0, 1 + x), least squares x^2.</summary>
@@ -27,7 +27,7 @@ internal sealed class AdversarialLoss(AdversarialForm form)
         {
             AdversarialForm.Bce => NegativeLogSigmoid(-logits),
             AdversarialForm.Hinge => BelowMargin(-logits),
-            _ => Square(logits),
+            AdversarialForm.Lsgan => Square(logits),
         };
 
     /// <summary>Returns the generator's loss: bce log(1 + exp(-x)), which doesn't saturate; hinge -x; least squares (x - 1)^2.</summary>
@@ -36,7 +36,7 @@ internal sealed class AdversarialLoss(AdversarialForm form)
         {
             AdversarialForm.Bce => NegativeLogSigmoid(logits),
             AdversarialForm.Hinge => -logits,
-            _ => Square(logits.sub(One)),
+            AdversarialForm.Lsgan => Square(logits.sub(One)),
         };
 
     /// <summary>

@@ -13,6 +13,17 @@ namespace DivCo.Training.Gan;
     Name,
     Weight = "lambda_contra",
     WeightHelp = "Weight of the contrastive loss, introduced by DivCo.",
+    OtherNames = [
+        "lambda",
+        "lambda_c",
+        "lambda_con",
+        "lambda_contrast",
+        "lambda_contrastive",
+        "lambda_divco",
+        "contra",
+        "contra_weight",
+        "contrastive_weight",
+    ],
     Paired = 0.3,
     Metric = Metric,
     MetricHelp = "contrastive loss: ln(negatives + 1) if images don't depend on their latents, lower if they do",
@@ -40,7 +51,12 @@ internal sealed class ContrastiveTerm(double weight, int negatives, double tau, 
     {
         var compared = _loss.Compare(rows).sum();
         var sum = every == 1 ? compared : compared.mul(_every);
-        return new LossTerm(Metric, weight, reduction == Reduction.Mean ? sum / queries : sum);
+        var reduced = reduction switch
+        {
+            Reduction.Mean => sum / queries,
+            Reduction.Sum => sum,
+        };
+        return new LossTerm(Metric, weight, reduced);
     }
 
     public void Dispose() => _every.Dispose();

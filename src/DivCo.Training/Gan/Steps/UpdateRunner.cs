@@ -31,7 +31,11 @@ internal sealed class UpdateRunner : IDisposable
         _own = [.. Enumerable.Range(range.Start, range.Count)];
 
         // With a single shard there is only one graph, so computing it again wouldn't save memory.
-        _recomputes = memory == ActivationMemory.OneShard && _own.Length > 1;
+        _recomputes = memory switch
+        {
+            ActivationMemory.OneShard => _own.Length > 1,
+            ActivationMemory.AllShards => false,
+        };
         _layouts = task.Updates.ToDictionary(update => update, update => new GradientLayout(update));
         _gradient = new GradientSum(_layouts.Values.Max(layout => layout.Length), task.Device);
         _ranks = new RankExchange(communicator, _grid, task.Device, copiesDirectly);

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DivCo.Training.Data;
 using DivCo.Training.Gan.Alternating;
 using DivCo.Training.Gan.Paired;
@@ -29,7 +28,6 @@ internal static class TaskCatalog
             GanScheme.Alternating => new AlternatingTask(config, Cast<ConditionedImages>(), device),
             GanScheme.BicycleGan or GanScheme.Pix2Pix => new PairedTask(config, Cast<ImagePairs>(), device),
             GanScheme.Drit => new UnpairedTask(config, Cast<ImageDomains>(), device),
-            var other => throw new UnreachableException($"{other} has no task"),
         };
 
         T Cast<T>()

@@ -180,7 +180,7 @@ internal sealed class ShardGroup : IDisposable
         {
             CollectiveKind.Sum => _windows!.AddUp(calls[0].Bytes, () => _messages!.Next(Operation.GradientNumber)),
             CollectiveKind.Gather => _windows!.Gather(calls.ConvertAll(call => call.Bytes), () => _messages!.Next()),
-            _ => [],
+            CollectiveKind.Direct or CollectiveKind.RouteFault => [],
         };
 
     /// <summary>The point that a shard has reached.</summary>

@@ -142,6 +142,6 @@ public sealed record LearningRateSchedule(DecayCurve Curve, int DecayFrom, int E
             DecayCurve.Linear => FinalFactor + ((1 - FinalFactor) * (1 - progress)),
             DecayCurve.Cosine => FinalFactor + ((1 - FinalFactor) * (1 + double.CosPi(progress)) / 2),
             DecayCurve.Exponential => FinalFactor > 0 ? Exact.Exp(progress * Exact.Ln(FinalFactor)) : 0,
-            _ => 1,
+            DecayCurve.Constant => 1,
         };
 }

@@ -68,7 +68,7 @@ public sealed record ModelConfig
         Min = 0,
         Max = 4096,
         DefaultFrom = nameof(LatentDimDefault),
-        OtherNames = ["latent_size", "z_dim", "nz", "noise_dim", "latent_channels"]
+        OtherNames = ["latent_size", "z", "z_dim", "zdim", "dim_z", "d_z", "nz", "n_z", "noise_dim", "latent_channels"]
     )]
     public required int LatentDim { get; init; }
 

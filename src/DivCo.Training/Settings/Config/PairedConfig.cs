@@ -8,7 +8,8 @@ public sealed record PairedConfig
         "Network whose features the contrastive loss compares; paired: generator or vae, unpaired: content or attribute.",
         Values = ["generator", "vae", "content", "attribute"],
         DefaultFrom = nameof(EncoderDefault),
-        When = nameof(FieldConditions.ImageEncoder)
+        When = nameof(FieldConditions.ImageEncoder),
+        OtherNames = ["e"]
     )]
     public required PairedEncoder Encoder { get; init; }
 
@@ -20,7 +21,7 @@ public sealed record PairedConfig
         Max = 1_000_000,
         Default = 10.0,
         When = nameof(FieldConditions.Images),
-        OtherNames = ["l1_weight", "lambda_cycle", "lambda_cyc"]
+        OtherNames = ["lambda_opt", "l1_weight", "lambda_cycle", "lambda_cyc"]
     )]
     public required double LambdaL1 { get; init; }
 

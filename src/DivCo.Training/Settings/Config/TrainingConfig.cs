@@ -50,6 +50,7 @@ public sealed record TrainingConfig
         Max = EpochFields.LargestBatch,
         DefaultFrom = nameof(BatchSizeDefault),
         OtherNames = [
+            "b",
             "batch",
             "batchsize",
             "bs",
@@ -67,7 +68,7 @@ public sealed record TrainingConfig
         Max = 1024,
         Default = 10,
         When = nameof(FieldConditions.ContrastiveTerm),
-        OtherNames = ["num_negatives", "n_negatives"]
+        OtherNames = ["n", "num_negatives", "n_negatives", "num_negative", "num_neg", "n_neg"]
     )]
     public required int Negatives { get; init; }
 
@@ -76,7 +77,7 @@ public sealed record TrainingConfig
         "Only one in this many conditions gets a positive and negatives, and it counts for all of them; 1: every condition, as in the paper.",
         Min = 1,
         Max = 1024,
-        DefaultFrom = nameof(ContrastEveryDefault),
+        Default = 8,
         When = nameof(FieldConditions.ContrastiveTerm)
     )]
     public int ContrastEvery { get; init; } = 1;
@@ -217,7 +218,7 @@ public sealed record TrainingConfig
         Max = 1000,
         DefaultFrom = nameof(TauDefault),
         When = nameof(FieldConditions.ContrastiveTerm),
-        OtherNames = ["temperature"]
+        OtherNames = ["temperature", "temp", "t"]
     )]
     public required double Tau { get; init; }
 
@@ -230,7 +231,8 @@ public sealed record TrainingConfig
         Default = 0.001,
         Paired = 0.01,
         Unpaired = 0.01,
-        When = nameof(FieldConditions.ContrastiveTerm)
+        When = nameof(FieldConditions.ContrastiveTerm),
+        OtherNames = ["r", "delta"]
     )]
     public required double Radius { get; init; }
 
@@ -238,7 +240,8 @@ public sealed record TrainingConfig
         "feature_norm",
         "Scale features to length 1 before comparing them.",
         Default = true,
-        When = nameof(FieldConditions.ContrastiveTerm)
+        When = nameof(FieldConditions.ContrastiveTerm),
+        OtherNames = ["featnorm"]
     )]
     public required bool FeatureNorm { get; init; }
 
@@ -339,9 +342,6 @@ public sealed record TrainingConfig
     internal static FieldDefault BatchSizeDefault => EpochFields.BatchSizeDefault;
 
     internal static FieldDefault StepsDefault => EpochFields.StepsDefault;
-
-    internal static FieldDefault ContrastEveryDefault =>
-        new("8; with shards.negatives above 1: 1") { OfTrial = trial => trial.Shards?.Negatives > 1 ? 1 : 8 };
 
     /// <summary>The term only acts if tau is near the distance between the features of two images. docs/measurements/defaults-compared.md has the measurements.</summary>
     internal static FieldDefault TauDefault =>

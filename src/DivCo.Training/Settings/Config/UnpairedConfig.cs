@@ -39,6 +39,14 @@ public sealed record UnpairedConfig
     /// </summary>
     public required double LambdaKl { get; init; }
 
+    /// <summary>True if the task has DRIT's attribute encoder and content discriminator, and reconstructs images with them.</summary>
+    internal bool EncodesAttributes =>
+        Reconstruction switch
+        {
+            Reconstruction.CrossCycle => true,
+            Reconstruction.Cycle => false,
+        };
+
     internal static UnpairedConfig Parse(TrialSpec trial) =>
         TrialSettings.Read<UnpairedConfig>(trial) with
         {

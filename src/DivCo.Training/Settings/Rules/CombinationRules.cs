@@ -165,7 +165,7 @@ internal static class CombinationRules
             select new Violation(
                 space.FieldOf("contrast_every"),
                 $"{trial.ContrastEvery} is more than the {conditions} conditions of a shard; with shards.negatives above 1, "
-                    + $"use at most {Math.Max(1, conditions)}, or shards.negatives: 1"
+                    + $"use at most {Math.Max(1, conditions)}, which changes the loss, or shards.negatives: 1"
             )
         ).FirstOrDefault();
 

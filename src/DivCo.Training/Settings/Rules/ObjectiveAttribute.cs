@@ -19,6 +19,9 @@ internal sealed class ObjectiveAttribute(string name) : Attribute
     /// <summary>One sentence on the weight and its term.</summary>
     public required string WeightHelp { get; init; }
 
+    /// <summary>Names of the weight in papers and other tools. See <see cref="SpecField.OtherNames"/>.</summary>
+    public string[] OtherNames { get; init; } = [];
+
     /// <summary>Default of the weight in trials that name this objective.</summary>
     public double Default { get; init; } = 1;
 
@@ -73,6 +76,7 @@ internal sealed class ObjectiveAttribute(string name) : Attribute
                 OfTrial = trial => trial.DiversityLoss == Name ? Convert.ToDouble(byTask.OfTrial!(trial)) : null,
             },
             When = FieldConditions.DiversityTerm,
+            OtherNames = OtherNames,
         };
     }
 }

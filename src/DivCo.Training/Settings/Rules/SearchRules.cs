@@ -16,7 +16,9 @@ internal static class SearchRules
         {
             yield return new(
                 "name",
-                $"'{Violation.Shorten(spec.Name)}' is not a valid name; use {SweepFields.Name.Rule.Allowed}"
+                spec.Name == ""
+                    ? $"is missing; use {SweepFields.Name.Rule.Allowed}"
+                    : $"'{Violation.Shorten(spec.Name)}' is not a valid name; use {SweepFields.Name.Rule.Allowed}"
             );
         }
 

@@ -271,7 +271,7 @@ public static class SweepFields
         new(
             $"{Parameter}.values",
             new FieldRule.Other($"a list of at most {SweepLimits.MaxValues} values that the field allows"),
-            "Values to try. A grid needs them."
+            "Values to try. A grid needs them. A list alone, as in tau: [0.1, 1], is short for this."
         ),
         new(
             $"{Parameter}.distribution",
@@ -311,7 +311,7 @@ public static class SweepFields
     /// </summary>
     public static SpecField? FindByOtherName(string name)
     {
-        var plain = name.Trim('-').Replace('-', '_').ToLowerInvariant();
+        var plain = Simplify(name);
 
         // The optimizers of single networks repeat names such as lr, and users don't set the facts below loader.
         var candidates = All.Where(field => field.Path.Split('.') is not ["trial", "optimizers" or "loader", _, ..]);
@@ -330,7 +330,7 @@ public static class SweepFields
         var parts = path.Split('.');
         return (
             from field in All
-            let place = Array.FindIndex(parts, field.OtherNames.Contains)
+            let place = Array.FindIndex(parts, part => field.OtherNames.Contains(Simplify(part)))
             where place >= 0
             let name = field.Path.Split('.').Last(part => part != ParameterPath.AnyName)
             let meant = string.Join('.', [.. parts[..place], name, .. parts[(place + 1)..]])
@@ -355,8 +355,28 @@ public static class SweepFields
                 "did you mean dataset.validation, a share of a folder's images? For a Dataset, write divco.Data(train, validation=rows)",
             [.., "lambda_identity" or "lambda_idt"] =>
                 "the identity loss is part of a recipe: call divco.run(folder, module=divco.recipes.Cycle(..., identity=True)); see docs/recipes.md",
+            [.., var last] when Simplify(last) is "lambda_gan" or "lambda_gan2" or "lambda_adv" =>
+                "the adversarial loss of a built-in task has the weight 1; change the other weights, such as lambda_contra",
             _ => AdviseStep(name),
         };
+
+    /// <summary>Spells an option, a symbol or its LaTeX like a field: <c>--lambda-L1</c>, <c>λ_L1</c> and <c>\lambda_{L1}</c> become <c>lambda_l1</c>.</summary>
+    private static string Simplify(string name)
+    {
+        var plain = name.Trim('-').Replace('-', '_').ToLowerInvariant();
+        return string.Concat(plain.Select(Spell));
+
+        static string Spell(char letter) =>
+            letter switch
+            {
+                'β' => "beta",
+                'δ' => "delta",
+                'λ' => "lambda",
+                'τ' => "tau",
+                '\\' or '{' or '}' or '$' => "",
+                _ => $"{letter}",
+            };
+    }
 
     /// <summary>Returns advice for a name that asks for something that only a user's own step can do. Null for other names.</summary>
     private static string? AdviseStep(string name) =>

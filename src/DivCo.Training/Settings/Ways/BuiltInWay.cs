@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 
@@ -49,7 +48,6 @@ internal sealed class BuiltInWay : TrainingWay
             GanScheme.Drit => trial.ContentUpdates + 3,
             // The discriminator's updates come first, then the generator's.
             GanScheme.Alternating or null => (trial.HasDiscriminatorUpdates ? trial.DiscriminatorUpdates : 1) + 1,
-            var other => throw new UnreachableException($"{other} has no number of updates"),
         };
 
     internal override bool Replaces(string path, TrialSpec trial) => false;

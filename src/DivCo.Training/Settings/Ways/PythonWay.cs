@@ -65,7 +65,7 @@ internal sealed class PythonWay : TrainingWay
         {
             StepForm.Updates => AdviseUpdates(trial, shards),
             StepForm.Iteration => AdviseIteration(trial, shards, workers),
-            _ => null,
+            StepForm.Unknown => null,
         };
         var hasOwnDevices = form != StepForm.Iteration || WorkerCount.CountShards(trial) <= workers;
         var mayUseNccl = workers > 1 && hasOwnDevices && SweepSpecRules.WantsDirectRoute(resources, isOnGpus: true);

@@ -10,7 +10,7 @@ internal sealed class DeviceFeatures(FeatureUse use, FeatureInput form, ComputeD
     {
         (false, _) => new FixedFilters(form.Channels, form.Size, device),
         (_, FeatureUse.Perceptual) => new PerceptualFeatures(form.Size, device),
-        _ => new PhotoFeatures(form.Size, stages: 3, device),
+        (_, FeatureUse.Distribution) => new PhotoFeatures(form.Size, stages: 3, device),
     };
 
     public string Name => _net.Name;

@@ -104,7 +104,9 @@ internal sealed class AlternatingNetworks
         {
             NetworkArchitecture.Dcgan or NetworkArchitecture.Projection => new DcganGenerator(model, classes),
             NetworkArchitecture.ModulatedUNet => new ModulatedUNet(model),
-            var other => throw new UnreachableException($"{other} has no generator"),
+            NetworkArchitecture.BicycleGan or NetworkArchitecture.Pix2Pix => throw new UnreachableException(
+                $"{model.Architecture} has no generator"
+            ),
         };
 
     /// <summary>Creates the discriminator. Networks for pairs ignore the number of classes.</summary>
@@ -113,6 +115,8 @@ internal sealed class AlternatingNetworks
         {
             NetworkArchitecture.Dcgan or NetworkArchitecture.Projection => new DcganDiscriminator(model, classes),
             NetworkArchitecture.ModulatedUNet => new TargetDiscriminator(model),
-            var other => throw new UnreachableException($"{other} has no discriminator"),
+            NetworkArchitecture.BicycleGan or NetworkArchitecture.Pix2Pix => throw new UnreachableException(
+                $"{model.Architecture} has no discriminator"
+            ),
         };
 }

@@ -18,7 +18,11 @@ internal sealed class FeatureHeads(ModelConfig model, long[] trunk, EncoderHead 
 
     /// <summary>Layout of the projection's weights. They are drawn once and never trained, so weight decay doesn't change them either.</summary>
     public TensorLayout Frozen { get; } =
-        new(head == EncoderHead.None ? [] : Convolution.Parameters(Projection, [model.FeatureDim, .. trunk]));
+        head switch
+        {
+            EncoderHead.None => new([]),
+            EncoderHead.Projection => new(Convolution.Parameters(Projection, [model.FeatureDim, .. trunk])),
+        };
 
     /// <summary>
     /// Layout of the weights that estimate latents. They are trained with the generator. The weights of the trunk get no gradient from the estimate.

@@ -21,7 +21,13 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
 
     protected override IReadOnlyList<string> SumNames { get; } = [.. Quantity.All, .. task.Terms.ListSumNames()];
 
-    private bool ComparesMeans => HasSliceTerm && Config.Paired!.Encoder == PairedEncoder.Vae;
+    private bool ComparesMeans =>
+        HasSliceTerm
+        && Config.Paired!.Encoder switch
+        {
+            PairedEncoder.Vae => true,
+            PairedEncoder.Generator => false,
+        };
 
     protected override int FeatureLength => ComparesMeans ? Config.Model.LatentDim : networks.Generator.FeatureLength;
 

@@ -33,9 +33,11 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
     [Adversarial, Cycle, .. task.Terms.ListSumNames(Directions)];
 
     protected override int FeatureLength =>
-        Config.Unpaired!.Encoder == UnpairedEncoder.Content
-            ? networks.ContentEncoder.FeatureLength
-            : Config.Model.LatentDim;
+        Config.Unpaired!.Encoder switch
+        {
+            UnpairedEncoder.Content => networks.ContentEncoder.FeatureLength,
+            UnpairedEncoder.Attribute => Config.Model.LatentDim,
+        };
 
     public override ShardOutput Forward(int shard)
     {
@@ -71,7 +73,7 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
             new("loss_adv_random", 1, means[Adversarial]),
             .. Task.Terms.Losses(means, Directions),
         ];
-        if (Config.Unpaired!.Reconstruction == Reconstruction.Cycle)
+        if (!Config.Unpaired!.EncodesAttributes)
         {
             losses.Add(new(MetricNames.LossCycle, Config.Unpaired.LambdaL1, means[Cycle]));
         }
@@ -84,7 +86,7 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
     private List<NamedSum> Sums(int shard, LatentRows order, Tensor[] reals, Tensor[] images, Tensor latents)
     {
         List<NamedSum> sums = [];
-        if (Config.Unpaired!.Reconstruction == Reconstruction.Cycle)
+        if (!Config.Unpaired!.EncodesAttributes)
         {
             using var elements = (Config.Model.Channels * Config.Model.ImageSize.Pixels).ToScalar();
             var distance = Reconstruct(inputs.SliceOf(shard), order, reals, images);
@@ -163,11 +165,13 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
 
     private Tensor Features(Domain domain, Tensor images) =>
         Normalize(
-            Config.Unpaired!.Encoder == UnpairedEncoder.Content
-                ? ContentEncoder.Features(
+            Config.Unpaired!.Encoder switch
+            {
+                UnpairedEncoder.Content => ContentEncoder.Features(
                     ContentEncoder.Forward(networks.ContentEncoderParameters.Constants, domain, images)
-                )
-                : EstimateLatents(domain, images)
+                ),
+                UnpairedEncoder.Attribute => EstimateLatents(domain, images),
+            }
         );
 
     private Tensor EstimateLatents(Domain domain, Tensor images) =>

@@ -1,4 +1,3 @@
-using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
 namespace DivCo.Training.Gan.Unpaired;
@@ -8,7 +7,7 @@ internal sealed class UnpairedNetworks
     public UnpairedNetworks(GanTask task)
     {
         var model = task.Config.Model;
-        var encoded = task.Config.Unpaired!.Reconstruction == Reconstruction.CrossCycle;
+        var encoded = task.Config.Unpaired!.EncodesAttributes;
         ContentEncoder = new ContentEncoder(model);
         ContentDiscriminator = new ContentDiscriminator(ContentEncoder.Channels, ContentEncoder.Size.Shorter);
         Discriminators = new DomainDiscriminators(model, encoded);

@@ -42,7 +42,7 @@ internal sealed class UnpairedTask : GanTask
         Generating = [_networks.ContentEncoderParameters, _networks.GeneratorParameters];
         DiscriminatorLoss[] random = [RandomLoss(Domain.A, "loss_d_a2"), RandomLoss(Domain.B, "loss_d_b2")];
         var diversity = new DiversityUpdate(this, _networks, _inputs);
-        if (config.Unpaired!.Reconstruction == Reconstruction.Cycle)
+        if (!config.Unpaired!.EncodesAttributes)
         {
             Updates = [new ImageDiscriminatorUpdate(_networks, _inputs, Adversarial, random), diversity];
             return;
@@ -104,7 +104,7 @@ internal sealed class UnpairedTask : GanTask
     /// <summary>Returns images of a domain that were generated with random latents, as input for the discriminators.</summary>
     private Tensor Random(Domain domain, int shard)
     {
-        if (Config.Unpaired!.Reconstruction == Reconstruction.CrossCycle)
+        if (Config.Unpaired!.EncodesAttributes)
         {
             return PassOf(shard)[domain].Random;
         }
