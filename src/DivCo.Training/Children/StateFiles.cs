@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Children;
 

@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
