@@ -221,21 +221,6 @@ def to_set_options(settings: Settings) -> list[str]:
     return to_options(set=[f"{field}={json.dumps(value, ensure_ascii=False)}" for field, value in settings.items()])
 
 
-def format_time(seconds: float) -> str:
-    return f"{seconds / 60:.1f} minutes" if seconds < 3600 else f"{seconds / 3600:.1f} hours"
-
-
-def print_plan(options: Options) -> None:
-    write_notice("measuring a few steps of each sweep, to estimate its time")
-    seconds = 0.0
-    for experiment in options.experiments:
-        for methods, settings in list_sweeps(experiment, options).items():
-            plan = call("plan", experiment.file, *to_set_options(settings))
-            seconds += plan["wall_seconds"]
-            write_notice(f"{experiment.name}, {methods}: {format_time(plan['wall_seconds'])}")
-    write_notice(f"All steps take about {format_time(seconds)}, with any that are done. Evaluations come on top.")
-
-
 def prepare_networks(options: Options) -> dict[str, pathlib.Path]:
     """Fetches and converts the published networks. Returns their files by the options of `divco evaluate`."""
     if options.default_features:
@@ -376,7 +361,6 @@ def main(arguments: Sequence[str]) -> None:
     options.results.mkdir(parents=True, exist_ok=True)
     for experiment in options.experiments:
         fetch_folder(experiment.archive, options.locate_images(experiment))
-    print_plan(options)
     networks = prepare_networks(options)
     print(f"{check_known_fid(options, networks)}\n", flush=True)
     for experiment in options.experiments:

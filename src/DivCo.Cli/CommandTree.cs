@@ -374,17 +374,6 @@ internal static class CommandTree
                 Arguments.OneDevice,
                 Arguments.Results,
             }.WithAction(invoke, ValidateCommand.RunAsync),
-            new Subcommand(
-                "plan",
-                Computes.Always,
-                "Estimate the cost of a sweep: wall time, device hours, memory and disk space."
-            )
-            {
-                Arguments.Source,
-                Arguments.Set,
-                PlanCommand.Devices,
-                Arguments.TrustCode,
-            }.WithAction(invoke, PlanCommand.RunAsync),
             new Subcommand("batch", Computes.Never, "Write the examples of a step for Python's Trial.batch.")
             {
                 Arguments.Trial,

@@ -14,7 +14,7 @@ internal static class RootHelp
         ("Monitor and control sweeps", ["list", "get", "watch", "board", "stop", "resume", "extend", "delete"]),
         ("Understand results", ["why", "history", "logs", "compare", "evaluate"]),
         ("Export results", ["download", "export", "checkpoints"]),
-        ("Write sweep files", ["explain", "plan", "schema"]),
+        ("Write sweep files", ["explain", "schema"]),
         ("Servers", ["serve", "submit", "devices", "cordon", "token", "certs"]),
         ("This machine", ["install-torch", "verify", "cache", "completion"]),
     ];
@@ -63,7 +63,6 @@ internal static class RootHelp
         ["gpu"] = "devices",
         ["drain"] = "cordon",
         ["uncordon"] = "cordon",
-        ["estimate"] = "plan",
         ["test"] = "verify",
         ["fields"] = "explain",
         ["docs"] = "explain",

@@ -34,7 +34,7 @@ public sealed class DataCheckTests : IDisposable
     {
         File.WriteAllText(Path.Combine(_folder, "photos.zip"), "");
         Write(path == "photos.zip" ? Path.Combine(_folder, path) : path);
-        foreach (var command in (string[])["run", "validate", "plan"])
+        foreach (var command in (string[])["run", "validate"])
         {
             var call = await Divco.RunAsync(command, Sweep);
             Assert.Equal((2, ""), (call.Code, call.Out));

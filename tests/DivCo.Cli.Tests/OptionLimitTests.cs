@@ -115,38 +115,6 @@ public sealed class OptionLimitTests : IDisposable
     private static (decimal, Func<decimal, Task>) Call(int largest, Action<int> use) =>
         (largest, _ => Task.Run(() => use(largest)));
 
-    private static SweepSpec LargestSweep() =>
-        SweepDefaults.Apply(
-            new SweepSpec
-            {
-                Name = "x",
-                Parameters =
-                {
-                    ["tau"] = new ParameterSpec
-                    {
-                        Distribution = "uniform",
-                        Min = 1,
-                        Max = 2,
-                    },
-                },
-                Limits = new Limits { MaxTrials = SweepLimits.MaxTrials, MaxConcurrent = SweepLimits.MaxConcurrent },
-                Resources = new Resources { Workers = WorkerCount.Exactly(SweepLimits.MaxWorkers) },
-                Trial = new TrialSpec
-                {
-                    Steps = (int)Largest("trial.steps"),
-                    BatchSize = 8192,
-                    Shards = new() { Data = 1024 },
-                },
-            }
-        );
-
-    private static void Plan(int devices)
-    {
-        var cost = SweepCost.Estimate(LargestSweep(), devices, new TrialCost(StepSeconds: 600, ""));
-        Assert.Equal(devices / 1024 * 1024, cost.Devices);
-        Assert.InRange(cost.Wall, TimeSpan.FromDays(365), cost.DeviceTime);
-    }
-
     private static void PlanVerification(int workers, int processes, int steps) =>
         Assert.All(VerifyPlan.PlanRuns([workers], kill: true, processes, steps), run =>
             Assert.Equal((workers, steps), (run.Last.Devices.Sum(), run.Last.StopAfter))
@@ -170,7 +138,7 @@ public sealed class OptionLimitTests : IDisposable
                 Assert.Empty(DeleteCommand.SelectAllButBest(new Sweep { Status = new() }, keep))
             ),
             "run --port" or "board --port" => Call(65_535, port => Assert.Equal(System.Net.IPEndPoint.MaxPort, port)),
-            "plan --devices" => Call(1_000_000, Plan),
+
             "run --processes" => Call(64, processes =>
                 Assert.Equal(256, DeviceAssignment.Assign(DeviceChoice.Cpu(256), 256, processes).Sum(one => one.Count))
             ),

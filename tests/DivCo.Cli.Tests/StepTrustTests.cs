@@ -36,7 +36,6 @@ public sealed class StepTrustTests : IDisposable
 
     [Theory]
     [InlineData("run")]
-    [InlineData("plan")]
     [InlineData("submit")]
     [InlineData("validate")]
     [InlineData("verify")]

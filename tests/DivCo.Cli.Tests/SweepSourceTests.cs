@@ -309,7 +309,6 @@ public sealed class SweepSourceTests : IDisposable
 
     [Theory]
     [InlineData(true, "init", "photos")]
-    [InlineData(true, "plan", "sweep.yaml")]
     [InlineData(true, "devices", "--here")]
     [InlineData(true, "submit", ".")]
     [InlineData(false, "submit", "sweep.yaml")]

@@ -93,7 +93,7 @@ public sealed class FieldLimitTests
             "",
             MeasureLargestSweep
         ),
-        ["early stopping"] = ("trial.steps early_terminate.eta", "", EstimateStopping),
+        ["early stopping"] = ("trial.steps early_terminate.eta", "", DecideStopping),
         ["patience"] = ("trial.steps early_terminate.patience early_terminate.min_delta", "checkpoint.every=1", spec =>
             Assert.Null(new Patience(spec.EarlyTerminate, spec.Goal[0]).FindEnd(Plateau.None))
         ),
@@ -174,7 +174,7 @@ public sealed class FieldLimitTests
         spec.EarlyTerminate.MinSteps = last;
         Assert.Empty(SweepSpecRules.Check(spec));
         Assert.Equal(1, Parse(spec).Optimizer.Schedule.Factor(last));
-        EstimateStopping(spec);
+        DecideStopping(spec);
     }
 
     [Fact]
@@ -417,8 +417,11 @@ public sealed class FieldLimitTests
         Assert.InRange((long)trial.CalculateSize() * spec.Limits.MaxTrials, 1, SweepLimits.MaxBytes);
     }
 
-    private static void EstimateStopping(SweepSpec spec) =>
+    private static void DecideStopping(SweepSpec spec)
+    {
+        var alone = new Curve(0, spec.Trial.Steps, [(spec.Trial.Steps - 1, 1.0)]);
         Assert.All(StoppingRules.All, rule =>
-            Assert.InRange(rule.Rule.EstimateSteps(spec.Trial.Steps, Curves.Create(spec, [])).Share, 1e-3, 1)
+            Assert.NotEqual(TrialAction.Stop, rule.Rule.Decide(Curves.Create(spec, [alone]), alone).Action)
         );
+    }
 }

@@ -1,19 +1,15 @@
 """Measures the GPU's memory for each weight, and runs the program on null GPUs that have too little."""
 
 import gc
-import json
 import pathlib
 import re
-import sys
 
 import divco
 import memory_meter
 import pytest
 import torch
-import workspace
 from assertions import assert_mentions
 from divco._core import tensors
-from divco._program import find_program
 from stand_in import Trial, send
 from torch import nn
 
@@ -188,24 +184,7 @@ class TestOutOfMemory:
 
 
 @pytest.mark.parametrize(("gpus", "most"), [(4, 24), (1, 80)])
-def test_plan_predicts_the_memory_of_four_shards_on_a_gpu_that_holds_one(gpus, most, monkeypatch, folder):
-    samples = memory_meter.train_shards(range(gpus), shards=4)
+def test_four_shards_need_few_bytes_for_each_weight_of_a_gpu(gpus, most):
+    memory_meter.train_shards(range(gpus), shards=4)
     used = sum(int(file.read_text()) for file in pathlib.Path().glob("*.reserved")) / gpus
-    nccl = sum(int(file.read_text()) for file in pathlib.Path().glob("*.nccl")) / gpus
-
-    monkeypatch.setenv("NULLGPU_MIB", "2000")
-    monkeypatch.setenv("NULLGPU_SHARED", str(folder))
-    monkeypatch.setenv("DIVCO_PYTHON", sys.executable)
-    trial = {"module": f"{memory_meter.__file__}:LargeIteration", "steps": 8, "batch_size": 8, "shards": {"data": 4}}
-    spec = {"resources": {"dataloader_workers": 1}, "trial": trial}
-    sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "large"}, "spec": spec}
-    command = [find_program(), "plan", json.dumps(sweep), f"--devices={gpus}", "-o", "json"]
-    host = memory_meter.find_peak(samples)
-    print(f"bytes for each weight: {used / memory_meter.WEIGHTS:.1f} on a GPU; the host has used {host} bytes")
-    print(f"on a GPU, PyTorch has used {used:.0f} bytes, and NCCL {nccl:.0f}")
-    plan = json.loads(workspace.check_output(command))
-    print(plan)
     assert used / memory_meter.WEIGHTS <= most
-    assert plan["memory_bytes"] == pytest.approx(used + nccl, rel=0.1)
-    assert 0.75 * plan["nccl_bytes"] <= nccl <= plan["nccl_bytes"]
-    assert 0.7 * host < plan["host_bytes"] < 1.1 * host  # the samples may miss the peak

@@ -56,7 +56,7 @@ class TestGroups:
         assert [(task["fault"], task.get("is_right")) for task in report["tasks"]] == [(None, True)] * 8
 
     @pytest.mark.parametrize(
-        ("gpus", "variables", "planned_mib"),
+        ("gpus", "variables", "most_mib"),
         [
             (2, {}, 145),
             (8, {}, 481),
@@ -65,11 +65,10 @@ class TestGroups:
             (2, {"NCCL_BUFFSIZE": str(8 * MIB)}, 289),
         ],
     )
-    def test_gpus_with_nvlink_need_what_plan_predicts(self, gpus, variables, planned_mib):
-        """StepMemoryTests has the same figures."""
+    def test_gpus_with_nvlink_need_buffers_for_each_channel_and_peer(self, gpus, variables, most_mib):
         report = connect(range(gpus), variables)
         assert all(task["is_right"] for task in report["tasks"])
-        assert 0.85 * planned_mib < max(task["gpu_bytes"] for task in report["tasks"]) / MIB <= planned_mib
+        assert 0.85 * most_mib < max(task["gpu_bytes"] for task in report["tasks"]) / MIB <= most_mib
 
     @pytest.mark.parametrize(
         ("gpus", "variables", "words"),

@@ -388,12 +388,9 @@ class TestCommands:
         with pytest.raises(RuntimeError, match="weight.*gain"):
             best.load_into(G=nn.Linear(1, 1))
 
-    def test_plan_and_verify(self):
+    def test_verify(self):
         trial = MODES["trial"] | SMALL | {"module": f"{os.path.abspath(__file__)}:Sampling", "shards": {"data": 4}}
         sweep = write_project(pathlib.Path.cwd(), trial).source
-        plan = _program.call("plan", sweep, "--devices=1")
-        assert plan["disk_bytes"] > 0
-        assert "shards" not in str(plan["recommended"])
         command("verify", sweep, "--kill", "--workers=2", "--devices=cpu:1")
 
 

@@ -97,23 +97,6 @@ internal sealed class HalvingRule : IStoppingRule
     /// <summary>Returns true if the trial is a control, which is never paused.</summary>
     public static bool IsControl(Curve trial) => trial.Index % ControlEvery == ControlEvery - 1;
 
-    public (double Share, string Ground) EstimateSteps(int steps, Curves curves)
-    {
-        var rungs = Rungs(curves, steps).ToList();
-        var made = 0.0;
-        var left = 1.0;
-        for (var i = 0; i <= rungs.Count; i++)
-        {
-            made += left * ((i < rungs.Count ? rungs[i] : steps) - (i > 0 ? rungs[i - 1] : 0));
-            left = (1.0 / ControlEvery) + ((1 - (1.0 / ControlEvery)) * Math.Pow(curves.Eta, -(i + 1)));
-        }
-
-        return (
-            made / steps,
-            $"asha: one in {curves.Eta} trials continues at step{(rungs.Count == 1 ? "" : "s")} {string.Join(", ", rungs)}; all trials continue if values there don't predict the final ones"
-        );
-    }
-
     /// <summary>Returns the steps at which trials are compared.</summary>
     private static IEnumerable<int> Rungs(Curves curves, int end)
     {

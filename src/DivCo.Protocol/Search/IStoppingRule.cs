@@ -7,13 +7,6 @@ public interface IStoppingRule
 {
     /// <summary>Decides whether a running or paused trial continues, from its own progress and that of the others.</summary>
     StoppingDecision Decide(Curves curves, Curve trial);
-
-    /// <summary>
-    /// Estimates, before anything trains, which share of all steps the trials will make. Also returns the reason in words.
-    /// </summary>
-    /// <param name="steps">Steps of a trial that runs to its end.</param>
-    /// <param name="curves">Contains the rule's settings. Its list of trials is ignored.</param>
-    (double Share, string Ground) EstimateSteps(int steps, Curves curves);
 }
 
 /// <summary>A stopping rule that users can choose.</summary>

@@ -39,18 +39,6 @@ internal sealed class MedianRule : IStoppingRule
             : new StoppingDecision(TrialAction.Continue, standing);
     }
 
-    /// <remarks>
-    /// Assumes that trials make a quarter of the steps that remain after the first comparison. This share was measured on a hundred simulated curves.
-    /// </remarks>
-    public (double Share, string Ground) EstimateSteps(int steps, Curves curves)
-    {
-        var first = Math.Min(1, (double)curves.MinSteps / steps);
-        return (
-            first + (0.25 * (1 - first)),
-            $"median: from step {curves.MinSteps} on, trials stop if they are worse than half of the others"
-        );
-    }
-
     private static double Best(Curve trial, int step) =>
         trial
             .Values.Where(value => value.Step <= step && !double.IsNaN(value.Score))

@@ -26,28 +26,6 @@ public static class DatasetCatalog
     public static bool Exists(string path) =>
         Directory.Exists(path) || (Path.GetExtension(path) == UploadedImages.Ending && File.Exists(path));
 
-    /// <summary>Returns the size of the packs that these data sets need in the cache, without reading images. Leaves out sets that are missing.</summary>
-    public static long CountCacheBytes(IEnumerable<DatasetRequest> requests)
-    {
-        Dictionary<string, long> packs = [];
-        foreach (var request in requests.Select(Normalise).Distinct())
-        {
-            try
-            {
-                if (FindSource(request) is CachedSource source)
-                {
-                    packs[source.Title] = source.Bytes;
-                }
-            }
-            catch (DatasetException)
-            {
-                // Opening the data set reports the error.
-            }
-        }
-
-        return packs.Values.Sum();
-    }
-
     /// <summary>Opens the training or test images of a trial.</summary>
     /// <exception cref="DatasetException">
     /// The data set is unknown, missing or damaged, or doesn't exist in the requested image size or number of channels.

@@ -39,9 +39,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// </summary>
     public abstract long Updates { get; }
 
-    /// <summary>The most main memory that the replica has had in other processes.</summary>
-    public virtual long PeakChildBytes => 0;
-
     /// <summary>Number of completed steps.</summary>
     public int Step => (int)(Updates / UpdatesPerStep);
 

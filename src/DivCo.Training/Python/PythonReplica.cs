@@ -71,7 +71,8 @@ public sealed class PythonReplica : Replica
     /// <inheritdoc cref="PythonStepDefinition.ValidationEvery"/>
     public int? ValidationEvery => _state.Definition.ValidationEvery;
 
-    public override long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
+    /// <summary>The most main memory that the children have had.</summary>
+    public long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
 
     /// <remarks>Each run creates the untrained state of an iteration's shards anew.</remarks>
     public override bool HasWholeState => !_state.IsSharded || (_state.HasFiles && HasTrained);

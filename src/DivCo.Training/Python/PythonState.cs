@@ -585,17 +585,7 @@ internal sealed class PythonState : IDisposable
     {
         using var empty = StateFiles.Create(() => CreateFile(weights), () => CreateFile(optimizer));
         var child = Python.Child.Call(new ChecksRole.MeasureMemory());
-        long[] sizes =
-        [
-            child.Module,
-            child.Gradients,
-            child.Unwrapped,
-            child.Whole,
-            empty.Bytes,
-            originals,
-            child.Own,
-            child.Inherited,
-        ];
+        long[] sizes = [child.Module, child.Gradients, child.Whole, empty.Bytes, originals, child.Own, child.Inherited];
         if (sizes.Any(size => size is < 0 or > StepMemory.MaxBytes))
         {
             throw Python.Child.Reject($"its sizes are {string.Join(", ", sizes)} bytes");
@@ -607,7 +597,6 @@ internal sealed class PythonState : IDisposable
             ModuleBytes = child.Module,
             StateBytes = empty.Bytes,
             Shards = IsSharded ? Config.DataShards : 1,
-            UnwrappedBytes = child.Unwrapped,
             WholeBytes = child.Whole,
             GradientBytes = IsSharded
                 ? child.Gradients

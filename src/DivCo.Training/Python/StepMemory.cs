@@ -36,9 +36,6 @@ public sealed record StepMemory
     /// <summary>The trial's workers in all servers. Null if each shard may get its own.</summary>
     public int? AllWorkers { get; init; }
 
-    /// <summary>The trained weights that divco averages. 0 for a step with DDP or FSDP.</summary>
-    public long UnwrappedBytes { get; init; }
-
     /// <summary>The weights of the copy without FSDP, with which shard 0 samples. 0 for a step without FSDP.</summary>
     public long WholeBytes { get; init; }
 
@@ -79,32 +76,6 @@ public sealed record StepMemory
 
         var copy = IsOnGpu ? StateBytes : 0;
         return SharedBytes + copy + (workers * CountWorkerBytes(usesGrpc && workers > 1));
-    }
-
-    /// <summary>Returns the memory of the fullest device of a trial with so many workers.</summary>
-    /// <param name="childBytes">The memory of a device with one child that exchanges nothing.</param>
-    public long CountDeviceBytes(long childBytes, int workers, bool usesGrpc)
-    {
-        var ncclBytes = CountNcclBytes(workers, usesGrpc);
-        if (Shards == 1)
-        {
-            return childBytes + ncclBytes;
-        }
-
-        // On the direct route, all buckets of a backward pass are under way at once, and two pieces arrive.
-        var shards = (Shards + workers - 1) / workers;
-        var exchange = ncclBytes > 0 ? UnwrappedBytes + (2 * WindowBytes) : Math.Min(UnwrappedBytes, WindowBytes);
-
-        // The measured child is shard 0, so it has also had the whole weights.
-        var others = (shards - 1) * Math.Max(0, childBytes - WholeBytes);
-        return childBytes + others + (shards * exchange) + ncclBytes;
-    }
-
-    /// <summary>Returns the most memory that NCCL takes on each GPU of a trial with so many workers. 0 if they don't use it.</summary>
-    public long CountNcclBytes(int workers, bool usesGrpc)
-    {
-        var isDirect = IsOnGpu && !usesGrpc && workers > 1 && workers >= Shards;
-        return isDirect ? NcclMemory.CountBytes(workers, Environment.GetEnvironmentVariable) : 0;
     }
 
     /// <summary>Returns why so many workers don't fit into a limit, with the fixes. Null if they may fit.</summary>

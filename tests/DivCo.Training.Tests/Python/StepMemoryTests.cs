@@ -1,6 +1,5 @@
 using DivCo.Training.Hardware;
 using DivCo.Training.Python;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Python;
 
@@ -44,40 +43,6 @@ public sealed class StepMemoryTests
         var plain = _billion with { Shards = 8, GradientBytes = 0 };
         var split = plain with { WholeBytes = 4 * Gib };
         Assert.Equal(20 * Gib, split.CountBytes(8, usesGrpc: true) - plain.CountBytes(8, usesGrpc: true));
-        Assert.Equal(7 * Gib, split.CountDeviceBytes(7 * Gib, workers: 8, usesGrpc: true));
-        Assert.Equal((7 + 3) * Gib, split.CountDeviceBytes(7 * Gib, workers: 4, usesGrpc: true));
-    }
-
-    /// <summary><c>test_nccl.py</c> compares the first five with NVIDIA's library.</summary>
-    [Theory]
-    [InlineData(2, "", "", 145)]
-    [InlineData(8, "", "", 481)]
-    [InlineData(8, "NCCL_MAX_CTAS", "2", 121)]
-    [InlineData(2, "NCCL_MIN_NCHANNELS", "16", 289)]
-    [InlineData(2, "NCCL_BUFFSIZE", "8388608", 289)]
-    [InlineData(8, "NCCL_MAX_CTAS", "many", 481)]
-    [InlineData(8, "NCCL_MAX_CTAS", "1000", 1921)]
-    public void NCCL_has_buffers_for_each_channel_and_peer(int gpus, string variable, string value, long mebibytes) =>
-        Assert.Equal(mebibytes << 20, NcclMemory.CountBytes(gpus, name => name == variable ? value : null));
-
-    [Theory]
-    [InlineData(true, 1, 8, false, true)]
-    [InlineData(true, 8, 8, false, true)]
-    [InlineData(true, 8, 4, false, false)]
-    [InlineData(true, 1, 1, false, false)]
-    [InlineData(true, 1, 8, true, false)]
-    [InlineData(false, 1, 8, false, false)]
-    public void Only_GPUs_on_the_direct_route_count_NCCL(
-        bool isOnGpu,
-        int shards,
-        int workers,
-        bool usesGrpc,
-        bool counts
-    )
-    {
-        var memory = _billion with { IsOnGpu = isOnGpu, Shards = shards, GradientBytes = 0 };
-        var children = Math.Max(1, shards / workers) * Gib;
-        Assert.Equal(counts ? 481 << 20 : 0, memory.CountDeviceBytes(Gib, workers, usesGrpc) - children);
     }
 
     [Fact]

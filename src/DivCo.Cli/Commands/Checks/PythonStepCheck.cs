@@ -16,7 +16,7 @@ namespace DivCo.Cli.Commands;
 
 /// <summary>
 /// Checks a sweep's step as a worker will run it: a child Python creates it for the first trial, and calls each method once. Then
-/// <see cref="MetricCheck"/> follows. <c>divco validate</c>, <c>plan</c> and <c>run</c> use this class, so they accept the same steps.
+/// <see cref="MetricCheck"/> follows. <c>divco validate</c> and <c>run</c> use this class, so they accept the same steps.
 /// </summary>
 /// <param name="devices">The step runs on one of these devices.</param>
 internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, CancellationToken cancel)

@@ -5,6 +5,7 @@ using DivCo.Cluster.Hardware;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
+using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Hardware;
@@ -14,16 +15,60 @@ using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>The cost of a trial's step on one device of this machine. To measure it, divco trains for some seconds in the same way as a server.</summary>
-/// <param name="MemoryBytes">The memory of the device. For an iteration with several shards, that of one shard.</param>
-/// <param name="Host">Null for a built-in task.</param>
-internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? CheckpointBytes, StepMemory? Host)
+/// <summary>Measures the time of a step on one device of this machine. It trains for some seconds in the same way as a server.</summary>
+internal static class StepMeasurement
 {
     /// <summary>Fewest steps of a measurement. The first ones are much slower: libtorch chooses kernels and allocates memory, and a child audits them.</summary>
     private const int FewestSteps = 4;
 
+    /// <summary>Returns the seconds of a step of the sweep's first trial. If the training fails, prints the reason and returns null.</summary>
+    /// <param name="spec">The spec with its defaults.</param>
+    /// <param name="results">The results folder, which knows the GPUs of other runs. Null for the usual one.</param>
+    public static async Task<double?> MeasureAsync(
+        SweepSpec spec,
+        int seconds,
+        string? results,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var first = SearchMethods
+            .Get(spec.Method)
+            .Method.Next(
+                SweepSpace.Create(spec),
+                new SearchResults(spec.Seed, 0, [], []),
+                new Draws(spec.Seed, 0, "search")
+            );
+        var trial = SweepDefaults.Resolve(spec, first.Parameters);
+        var runtime = TrainingWay.Of(trial).Runtime;
+        try
+        {
+            var (slots, _, error) = await LocalMachine.FindAsync(ChooseDevices(spec), cancel, runtime);
+            if (slots.Count == 0)
+            {
+                throw new TorchUnusableException(error ?? "this machine has no device to train on");
+            }
+
+            var time = TimeSpan.FromSeconds(seconds);
+            return await new CheckDevice(results, runtime, terminal, cancel).RunAsync(slots, (gpu, stop) =>
+                Run(trial, spec.Resources, time, slots.First(slot => slot.Gpu == gpu), stop)
+            );
+        }
+        catch (Exception e) when (Invocation.IsExpected(e))
+        {
+            Invocation.WriteErrors(e, terminal);
+            return null;
+        }
+    }
+
+    /// <summary>Trials with several threads only train on CPUs.</summary>
+    private static DeviceChoice ChooseDevices(SweepSpec spec) =>
+        WorkerCount.FindMostThreads(spec) > 1
+            ? DeviceChoice.All.Resolve(gpus: 0, Environment.ProcessorCount)
+            : DeviceChoice.All;
+
     /// <summary>Trains for the given time, and measures the second half of the steps. Until then, .NET still compiles.</summary>
-    public static StepMeasurement Run(
+    private static double Run(
         TrialSpec trial,
         Resources resources,
         TimeSpan time,
@@ -39,32 +84,18 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         var folder = Directory.CreateTempSubdirectory("divco-measure-").FullName;
         try
         {
-            var taken = slot.Gpu is { } gpu ? Nvml.ReadUsedBytes(gpu.Id) : Environment.WorkingSet;
             using var replica = CreateReplica(trial, resources, slot, cancel);
-            var measured = Measure(replica, trial, time, slot, folder, cancel);
-            return replica is PythonReplica { Memory.Shards: > 1 } sharded ? measured.Scale(sharded, taken) : measured;
+            var seconds = Measure(replica, trial, time, folder, cancel);
+
+            // Only some of the shards have trained.
+            return replica is PythonReplica { Memory.Shards: > 1 } sharded
+                ? seconds * sharded.Memory.Shards / sharded.ChildCount
+                : seconds;
         }
         finally
         {
             Deletion.Delete(new WorkingFolder(folder));
         }
-    }
-
-    /// <summary>Returns the memory of the fullest device of a trial with so many workers. Null if it's unknown.</summary>
-    public long? CountDeviceBytes(int workers, bool usesGrpc) =>
-        MemoryBytes is { } bytes ? Host?.CountDeviceBytes(bytes, workers, usesGrpc) ?? bytes : null;
-
-    /// <summary>Returns the time of all shards of an iteration, and the memory of one.</summary>
-    /// <param name="taken">The memory that was in use before any shard started.</param>
-    private StepMeasurement Scale(PythonReplica replica, long? taken)
-    {
-        var shards = replica.Memory.Shards;
-        var explanation = $"with {replica.ChildCount} of its {shards} shards, {Cost.Explanation}";
-        return this with
-        {
-            Cost = new(Cost.StepSeconds * shards / replica.ChildCount, explanation),
-            MemoryBytes = (MemoryBytes - taken) / replica.ChildCount,
-        };
     }
 
     private static Replica CreateReplica(
@@ -87,11 +118,10 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
         return runtime.OpenToMeasure(slot.Gpu).CreateReplica(config, rows, resources, recording: null, cancel);
     }
 
-    private static StepMeasurement Measure(
+    private static double Measure(
         Replica replica,
         TrialSpec trial,
         TimeSpan time,
-        DeviceSlot slot,
         string folder,
         CancellationToken cancel
     )
@@ -103,7 +133,6 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             cancel
         );
         var ends = new List<long>();
-        WrittenCheckpoint? written = null;
         TrainingLoop.Run(
             new TrainingRun
             {
@@ -114,7 +143,7 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
                 SamplesFolder = Path.Combine(folder, "samples"),
                 TrialHash = TrialHash.Of(trial),
                 Report = _ => ends.Add(Stopwatch.GetTimestamp()),
-                CheckpointWritten = checkpoint => written = checkpoint,
+                CheckpointWritten = _ => { },
                 StopRequested = () => ends.Count >= FewestSteps && Stopwatch.GetElapsedTime(ends[0]) >= time,
             },
             cancel
@@ -125,15 +154,6 @@ internal sealed record StepMeasurement(TrialCost Cost, long? MemoryBytes, long? 
             .Select(one => one.TotalSeconds);
 
         // The slowest step of a child is probably one with an audit, and these soon become rare.
-        var seconds = trial.HasModule ? durations.Order().SkipLast(1).Average() : durations.Average();
-        var hostBytes = Process.GetCurrentProcess().PeakWorkingSet64 + replica.PeakChildBytes;
-        var explanation =
-            $"a step takes {seconds:G3} s, measured just now over {steps} steps of the first trial on one {slot.Gpu?.Model ?? Processor.Model}; evaluations are not included";
-        return new StepMeasurement(
-            new TrialCost(seconds, string.Join("; ", new[] { explanation, replica.Dataset?.Warning }.OfType<string>())),
-            slot.Gpu is { } gpu ? Nvml.ReadUsedBytes(gpu.Id) : hostBytes,
-            written?.Manifest.Files.Values.Sum(file => file.Bytes),
-            (replica as PythonReplica)?.Memory
-        );
+        return trial.HasModule ? durations.Order().SkipLast(1).Average() : durations.Average();
     }
 }

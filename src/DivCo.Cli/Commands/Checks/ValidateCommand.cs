@@ -1,7 +1,4 @@
 using System.CommandLine;
-using System.Text.Json;
-using System.Text.Json.Nodes;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
@@ -58,7 +55,6 @@ internal static class ValidateCommand
             : (ExitCode.Usage, null);
         var code = file.Errors.Count == 0 ? imageCheckCode : ExitCode.Usage;
         var complete = code == ExitCode.Ok ? DeviceAssignment.Complete(file.Spec) : null;
-        var advice = complete is null ? [] : await AdviseAsync(complete, terminal, cancel);
         if (terminal.Json)
         {
             // The error messages so far are about images, so their field is trial.dataset.
@@ -81,7 +77,6 @@ internal static class ValidateCommand
                             gpu = memory.GpuBytes,
                             host_of_gpu = memory.StateBytes,
                         },
-                    recommended = complete is null ? null : AdviceToJson(advice),
                 }
             );
             return code;
@@ -102,11 +97,6 @@ internal static class ValidateCommand
             terminal.Out.WriteLine($"a worker of the largest trial needs {memory}");
         }
 
-        foreach (var one in advice)
-        {
-            terminal.Out.WriteLine($"{one}");
-        }
-
         var least = WorkerCount.FindLeast(complete.Resources);
         var most = DeviceAssignment.CountMostWorkers(complete);
         var growth = most > least ? $", and up to {most} if devices are free" : "";
@@ -115,22 +105,6 @@ internal static class ValidateCommand
         );
         return ExitCode.Ok;
     }
-
-    /// <summary>Returns the changes with which a sweep would train faster on this machine.</summary>
-    public static async Task<IReadOnlyList<SpeedAdvice>> AdviseAsync(
-        SweepSpec complete,
-        Terminal terminal,
-        CancellationToken cancel
-    )
-    {
-        var runtime = TrainingWay.Of(complete).Runtime;
-        var machine = await LocalMachine.ResolveDevicesAsync(DeviceChoice.All, terminal, cancel, runtime);
-        return SpeedAdvice.For(complete, onGpus: machine.Gpus.Count > 0, machine.Count);
-    }
-
-    /// <summary>Returns the recommended fields and their values as JSON. With them, the sweep would train faster on this machine.</summary>
-    public static JsonObject AdviceToJson(IEnumerable<SpeedAdvice> advice) =>
-        new(advice.Select(one => KeyValuePair.Create(one.Field, JsonSerializer.SerializeToNode(one.Value))));
 
     /// <returns>The file, with an error if a network has too many weights, and the memory of its largest trial. Null if the file has errors.</returns>
     private static (SweepFile File, TrialMemory? Memory) EstimateMemory(SweepFile file)

@@ -71,7 +71,7 @@ internal static class FirstSweep
         proposal.Workers switch
         {
             null => usual.Trial.Shards.Data,
-            1 => SpeedAdvice.ShardsFor(usual, proposal.HasGpus),
+            1 when !proposal.HasGpus => usual.Trial.Shards.Data, // unlike a GPU, a CPU loses no time with a second shard
             var workers => workers,
         };
 

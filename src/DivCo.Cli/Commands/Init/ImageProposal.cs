@@ -81,17 +81,14 @@ internal sealed record ImageProposal(
         terminal.WriteInfo(
             $"measuring the time of a step: {MeasuredSeconds} s of training and a checkpoint, which takes minutes for large networks on a CPU"
         );
-        var measured = await PlanCommand.MeasureAsync(
+        var seconds = await StepMeasurement.MeasureAsync(
             SweepDefaults.Apply(spec),
             MeasuredSeconds,
             results,
             terminal,
             cancel
         );
-        return this with
-        {
-            Size = Size with { StepSeconds = (measured?.Cost.StepSeconds / Speedup) ?? Size.StepSeconds },
-        };
+        return this with { Size = Size with { StepSeconds = (seconds / Speedup) ?? Size.StepSeconds } };
     }
 
     /// <summary>Returns the text of the sweep file.</summary>

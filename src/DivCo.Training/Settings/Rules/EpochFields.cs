@@ -118,11 +118,6 @@ public static class EpochFields
         }
     }
 
-    /// <summary>Returns the mean steps of the trials at the corners of a search.</summary>
-    /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
-    public static double AverageSteps(SweepSpec complete) =>
-        new FieldValues(complete).Corners.Average(trial => trial.Steps);
-
     /// <summary>Returns the steps in which a trial completes its epochs. Null if its rows weren't counted.</summary>
     internal static long? CountSteps(TrialSpec trial)
     {

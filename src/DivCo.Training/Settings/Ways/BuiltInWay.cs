@@ -96,8 +96,6 @@ internal sealed class BuiltInWay : TrainingWay
         );
     }
 
-    internal override int? AdviseShards(SweepSpec complete, bool onGpus) => SpeedAdvice.ShardsFor(complete, onGpus);
-
     internal override string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom)
     {
         if (!isRandom)

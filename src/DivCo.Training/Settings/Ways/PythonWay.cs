@@ -57,6 +57,8 @@ internal sealed class PythonWay : TrainingWay
     public override string AdviseMemory(TrialSpec trial, Resources resources, int workers, StepForm form)
     {
         const string Guide = "see docs/memory.md for the memory of weights, optimizers and single examples";
+        const string NcclAdvice =
+            "on GPUs, NCCL_MAX_CTAS=2 in the environment of divco shrinks NCCL's buffers to a quarter, and resources.route: grpc needs none";
         var least = WorkerCount.FindAsked(resources);
         var shards = Enumerable
             .Range(1, Math.Max(least, workers))
@@ -69,7 +71,7 @@ internal sealed class PythonWay : TrainingWay
         };
         var hasOwnDevices = form != StepForm.Iteration || WorkerCount.CountShards(trial) <= workers;
         var mayUseNccl = workers > 1 && hasOwnDevices && SweepSpecRules.WantsDirectRoute(resources, isOnGpus: true);
-        string?[] parts = [advice, mayUseNccl ? NcclMemory.Advice : null, Guide];
+        string?[] parts = [advice, mayUseNccl ? NcclAdvice : null, Guide];
         return string.Join("; ", parts.OfType<string>());
     }
 
@@ -100,9 +102,6 @@ internal sealed class PythonWay : TrainingWay
 
     /// <remarks>With one shard, a step computes what the user's loop computes.</remarks>
     internal override int ChooseDefaultShards(SweepSpec spec) => 1;
-
-    /// <remarks>A step's code may depend on the size of its shards.</remarks>
-    internal override int? AdviseShards(SweepSpec complete, bool onGpus) => null;
 
     internal override string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom) =>
         isRandom

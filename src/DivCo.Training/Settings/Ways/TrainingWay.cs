@@ -67,9 +67,6 @@ public abstract class TrainingWay
     /// <summary>Returns the default of <c>shards.data</c>. It changes the weights, so it must not depend on workers or devices.</summary>
     internal abstract int ChooseDefaultShards(SweepSpec spec);
 
-    /// <summary>Returns the number of shards that would be fastest. Null to leave it to the user.</summary>
-    internal abstract int? AdviseShards(SweepSpec complete, bool onGpus);
-
     /// <summary>Returns the change that would make a trial's samples vary more.</summary>
     /// <param name="isRandom">False if the generator has no latents.</param>
     internal abstract string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom);

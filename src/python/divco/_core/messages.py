@@ -218,7 +218,6 @@ class ListedOriginals(TypedDict):
 class ChildMemory(TypedDict):
     module: int
     gradients: int
-    unwrapped: int
     whole: int
     own: int
     inherited: int

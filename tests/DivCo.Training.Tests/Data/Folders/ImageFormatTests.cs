@@ -154,7 +154,6 @@ public sealed class ImageFormatTests : IDisposable
         int[] columns = [0, 1, 2, 3, 3, 2, 1, 0, 0, 1];
         Assert.Equal(Draw(1, (_, x, y) => Photo(2, columns[x], y)), Read(request, 1, new(0.999f, 0, false)));
         Assert.Equal(1, FolderReport.Create(request).Small);
-        Assert.Equal((50 * 30) + (4 * 20), DatasetCatalog.CountCacheBytes([request]));
     }
 
     [Fact]

@@ -48,10 +48,6 @@ public sealed class PackCacheTests : IDisposable
         Assert.Equivalent(report, again, strict: true);
         Assert.Contains(Pack, File.ReadAllText("/proc/self/maps"), StringComparison.Ordinal);
         AssertIntact((LabelledImages)second);
-        Assert.Equal(
-            (Count + 1) * SampleBytes,
-            DatasetCatalog.CountCacheBytes([Request, Request with { Flip = true }])
-        );
     }
 
     [Fact]

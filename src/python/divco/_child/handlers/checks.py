@@ -73,14 +73,11 @@ class Checks(messages.ChecksRole):
     def measure_memory(self) -> messages.ChildMemory:
         self.device.release_host_memory()
         step = self.state.step
-        has_wrapper = step.leftovers and step.leftovers.has_wrapper
-        averaged = [weight for name, weight in step.trained.items() if not has_wrapper and name not in step.separate]
         whole = step.parameters if step.split else {}
         return {
             "module": sum(tensor.numel() * tensor.element_size() for tensor in step.tensors.values()),
             "gradients": sum(part.numel() for part in tensors.unwrap(step.trained).values()) * torch.float32.itemsize,
             "whole": sum(step.count_whole(name) * one.element_size() for name, one in whole.items()),
-            "unwrapped": sum(weight.numel() * weight.element_size() for weight in averaged),
             "own": host_memory.measure_own(forks.list_family(os.getpid())),
             "inherited": host_memory.measure_inherited(),
         }

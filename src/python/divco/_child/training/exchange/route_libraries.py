@@ -32,7 +32,7 @@ _NCCL_VARIABLES = {
 }
 
 # Without cuMem, NCCL allocates all buffers in advance. Its own defaults take 3.4 GiB on each of eight H100s, or 1.5 GiB
-# of /dev/shm without peer access. NcclMemory.cs predicts what ours take.
+# of /dev/shm without peer access.
 _NCCL_DEFAULTS = {
     "NCCL_BUFFSIZE": str(2 << 20),
     # This protocol has half of each buffer, but an all-to-all never uses it.

@@ -9,8 +9,8 @@ using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;
 
-/// <summary>Reports of <c>divco validate</c> and <c>divco plan</c> about a sweep before it starts.</summary>
-public sealed class PlanTests : IDisposable
+/// <summary>Tests the trials, devices, shards and memory that divco expects of a sweep before it starts.</summary>
+public sealed class BeforeTrainingTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
 
@@ -33,19 +33,8 @@ public sealed class PlanTests : IDisposable
         Assert.EndsWith($"{expected}, and up to 2 if devices are free", call.LastLine, StringComparison.Ordinal);
     }
 
-    /// <summary>More shards than workers slow the training down on any device.</summary>
     [Fact]
-    public async Task Validate_recommends_the_number_of_shards()
-    {
-        Write("tau: {values: [0.5]}", trial: "batch_size: 8, shards: {data: 8}");
-        var text = await Divco.RunAsync("validate", Sweep, "--set", "resources.workers=1");
-        Assert.Mentions(text.Out, "trial.shards.data: 1", "faster", "8");
-        var json = await Divco.RunAsync("validate", Sweep, "--set", "resources.workers=1", "--output", "json");
-        Assert.Equal(1, (int)JsonNode.Parse(json.LastLine)!["recommended"]!["trial.shards.data"]!);
-    }
-
-    [Fact]
-    public async Task Validate_shows_the_memory_of_the_largest_trial_and_plan_refuses_what_cannot_fit()
+    public async Task Validate_shows_the_memory_of_the_largest_trial()
     {
         const string Huge = "batch_size: 8192, shards: {data: 1}, negatives: 100, contrast_every: 1";
         var ofSmall = await ReadGpuBytes("4");
@@ -54,31 +43,12 @@ public sealed class PlanTests : IDisposable
         Assert.Equal(ofLarge, ofBoth);
         Assert.True(ofSmall < ofLarge);
 
-        var plan = await Divco.RunAsync("plan", Sweep);
-        Assert.Equal(1, plan.Code);
-        Assert.Mentions(plan.Error, "GiB", "trial.batch_size");
-
         async Task<long> ReadGpuBytes(string widths)
         {
             Write($"model.width: {{values: [{widths}]}}", trial: Huge);
             var call = await Divco.RunAsync("validate", Sweep, "--output", "json");
             return (long)JsonNode.Parse(call.LastLine)!["least_memory_bytes"]!["gpu"]!;
         }
-    }
-
-    [Fact]
-    public async Task A_plan_counts_on_the_devices_that_a_run_would_take()
-    {
-        Write(
-            "tau: {distribution: uniform, min: 0.1, max: 1}",
-            maxTrials: 1000,
-            "batch_size: 4, model: {width: 4}, steps: 3"
-        );
-        var call = await Divco.RunAsync("plan", Sweep, "--output", "json");
-        Assert.Equal((0, ""), (call.Code, call.Error));
-        var plan = JsonNode.Parse(call.LastLine)!;
-        Assert.Equal(Environment.ProcessorCount, (int)plan["devices"]!);
-        Assert.Equal(0, (long)plan["cache_bytes"]!); // modes computes its images
     }
 
     [Theory]
@@ -134,17 +104,17 @@ public sealed class PlanTests : IDisposable
         Assert.Equal(gpus > 1, trial.Steps > usual.Size.Steps);
     }
 
-    private void Write(string parameters, int maxTrials = 12, string trial = "batch_size: 32") =>
+    private void Write(string parameters, string trial = "batch_size: 32") =>
         File.WriteAllText(
             Sweep,
             $$"""
             apiVersion: divco/v1
             kind: Sweep
-            metadata: {name: plan}
+            metadata: {name: before}
             spec:
               method: random
               parameters: { {{parameters}} }
-              limits: {max_trials: {{maxTrials}}, max_concurrent: 1000}
+              limits: {max_trials: 12, max_concurrent: 1000}
               trial: {dataset: {name: modes}, {{trial}} }
 
             """
