@@ -438,7 +438,7 @@ internal sealed class PythonState : IDisposable
         var initial = Python.Child.Call(new StateRole.ListState());
         Python.Child.Call(new StateRole.ReleaseCopy());
         var memory = MeasureMemory(initial.Weights, initial.Optimizer, empty.Bytes);
-        memory.ThrowIfAbove(HostMemory.JobBytes, workers: 1, usesGrpc: false);
+        memory.ThrowIfAbove(HostMemory.JobBytes, workers: 1);
         if (!memory.HasLargeModule)
         {
             Copies.NoteSmallModule();
@@ -476,17 +476,7 @@ internal sealed class PythonState : IDisposable
     {
         using var empty = StateFiles.Create(() => CreateFile(weights), () => CreateFile(optimizer));
         var child = Python.Child.Call(new ChecksRole.MeasureMemory());
-        long[] sizes =
-        [
-            child.Module,
-            child.Gradients,
-            child.Unwrapped,
-            child.Whole,
-            empty.Bytes,
-            originals,
-            child.Own,
-            child.Inherited,
-        ];
+        long[] sizes = [child.Module, child.Gradients, child.Whole, empty.Bytes, originals, child.Own, child.Inherited];
         if (sizes.Any(size => size is < 0 or > StepMemory.MaxBytes))
         {
             throw Python.Child.Reject($"its sizes are {string.Join(", ", sizes)} bytes");
@@ -498,7 +488,6 @@ internal sealed class PythonState : IDisposable
             ModuleBytes = child.Module,
             StateBytes = empty.Bytes,
             Shards = Config.DataShards,
-            UnwrappedBytes = child.Unwrapped,
             WholeBytes = child.Whole,
             GradientBytes = child.Gradients,
             ChildBytes = child.Own,
