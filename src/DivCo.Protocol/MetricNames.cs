@@ -12,7 +12,7 @@ public static class MetricNames
     /// <summary>Start of the name of a loss or of one of its terms, such as loss_g.</summary>
     public const string LossPrefix = "loss_";
 
-    /// <summary>Start of the name of a value that an iteration returns in a dictionary, such as train_loss or train_accuracy.</summary>
+    /// <summary>Start of the name of a value that a loop returns in a dictionary, such as train_loss or train_accuracy.</summary>
     public const string TrainPrefix = "train_";
 
     /// <summary>Discriminator loss of the step.</summary>

@@ -35,7 +35,7 @@ class Counted(Trainer):
 
     def __init__(self, folder, wrapper=None):
         super().__init__()
-        importlib.import_module("divco._child.training.iterations.gradient_mean")._BUCKET_BYTES = MATRIX_BYTES
+        importlib.import_module("divco._child.training.loop.gradient_mean")._BUCKET_BYTES = MATRIX_BYTES
         self.folder = folder
         self.net = nn.Sequential(nn.Linear(2, WIDTH), *(nn.Linear(WIDTH, WIDTH) for _ in range(4)))
         if wrapper == "fsdp":

@@ -39,7 +39,7 @@ public abstract class BatchSource
         };
 
     /// <summary>
-    /// Returns a pure function from a step and a micro-batch to the bytes of each of the <see cref="Fields"/>, [rows, ...]. Each call
+    /// Returns a pure function from a step and a shard to the bytes of each of the <see cref="Fields"/>, [rows, ...]. Each call
     /// overwrites the result of the one before. An epoch is one pass over the longest stream. The rows of other streams are drawn with replacement.
     /// </summary>
     /// <exception cref="TrainingConfigException">The data set has fewer rows than one batch, or a shard's tensor is too large.</exception>
@@ -48,12 +48,12 @@ public abstract class BatchSource
         var batches = CreateBatches(config);
         var rows = config.ShardRows;
         byte[][] buffers = [.. Fields.Select(field => new byte[rows * field.Bytes])];
-        return (step, microBatch) =>
+        return (step, shard) =>
         {
             var batch = batches(step);
             for (var position = 0; position < rows; position++)
             {
-                batch((microBatch * rows) + position, FindRow(buffers, position));
+                batch((shard * rows) + position, FindRow(buffers, position));
             }
 
             return buffers;
@@ -141,7 +141,7 @@ public abstract class BatchSource
         if (Fields.FirstOrDefault(field => (long)rows * field.Bytes > Array.MaxLength) is { } large)
         {
             throw new TrainingConfigException(
-                $"trial.batch_size: {rows} examples of {large.Name} at a time need 2 GiB or more; lower it, or raise gradient_accumulation."
+                $"trial.batch_size: {rows} examples of {large.Name} at a time need 2 GiB or more; lower it, or raise trial.shards.data."
             );
         }
 

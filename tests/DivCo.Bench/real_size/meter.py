@@ -69,7 +69,7 @@ def watch_collectives():
 
     watch("exchange.link.Link._call", lambda kind, *_: f"announce {kind}")
     watch("exchange.direct_route.Route.queue_sum", lambda sums: f"sum {sums[0].nbytes}")
-    watch("iterations.gradient_mean._Bucket.assign", lambda _: "assign")
+    watch("loop.gradient_mean._Bucket.assign", lambda _: "assign")
 
 
 def set_values(kind):

@@ -1,6 +1,6 @@
 namespace DivCo.Training.Children;
 
-/// <summary>A piece of a collective, for which a shard of an iteration waits in the middle of a request.</summary>
+/// <summary>A piece of a collective, for which a shard of a loop waits in the middle of a request.</summary>
 /// <param name="Name">The collective with all arguments on which the shards must agree.</param>
 /// <param name="Bytes">The length of this shard's part, at the start of <see cref="SetupRole.Join.WindowFile"/>.</param>
 /// <param name="Place">The file and the line of the call.</param>

@@ -37,8 +37,8 @@ from divco._child.training.exchange import nccl_faults
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.exchange.direct_route import Route
 from divco._child.training.exchange.link import Announce, Link
-from divco._child.training.iterations.agreement import find_equal_generators, take_first_weights
-from divco._child.training.iterations.iteration import Iteration
+from divco._child.training.loop.agreement import find_equal_generators, take_first_weights
+from divco._child.training.loop.runner import Runner
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.positions import Positions
 from divco._child.training.seeds import Generators
@@ -435,10 +435,10 @@ class Worker(messages.Child):
                 'as in divco.run("train.py:main")'
             )
 
-    def _create_training(self, opened: _Opened, positions: Positions) -> Iteration:
+    def _create_training(self, opened: _Opened, positions: Positions) -> Runner:
         roots = _list_roots(opened.step, opened.optimizers)
         sampler = self._dataset.rows.data.batch_sampler if self._dataset else None
-        return Iteration(
+        return Runner(
             opened.step,
             opened.seed,
             opened.optimizers,

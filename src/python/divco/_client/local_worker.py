@@ -93,7 +93,7 @@ def manual_seed(
         return
     device = "cuda" if torch.cuda.is_initialized() else "cpu"
     roots = None if module is None else {ROOT: module}
-    Generators(roots, device).seed_iteration(int(seed), int(at_step), int(shard))
+    Generators(roots, device).seed_step(int(seed), int(at_step), int(shard))
 
 
 def load_data(step: Any) -> Any:

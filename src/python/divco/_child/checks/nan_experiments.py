@@ -10,9 +10,9 @@ from torch import Tensor
 from divco._child.checks.nan_tracing import HUGE, Origin, Tracer
 from divco._child.checks.rehearsals import Rehearsals
 from divco._child.training import finite
-from divco._child.training.iterations.guarded_steps import GuardedSteps
-from divco._child.training.iterations.iteration import Iteration
-from divco._child.training.iterations.step_calls import StepCall
+from divco._child.training.loop.guarded_steps import GuardedSteps
+from divco._child.training.loop.runner import Runner
+from divco._child.training.loop.step_calls import StepCall
 from divco._child.training.results import Record
 from divco._child.training.state.state import State
 from divco._core import messages, split
@@ -20,7 +20,7 @@ from divco._core.tensors import as_real
 
 
 def examine_step(
-    training: Iteration,
+    training: Runner,
     rehearsals: Rehearsals,
     step: int,
     next_step: int,
@@ -44,7 +44,7 @@ def examine_step(
 
 
 def _find_first_fault(
-    training: Iteration, step: int, rows: Mapping[str, Any], tracer: Tracer | None
+    training: Runner, step: int, rows: Mapping[str, Any], tracer: Tracer | None
 ) -> messages.ChildFinding | None:
     """Runs a step without earlier gradients and without a scale. Finds its first gradient that isn't finite."""
     weights = training.step.parameters
@@ -74,7 +74,7 @@ def _find_first_fault(
 
 
 @contextlib.contextmanager
-def redrawing(training: Iteration, redraw: int) -> Iterator[None]:
+def redrawing(training: Runner, redraw: int) -> Iterator[None]:
     """Gives steps other random numbers, unless `redraw` is 0. They keep the step's number."""
     training.seed += redraw
     try:
@@ -86,7 +86,7 @@ def redrawing(training: Iteration, redraw: int) -> Iterator[None]:
 class StateWatch:
     """Watches the steps, and traces the one that spoils the state."""
 
-    def __init__(self, training: Iteration, state: State, rehearsals: Rehearsals):
+    def __init__(self, training: Runner, state: State, rehearsals: Rehearsals):
         self._training = training
         self._rehearsals = rehearsals
         self._state = state
@@ -116,7 +116,7 @@ class StateWatch:
         return next(((name, tensors[name]) for name in self._state.list_non_finite(tensors)), None)
 
 
-def _create_tracer(training: Iteration, state: State, seconds: float) -> Tracer:
+def _create_tracer(training: Runner, state: State, seconds: float) -> Tracer:
     step = training.step
     tracer = Tracer(step.module, seconds)
     tracer.name_state(step.tensors, step.buffers, spoiled=state.list_non_finite(step.tensors))

@@ -15,7 +15,7 @@ from typing import Any
 from torch import Tensor
 
 from divco._child.data.rows import checksum_batch
-from divco._child.training.iterations.iteration import Iteration
+from divco._child.training.loop.runner import Runner
 from divco._child.training.results import Record
 from divco._child.training.state.carried import Carried
 from divco._child.training.state.object_graph import TensorCopy, is_writable
@@ -52,7 +52,7 @@ Observe = Callable[[Record], None]
 class Rehearsals:
     """Runs the step's code without a trace in the training."""
 
-    def __init__(self, training: Iteration, carried: Carried):
+    def __init__(self, training: Runner, carried: Carried):
         self.training = training
         self.carried = carried
         self._state = carried.state

@@ -1,11 +1,11 @@
 """Says what a loop trains, what its checkpoints hold, and what divco exchanges between its shards."""
 
-from divco._child.training.iterations.iteration import Iteration
+from divco._child.training.loop.runner import Runner
 from divco._child.training.step import find_attribute
 from divco._core.errors import format_names
 
 
-def describe(training: Iteration) -> list[str]:
+def describe(training: Runner) -> list[str]:
     """Returns a few lines for the user."""
     step = training.step
     saved = []

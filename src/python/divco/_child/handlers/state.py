@@ -7,7 +7,7 @@ from torch import Tensor
 
 from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
-from divco._child.training.iterations.agreement import refuse_drift
+from divco._child.training.loop.agreement import refuse_drift
 from divco._child.training.state import whole_files
 from divco._child.training.state.shard_parts import Comparison
 from divco._child.training.state.state import State, StoredFile

@@ -13,7 +13,7 @@ from divco._child.process import breakpoints
 from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
 from divco._child.training.exchange.direct_route import Route
-from divco._child.training.iterations.iteration import Iteration
+from divco._child.training.loop.runner import Runner
 from divco._child.training.results import Record, download_records
 from divco._core import messages, tensors
 from divco._core.errors import require
@@ -71,7 +71,7 @@ class Trainer(messages.TrainingRole):
         watch: None unless the server looks for the step that spoils the state.
     """
 
-    def __init__(self, training: Iteration, batches: Batches, device: Device):
+    def __init__(self, training: Runner, batches: Batches, device: Device):
         self.collectives = training.collectives
         self.training = training
         self.batches = batches

@@ -121,14 +121,14 @@ def _allowing_cpu() -> Iterator[None]:
 
 
 class Units:
-    """The modules that FSDP manages in a step. Between two iterations, each is as if it had never been called.
+    """The modules that FSDP manages in a loop. Between two steps, each is as if it had never been called.
 
     Args:
         reached: The objects of a new step with their paths.
 
     Attributes:
         wrappers: Those of the first version, by their paths.
-        flags: The owner and the name of each switch that an iteration may leave changed.
+        flags: The owner and the name of each switch that a step may leave changed.
     """
 
     def __init__(self, reached: Iterable[tuple[str, Any]]):

@@ -29,7 +29,7 @@ class Generators:
         equal: Collection[object] = (),
         fixed: Collection[object] = (),
     ):
-        """All shards of an iteration get the same numbers from the generators in `equal`. `fixed` ones are left out."""
+        """All shards get the same numbers from the generators in `equal`. `fixed` ones are left out."""
         found = [("random", random._inst), ("torch", torch.default_generator)]
         if numpy is not None:
             found.append(("numpy", numpy.random.mtrand._rand))
@@ -58,7 +58,8 @@ class Generators:
         for path, _, seed in self._seeders:
             seed(_derive_seed(path, text))
 
-    def seed_iteration(self, seed: int, step: int, shard: int) -> None:
+    def seed_step(self, seed: int, step: int, shard: int) -> None:
+        """Seeds all generators for a shard's part of a step. Any change to these texts changes all trained weights."""
         own = repr((seed, step, "iteration", shard))
         first = repr((seed, step, "iteration", 0))
         for path, key, seed_one in self._seeders:

@@ -1,4 +1,4 @@
-"""The two operations from which all collectives of an iteration are made: a sum, and a gather.
+"""The two operations from which all collectives of a loop are made: a sum, and a gather.
 
 Their results have one of three sources:
 
@@ -147,7 +147,7 @@ class Collectives:
 
     @contextlib.contextmanager
     def stepping(self) -> Iterator[None]:
-        """Marks one call of the iteration."""
+        """Marks one call of the loop's body."""
         if self._roll_call:
             self._roll_call.runs += 1
         transcript = self._transcript or Transcript()

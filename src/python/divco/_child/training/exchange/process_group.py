@@ -1,4 +1,4 @@
-"""The process groups of an iteration, whose ranks are the shards. They open no port."""
+"""The process groups of a loop, whose ranks are the shards. They open no port."""
 
 import contextlib
 import functools

@@ -1,4 +1,4 @@
-"""The state that an iteration leaves on the module beside its values: gradients, `requires_grad` and modes."""
+"""The state that a step leaves on the module beside its values: gradients, `requires_grad` and modes."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -35,7 +35,7 @@ class Leftovers:
     def capture(self) -> dict[str, dict[str, Any]]:
         """Returns the leftovers by their kinds, with the live gradients.
 
-        Nothing shows whether a later iteration adds to a gradient or clears it, so all of them count.
+        Nothing shows whether a later step adds to a gradient or clears it, so all of them count.
         """
         flags = {key: getattr(owner, name) for key, owner, name, first in self._flags if getattr(owner, name) != first}
         return {

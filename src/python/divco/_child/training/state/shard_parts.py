@@ -1,4 +1,4 @@
-"""The state of an iteration's shards as one checkpoint, which stores once what they share.
+"""The state of a loop's shards as one checkpoint, which stores once what they share.
 
 Both files are those of shard 0. The optimizer's file also has each tensor in which another shard differs, under a name
 such as +shard3.weights.G.norm.running_mean. An empty +shard3.no-weights.NAME marks a tensor that only shard 0 has.

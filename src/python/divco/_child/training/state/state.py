@@ -34,7 +34,7 @@ TREE = "state.json"
 SPLIT = "+split.json"
 """Only for a step with FSDP: see `read_split`."""
 
-ITERATION = "+iteration"
+LEFTOVERS = "+leftovers"
 """The key of a loop's leftovers and scalers. It also begins their tensors' names, as no attribute can."""
 
 FROZEN_BYTES = 64 << 20
@@ -176,7 +176,7 @@ class State:
         Pending gradients don't count. Each skip leaves such values there, and no optimizer will apply them.
         Nor does the found state, which may have the loss of a skipped step.
         """
-        pending = (f"{ITERATION}.{GRADIENTS}.", FOUND)
+        pending = (f"{LEFTOVERS}.{GRADIENTS}.", FOUND)
         changing = {name: one for name, one in stored.items() if not name.startswith(pending)}
         grades = finite.read_grades(changing).items()
         return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
@@ -213,8 +213,8 @@ class State:
         encoder = serialization.Encoder(self._step.device, self.wrappers)
         optimizers = {entry.name: _encode_optimizer(entry, self._step, encoder) for entry in self._optimizers.entries}
         scalers = [scaler.state_dict() for scaler in self._optimizers.scalers]
-        leftovers = encoder.encode({**self._step.leftovers.capture(), "scalers": scalers}, ITERATION)
-        tree = {"optimizers": optimizers, "declared": declared.tree, ITERATION: leftovers}
+        leftovers = encoder.encode({**self._step.leftovers.capture(), "scalers": scalers}, LEFTOVERS)
+        tree = {"optimizers": optimizers, "declared": declared.tree, LEFTOVERS: leftovers}
         return Captured(tree, declared.tensors | encoder.tensors)
 
     def install(self, tree: Mapping[str, Any], read: Any) -> None:
@@ -230,7 +230,7 @@ class State:
                 _load_optimizer(entry, self._step, decode(stored["rest"], f"optimizer.{entry.name}"), states)
                 for scheduler, state in zip(entry.schedulers, decode(stored["schedulers"], f"scheduler.{entry.name}")):
                     scheduler.load_state_dict(state)
-        self._take_leftovers(decode(tree[ITERATION], ITERATION))
+        self._take_leftovers(decode(tree[LEFTOVERS], LEFTOVERS))
         declared = self._step.declared
         declared.install(declared.select(tree["declared"]), read)
 
@@ -274,7 +274,7 @@ class State:
         self.install(tree, optimizer.read)
 
     def _take_leftovers(self, stored: Mapping[str, Any]) -> None:
-        """Takes the decoded `ITERATION` of a tree. Scalers keep the arguments that the step has given them."""
+        """Takes the decoded `LEFTOVERS` of a tree. Scalers keep the arguments that the step has given them."""
         self._step.leftovers.install(stored)
         for scaler, state in zip(self._optimizers.scalers, stored["scalers"]):
             scaler.load_state_dict(scaler.state_dict() | {key: state[key] for key in ("scale", "_growth_tracker")})

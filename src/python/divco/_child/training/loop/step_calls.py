@@ -1,4 +1,4 @@
-"""Intercepts an iteration's calls of `optimizer.step()` and `scaler.step(optimizer)`."""
+"""Intercepts a loop's calls of `optimizer.step()` and `scaler.step(optimizer)`."""
 
 import contextlib
 import dataclasses
@@ -29,7 +29,7 @@ class StepCall:
 
     Attributes:
         run: Makes the real call, and returns its result.
-        scaler: None if the iteration calls the optimizer itself.
+        scaler: None if the loop calls the optimizer itself.
     """
 
     entry: Entry
@@ -109,7 +109,7 @@ class StepCalls:
             )
 
     def _check_unknown(self) -> None:
-        """An optimizer that ends with the iteration, such as that of an inner loop, has nothing to save."""
+        """An optimizer that ends with the step, such as that of an inner loop, has nothing to save."""
         if self._unknown:
             gc.collect()
         for optimizer in self._unknown:

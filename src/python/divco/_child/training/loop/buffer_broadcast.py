@@ -1,7 +1,7 @@
 """Gives all shards the buffers of shard 0, as a wrapper of DDP around each trained network would.
 
 DDP broadcasts before a forward pass, unless the one before it had no gradients or ran under no_sync. Here, one
-collective at the end of an iteration serves the next first pass of all networks. It also has the buffers outside them.
+collective at the end of a step serves the next first pass of all networks. It also has the buffers outside them.
 """
 
 import contextlib
@@ -31,7 +31,7 @@ class BufferBroadcast:
         self._networks: dict[nn.Module, list[Buffer]] = {}
         self._calls: dict[nn.Module, Callable[..., object]] = {}
         self._is_due: dict[nn.Module, bool] = {}
-        """For each network that this iteration has called, True if DDP would broadcast before its next pass."""
+        """For each network that this step has called, True if DDP would broadcast before its next pass."""
 
         trained = set(step.trained.values())
         for name, network in step.module.named_children():
@@ -51,7 +51,7 @@ class BufferBroadcast:
                 vars(network)[_CALL] = call
             yield
 
-    def end_iteration(self) -> None:
+    def end_step(self) -> None:
         """Each shard takes part, whichever networks it has called. The others follow the last backward pass."""
         is_taken = {buffer.name: not self._leftovers.unsynced for buffer in self._buffers}
         for network, is_due in self._is_due.items():

@@ -1,4 +1,4 @@
-"""Measures the gradient at each step of an iteration's optimizers, and skips a step whose gradient isn't finite."""
+"""Measures the gradient at each step of a loop's optimizers, and skips a step whose gradient isn't finite."""
 
 import functools
 import math
@@ -10,7 +10,7 @@ from torch import Tensor
 from torch.amp.grad_scaler import GradScaler
 
 from divco._child.training.exchange.collectives import Collectives
-from divco._child.training.iterations.step_calls import StepCall
+from divco._child.training.loop.step_calls import StepCall
 from divco._child.training.optimizers import Entry, skipping
 from divco._child.training.results import Record
 from divco._child.training.split_weights import SplitWeights
@@ -18,7 +18,7 @@ from divco._core import split
 
 
 class GuardedSteps:
-    """The optimizers' steps in one iteration. It neither copies nor changes a gradient."""
+    """The optimizers' steps in one call of the loop's body. It neither copies nor changes a gradient."""
 
     def __init__(self, weights: SplitWeights, collectives: Collectives):
         self._split = weights

@@ -1,4 +1,4 @@
-"""Makes the shards of an iteration start as one model, and finds those that have drifted apart."""
+"""Makes the shards of a loop start as one model, and finds those that have drifted apart."""
 
 from collections.abc import Mapping, Sequence
 

@@ -9,10 +9,10 @@ import torch
 from divco._child.process import interruption
 from divco._child.process.backend_flags import Switches
 from divco._child.training.exchange.collectives import Collectives
-from divco._child.training.iterations.buffer_broadcast import BufferBroadcast
-from divco._child.training.iterations.gradient_mean import GradientMean
-from divco._child.training.iterations.guarded_steps import GuardedSteps
-from divco._child.training.iterations.step_calls import OnStep, StepCalls
+from divco._child.training.loop.buffer_broadcast import BufferBroadcast
+from divco._child.training.loop.gradient_mean import GradientMean
+from divco._child.training.loop.guarded_steps import GuardedSteps
+from divco._child.training.loop.step_calls import OnStep, StepCalls
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.positions import Positions
 from divco._child.training.results import Curves, Record, read_curves
@@ -25,7 +25,7 @@ from divco._core.fixed_data import FixedData
 
 
 @dataclasses.dataclass
-class Iteration:
+class Runner:
     """A loop's body with all that it needs to train. Each call changes the state, and a failure loses that state.
 
     A step with DDP or FSDP decides by itself what its shards exchange. Any other gets all that DDP would do.
@@ -68,7 +68,7 @@ class Iteration:
     def draw_for(self, step: int, shard: int) -> None:
         """Gives the next call the random numbers of a step and a shard."""
         self.positions.find(step)  # it may run a sampler, which must not draw after this
-        self.generators.seed_iteration(self.seed, step, shard)
+        self.generators.seed_step(self.seed, step, shard)
 
     def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool = False) -> Curves:
         """Calls the user's function.
@@ -94,7 +94,7 @@ class Iteration:
             self.step.check_parameters()
             self.step.keep_assigned_buffers()
             if not is_past_end:
-                self._broadcast.end_iteration()
+                self._broadcast.end_step()
             result = _gather(result) if self.step.split else result
         return read_curves(self.step.body, result)
 
