@@ -14,7 +14,7 @@ from divco._core import tensors
 from programs import EPOCH_STEPS, EPOCHS, STEPS
 
 AUDITS = {0, 1, 2, 4, 8, EPOCH_STEPS - 1, EPOCH_STEPS}
-"""Those of PythonStepSchedule.IsAudited."""
+"""Those of AuditSchedule.IsAudited."""
 
 
 class Event(NamedTuple):

@@ -156,7 +156,7 @@ class Trial:
         return self
 
     def list_audits(self, until: int) -> set[int]:
-        """Returns the steps before which PythonStepSchedule.IsAudited audits."""
+        """Returns the steps before which AuditSchedule.IsAudited audits."""
         if not self.is_exact:
             return set()
         epoch = self.steps_per_epoch

@@ -140,6 +140,6 @@ public static class ExchangeTelemetry
     internal static Activity? StartSpan(Collective collective, Operation operation) =>
         Source
             .StartActivity($"exchange {_collectives[(int)collective].Value}")
-            ?.SetTag("divco.update", operation.Update)
-            .SetTag("divco.collective", operation.Number);
+            ?.SetTag("divco.exchange.update", operation.Update)
+            .SetTag("divco.exchange.number", operation.Number);
 }

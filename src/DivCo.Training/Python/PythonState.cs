@@ -143,7 +143,7 @@ internal sealed class PythonState : IDisposable
     public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
 
     /// <summary>True if the schedule has an audit before the next step.</summary>
-    public bool IsAuditDue => _isAudited && PythonStepSchedule.IsAudited(Step, Batches.StepsPerEpoch);
+    public bool IsAuditDue => _isAudited && AuditSchedule.IsAudited(Step, Batches.StepsPerEpoch);
 
     private ShardGroup Group => Python.Group;
 

@@ -50,7 +50,7 @@ internal sealed class PythonStepRunner : IStepRunner
         }
 
         TriggerKill(step);
-        if (_state.IsSharded && PythonStepSchedule.IsCompared(_state.Step))
+        if (_state.IsSharded && AuditSchedule.IsCompared(_state.Step))
         {
             _state.CompareShards();
         }

@@ -355,7 +355,7 @@ public static class SweepFields
                 "did you mean dataset.validation, a share of a folder's images? For a Dataset, write divco.Data(train, validation=rows)",
             [.., "lambda_identity" or "lambda_idt"] =>
                 "the built-in tasks have no identity loss; add it to a copy of a script in docs/examples.md",
-            [.., "gradient_accumulation_steps" or "accumulate_grad_batches" or "accumulation_steps" or "grad_accum"] =>
+            [.., var last] when last.Contains("accum", StringComparison.Ordinal) =>
                 "a loop accumulates by itself, with all but the last backward() inside divco.no_sync(), and Lightning takes trainer={\"accumulate_grad_batches\": N}. "
                     + "For a built-in task, raise trial.shards.data, and set resources.activation_memory: one_shard",
             [.., var last] when Simplify(last) is "lambda_gan" or "lambda_gan2" or "lambda_adv" =>

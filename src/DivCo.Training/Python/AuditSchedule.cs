@@ -1,7 +1,7 @@
 namespace DivCo.Training.Python;
 
 /// <summary>The pure functions that say in which steps a user's loop is checked.</summary>
-internal static class PythonStepSchedule
+internal static class AuditSchedule
 {
     /// <summary>Returns true if an audit comes before a step: after 0, 1, 2, 4, 8 steps and so on.</summary>
     /// <remarks>Much code only runs when an epoch ends or begins, so the two steps around the first such moment have one too.</remarks>
