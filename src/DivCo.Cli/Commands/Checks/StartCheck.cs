@@ -1,5 +1,4 @@
 using System.CommandLine;
-using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
