@@ -65,7 +65,7 @@ class TestGroups:
             (2, {"NCCL_BUFFSIZE": str(8 * MIB)}, 289),
         ],
     )
-    def test_gpus_with_nvlink_need_the_documented_memory(self, gpus, variables, most_mib):
+    def test_gpus_with_nvlink_need_buffers_for_each_channel_and_peer(self, gpus, variables, most_mib):
         report = connect(range(gpus), variables)
         assert all(task["is_right"] for task in report["tasks"])
         assert 0.85 * most_mib < max(task["gpu_bytes"] for task in report["tasks"]) / MIB <= most_mib

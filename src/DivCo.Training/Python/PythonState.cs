@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
@@ -144,7 +143,7 @@ internal sealed class PythonState : IDisposable
     public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
 
     /// <summary>True if the schedule has an audit before the next step.</summary>
-    public bool IsAuditDue => _isAudited && PythonStepSchedule.IsAudited(Step, Batches.StepsPerEpoch);
+    public bool IsAuditDue => _isAudited && AuditSchedule.IsAudited(Step, Batches.StepsPerEpoch);
 
     private ShardGroup Group => Python.Group;
 
@@ -439,7 +438,7 @@ internal sealed class PythonState : IDisposable
         var initial = Python.Child.Call(new StateRole.ListState());
         Python.Child.Call(new StateRole.ReleaseCopy());
         var memory = MeasureMemory(initial.Weights, initial.Optimizer, empty.Bytes);
-        memory.ThrowIfAbove(HostMemory.JobBytes, workers: 1, usesGrpc: false);
+        memory.ThrowIfAbove(HostMemory.JobBytes, workers: 1);
         if (!memory.HasLargeModule)
         {
             Copies.NoteSmallModule();
@@ -477,17 +476,7 @@ internal sealed class PythonState : IDisposable
     {
         using var empty = StateFiles.Create(() => CreateFile(weights), () => CreateFile(optimizer));
         var child = Python.Child.Call(new ChecksRole.MeasureMemory());
-        long[] sizes =
-        [
-            child.Module,
-            child.Gradients,
-            child.Unwrapped,
-            child.Whole,
-            empty.Bytes,
-            originals,
-            child.Own,
-            child.Inherited,
-        ];
+        long[] sizes = [child.Module, child.Gradients, child.Whole, empty.Bytes, originals, child.Own, child.Inherited];
         if (sizes.Any(size => size is < 0 or > StepMemory.MaxBytes))
         {
             throw Python.Child.Reject($"its sizes are {string.Join(", ", sizes)} bytes");
@@ -499,7 +488,6 @@ internal sealed class PythonState : IDisposable
             ModuleBytes = child.Module,
             StateBytes = empty.Bytes,
             Shards = Config.DataShards,
-            UnwrappedBytes = child.Unwrapped,
             WholeBytes = child.Whole,
             GradientBytes = child.Gradients,
             ChildBytes = child.Own,

@@ -1,11 +1,10 @@
 using DivCo.Protocol;
-using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
 
 /// <summary>
-/// The main memory that a trial of a Python step needs in one server, from what a child has measured. It leaves out the server itself, and all that
+/// The main memory that a trial of a Python loop needs in one server, from what a child has measured. It leaves out the server itself, and all that
 /// the user's code allocates later. So a trial that exceeds a limit here wouldn't fit.
 /// </summary>
 public sealed record StepMemory
@@ -18,10 +17,10 @@ public sealed record StepMemory
     /// <summary>All weights and buffers. Of those that FSDP splits, only one shard's parts.</summary>
     public required long ModuleBytes { get; init; }
 
-    /// <summary>The trained weights, their averages and the optimizers' state.</summary>
+    /// <summary>The trained weights and the optimizers' state.</summary>
     public required long StateBytes { get; init; }
 
-    /// <summary>The sum of the largest update, or the sums that each shard of an iteration keeps during an audit.</summary>
+    /// <summary>The sums of gradients that each of several shards keeps during an audit.</summary>
     public required long GradientBytes { get; init; }
 
     /// <summary>One child with its loaders. On a CPU, that includes its tensors.</summary>
@@ -30,14 +29,11 @@ public sealed record StepMemory
     /// <summary>The imported libraries, the bundle and the copy of frozen weights, which all workers share.</summary>
     public required long SharedBytes { get; init; }
 
-    /// <summary>Number of an iteration's shards, each of which has a child. 1 for updates, which have a child for each worker.</summary>
+    /// <summary>Number of shards, each of which has a child.</summary>
     public int Shards { get; init; } = 1;
 
     /// <summary>The trial's workers in all servers. Null if each shard may get its own.</summary>
     public int? AllWorkers { get; init; }
-
-    /// <summary>The trained weights that divco averages. 0 for a step with DDP or FSDP.</summary>
-    public long UnwrappedBytes { get; init; }
 
     /// <summary>The weights of the copy without FSDP, with which shard 0 samples. 0 for a step without FSDP.</summary>
     public long WholeBytes { get; init; }
@@ -55,87 +51,31 @@ public sealed record StepMemory
 
     private long ShardBytes => ChildBytes + GradientBytes + WindowBytes;
 
-    /// <summary>Returns true if the settings keep GPUs off the direct route.</summary>
-    public static bool UsesGrpc(Resources resources) => !SweepSpecRules.WantsDirectRoute(resources, isOnGpus: true);
-
-    /// <summary>Returns the bytes that each worker adds.</summary>
-    /// <param name="usesGrpc">True if the gradients of several workers travel through their servers.</param>
-    public long CountWorkerBytes(bool usesGrpc) =>
-        (IsOnGpu, usesGrpc) switch
-        {
-            (false, _) => ChildBytes + StateBytes,
-            (true, true) => ChildBytes + GradientBytes,
-            (true, false) => ChildBytes,
-        };
-
     /// <summary>Returns the peak of so many workers.</summary>
-    /// <inheritdoc cref="CountWorkerBytes"/>
-    public long CountBytes(int workers, bool usesGrpc)
-    {
-        if (Shards > 1)
-        {
-            return CommonBytes + (CountShards(workers) * ShardBytes);
-        }
-
-        var copy = IsOnGpu ? StateBytes : 0;
-        return SharedBytes + copy + (workers * CountWorkerBytes(usesGrpc && workers > 1));
-    }
-
-    /// <summary>Returns the memory of the fullest device of a trial with so many workers.</summary>
-    /// <param name="childBytes">The memory of a device with one child that exchanges nothing.</param>
-    public long CountDeviceBytes(long childBytes, int workers, bool usesGrpc)
-    {
-        var ncclBytes = CountNcclBytes(workers, usesGrpc);
-        if (Shards == 1)
-        {
-            return childBytes + ncclBytes;
-        }
-
-        // On the direct route, all buckets of a backward pass are under way at once, and two pieces arrive.
-        var shards = (Shards + workers - 1) / workers;
-        var exchange = ncclBytes > 0 ? UnwrappedBytes + (2 * WindowBytes) : Math.Min(UnwrappedBytes, WindowBytes);
-
-        // The measured child is shard 0, so it has also had the whole weights.
-        var others = (shards - 1) * Math.Max(0, childBytes - WholeBytes);
-        return childBytes + others + (shards * exchange) + ncclBytes;
-    }
-
-    /// <summary>Returns the most memory that NCCL takes on each GPU of a trial with so many workers. 0 if they don't use it.</summary>
-    public long CountNcclBytes(int workers, bool usesGrpc)
-    {
-        var isDirect = IsOnGpu && !usesGrpc && workers > 1 && workers >= Shards;
-        return isDirect ? NcclMemory.CountBytes(workers, Environment.GetEnvironmentVariable) : 0;
-    }
+    public long CountBytes(int workers) =>
+        Shards == 1 ? SharedBytes + StateBytes + ChildBytes : CommonBytes + (CountShards(workers) * ShardBytes);
 
     /// <summary>Returns why so many workers don't fit into a limit, with the fixes. Null if they may fit.</summary>
-    /// <inheritdoc cref="CountWorkerBytes"/>
-    public string? FindOutOfMemory(long limit, int workers, bool usesGrpc)
+    public string? FindOutOfMemory(long limit, int workers)
     {
-        var needed = CountBytes(workers, usesGrpc);
+        var needed = CountBytes(workers);
         if (needed <= limit)
         {
             return null;
         }
 
-        List<string> fixes = ["Give it more (sbatch --mem, docker run --memory)"];
-        if (CountBytes(workers, usesGrpc: false) <= limit)
-        {
-            fixes.Add("set resources.route: direct");
-        }
-
-        fixes.Add(SuggestFewer(limit, workers, usesGrpc) ?? "train fewer weights, or keep less data in memory");
-        var (unit, count) = Shards > 1 ? ("shard", CountShards(workers)) : ("worker", workers);
-        var each = Shards > 1 ? ShardBytes : CountWorkerBytes(usesGrpc && workers > 1);
-        return $"needs at least {CountText.FormatBytes(needed)} of main memory for {CountText.Format(count, unit)}, "
+        var each = Shards == 1 ? ChildBytes : ShardBytes;
+        return $"needs at least {CountText.FormatBytes(needed)} of main memory for {CountText.Format(CountShards(workers), "shard")}, "
             + $"but this job or machine has {CountText.FormatBytes(limit)}. "
-            + $"Each {unit} takes {CountText.FormatBytes(each)}, "
-            + $"and a copy of the weights and the optimizers' state has {CountText.FormatBytes(StateBytes)}. {string.Join(", or ", fixes)}";
+            + $"Each shard takes {CountText.FormatBytes(each)}, "
+            + $"and a copy of the weights and the optimizers' state has {CountText.FormatBytes(StateBytes)}. "
+            + $"Give it more (sbatch --mem, docker run --memory), or {SuggestLess(limit)}";
     }
 
     /// <exception cref="TrainingConfigException">The workers don't fit: see <see cref="FindOutOfMemory"/>.</exception>
-    public void ThrowIfAbove(long limit, int workers, bool usesGrpc)
+    public void ThrowIfAbove(long limit, int workers)
     {
-        if (FindOutOfMemory(limit, workers, usesGrpc) is { } outOfMemory)
+        if (FindOutOfMemory(limit, workers) is { } outOfMemory)
         {
             throw new TrainingConfigException($"trial.module: {outOfMemory}");
         }
@@ -144,16 +84,11 @@ public sealed record StepMemory
     /// <summary>Returns the fewest shards that so many of the trial's workers have.</summary>
     private int CountShards(int workers) => workers == AllWorkers ? Shards : workers * (Shards / AllWorkers ?? 1);
 
-    /// <returns>Null if not even one child fits.</returns>
-    private string? SuggestFewer(long limit, int workers, bool usesGrpc)
+    private string SuggestLess(long limit)
     {
-        if (Shards > 1)
-        {
-            var shards = (limit - CommonBytes) / Math.Max(1, ShardBytes);
-            return shards > 0 ? $"lower trial.shards.data to at most {shards} for each machine" : null;
-        }
-
-        var fitting = Enumerable.Range(1, workers).LastOrDefault(count => CountBytes(count, usesGrpc) <= limit);
-        return fitting > 0 ? $"set resources.workers: {fitting}" : null;
+        var fitting = (limit - CommonBytes) / Math.Max(1, ShardBytes);
+        return fitting > 0
+            ? $"lower trial.shards.data to at most {fitting} for each machine"
+            : "train fewer weights, or keep less data in memory";
     }
 }

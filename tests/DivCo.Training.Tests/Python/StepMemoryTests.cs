@@ -1,6 +1,5 @@
 using DivCo.Training.Hardware;
 using DivCo.Training.Python;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Python;
 
@@ -18,24 +17,19 @@ public sealed class StepMemoryTests
         SharedBytes = 2 * Gib,
     };
 
-    [Theory]
-    [InlineData(true, 1, true, 19)]
-    [InlineData(true, 8, false, 26)]
-    [InlineData(true, 8, true, 58)]
-    [InlineData(false, 2, true, 36)]
-    public void GPUs_share_one_copy_of_the_state(bool isOnGpu, int workers, bool usesGrpc, int gibibytes) =>
-        Assert.Equal(gibibytes * Gib, (_billion with { IsOnGpu = isOnGpu }).CountBytes(workers, usesGrpc));
+    [Fact]
+    public void One_shard_has_a_child_and_one_copy_of_the_state() => Assert.Equal(19 * Gib, _billion.CountBytes(1));
 
     [Theory]
     [InlineData(1, 1, 8)]
     [InlineData(3, 3, 8)]
     [InlineData(2, 4, 4)]
     [InlineData(2, null, 2)]
-    public void Each_shard_of_an_iteration_has_a_child_and_the_sums_of_an_audit(int here, int? all, int shards)
+    public void Each_shard_has_a_child_and_the_sums_of_an_audit(int here, int? all, int shards)
     {
         var memory = _billion with { Shards = 8, AllWorkers = all };
-        Assert.Equal(18 + (5 * shards), memory.CountBytes(here, usesGrpc: false) / Gib);
-        Assert.Mentions(memory.FindOutOfMemory(24 * Gib, here, usesGrpc: false)!, $"{shards} shards", "at most 1 ");
+        Assert.Equal(18 + (5 * shards), memory.CountBytes(here) / Gib);
+        Assert.Mentions(memory.FindOutOfMemory(24 * Gib, here)!, $"{shards} shards", "at most 1 ");
     }
 
     [Fact]
@@ -43,52 +37,18 @@ public sealed class StepMemoryTests
     {
         var plain = _billion with { Shards = 8, GradientBytes = 0 };
         var split = plain with { WholeBytes = 4 * Gib };
-        Assert.Equal(20 * Gib, split.CountBytes(8, usesGrpc: true) - plain.CountBytes(8, usesGrpc: true));
-        Assert.Equal(7 * Gib, split.CountDeviceBytes(7 * Gib, workers: 8, usesGrpc: true));
-        Assert.Equal((7 + 3) * Gib, split.CountDeviceBytes(7 * Gib, workers: 4, usesGrpc: true));
-    }
-
-    /// <summary><c>test_nccl.py</c> compares the first five with NVIDIA's library.</summary>
-    [Theory]
-    [InlineData(2, "", "", 145)]
-    [InlineData(8, "", "", 481)]
-    [InlineData(8, "NCCL_MAX_CTAS", "2", 121)]
-    [InlineData(2, "NCCL_MIN_NCHANNELS", "16", 289)]
-    [InlineData(2, "NCCL_BUFFSIZE", "8388608", 289)]
-    [InlineData(8, "NCCL_MAX_CTAS", "many", 481)]
-    [InlineData(8, "NCCL_MAX_CTAS", "1000", 1921)]
-    public void NCCL_has_buffers_for_each_channel_and_peer(int gpus, string variable, string value, long mebibytes) =>
-        Assert.Equal(mebibytes << 20, NcclMemory.CountBytes(gpus, name => name == variable ? value : null));
-
-    [Theory]
-    [InlineData(true, 1, 8, false, true)]
-    [InlineData(true, 8, 8, false, true)]
-    [InlineData(true, 8, 4, false, false)]
-    [InlineData(true, 1, 1, false, false)]
-    [InlineData(true, 1, 8, true, false)]
-    [InlineData(false, 1, 8, false, false)]
-    public void Only_GPUs_on_the_direct_route_count_NCCL(
-        bool isOnGpu,
-        int shards,
-        int workers,
-        bool usesGrpc,
-        bool counts
-    )
-    {
-        var memory = _billion with { IsOnGpu = isOnGpu, Shards = shards, GradientBytes = 0 };
-        var children = Math.Max(1, shards / workers) * Gib;
-        Assert.Equal(counts ? 481 << 20 : 0, memory.CountDeviceBytes(Gib, workers, usesGrpc) - children);
+        Assert.Equal(20 * Gib, split.CountBytes(8) - plain.CountBytes(8));
     }
 
     [Fact]
     public void An_oom_names_only_the_fixes_that_help()
     {
         Assert.Null(Find(58));
-        Assert.Mentions(Find(40)!, "8 workers", "--mem", "resources.route: direct", "resources.workers: 4");
-        Assert.DoesNotContain("resources.route", Find(20), StringComparison.Ordinal);
-        Assert.DoesNotContain("resources.", Find(18), StringComparison.Ordinal);
+        Assert.Mentions(Find(40)!, "8 shards", "--mem", "trial.shards.data to at most 4");
+        Assert.DoesNotContain("trial.shards", Find(20), StringComparison.Ordinal);
 
-        static string? Find(int gibibytes) => _billion.FindOutOfMemory(gibibytes * Gib, workers: 8, usesGrpc: true);
+        static string? Find(int gibibytes) =>
+            (_billion with { Shards = 8 }).FindOutOfMemory(gibibytes * Gib, workers: 8);
     }
 
     [Theory]

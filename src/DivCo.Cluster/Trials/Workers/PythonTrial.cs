@@ -227,7 +227,7 @@ internal sealed class PythonTrial(
             {
                 AllWorkers = WorkerCount.IsRange(Resources) ? null : Assignment?.Members.Count,
             };
-            memory.ThrowIfAbove(HostMemory.JobBytes, workers, StepMemory.UsesGrpc(Resources));
+            memory.ThrowIfAbove(HostMemory.JobBytes, workers);
         }
     }
 
