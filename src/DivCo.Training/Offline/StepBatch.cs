@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
@@ -11,7 +10,7 @@ namespace DivCo.Training.Offline;
 
 /// <summary>The rows of one step, with their random crops and transforms, in a file for <c>Trial.batch</c>. They don't depend on any weights.</summary>
 /// <param name="Names">The name of each row, such as its file.</param>
-/// <param name="Shards">The tensors of each shard or micro-batch in the file. Null if the file comes from <c>torch.save</c>, with a list of the shards.</param>
+/// <param name="Shards">The tensors of each shard in the file. Null if the file comes from <c>torch.save</c>, with a list of the shards.</param>
 public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadOnlyList<TensorEntry>>? Shards)
 {
     /// <summary>Writes rows of a folder. Needs neither Python nor libtorch.</summary>
@@ -85,6 +84,5 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
                 .SelectMany(batch => source.DrawRows(config, batch)),
             GanScheme.BicycleGan or GanScheme.Pix2Pix => ShardBatch.ListRows(config, (ImagePairs)dataset, step),
             GanScheme.Drit => new DomainBatches(config, (ImageDomains)dataset).ListRows(step),
-            var other => throw new UnreachableException($"{other} has no batches"),
         };
 }

@@ -4,7 +4,6 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Python;
 using DivCo.Training.Settings;
 using Microsoft.Extensions.Logging.Abstractions;
 
