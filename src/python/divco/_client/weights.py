@@ -193,7 +193,7 @@ class Export:
         """Loads the undeclared state that lies in a module, but never the variables of the user's code."""
         stored = StoredValues.parse(self._state, self._state.__getitem__)
         scope = join(ROOT, place)
-        homes, left_out = stored.list_homes({scope: module})
+        homes, left_out = stored.list_homes({scope: unwrap(module)})
         if not FoundValues(module, homes, device, inside=place).try_install(stored.nodes, stored.read, undo):
             left_out = list(stored.nodes)
         own = [name for name in left_out if place == _WHOLE or name.startswith(f"{scope}.")]
