@@ -270,7 +270,7 @@ class TestLoopWithDataset(Checkpoints, Loops):
 
     def test_a_changed_loop_gives_only_an_approximation(self):
         with adding("changed"):
-            self.assert_only_approximates(f"{self.sweep.id}/0@6", "train_step")
+            self.assert_only_approximates(f"{self.sweep.id}/0@6", "next step computes other values")
 
             # From the start, no checkpoint has a proof.
             answer, messages = self.export(f"{self.sweep.id}/0@1")

@@ -90,7 +90,7 @@ internal sealed class PythonStepGeneration(
         {
             throw new CommandException(
                 ExitCode.Usage,
-                "the trial's module has no method sample; load its networks into PyTorch with divco export, or add the method and continue with start_from"
+                "the trial's code has no function sample; get its networks with trial.load() or divco export, or give divco.Loop sample= and train again"
             );
         }
 
