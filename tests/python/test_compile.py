@@ -172,11 +172,11 @@ def send_pickled(value):
 class TestRecompilations:
     @pytest.mark.parametrize(("varies", "cause"), [("factor", "factor varies"), ("length", "axis 1 of tokens")])
     def test_one_early_warning_says_what_varies(self, varies, cause):
-        trial = Trial(Varying.main, arguments={"varies": varies}).train(2)
+        trial = Trial(Varying.main, arguments={"varies": varies}).train(2, audits=())
         assert user_warnings.take() == []
-        trial.train(4)
+        trial.train(4, audits=())
         assert_mentions(*user_warnings.take(), "forward", "test_compile.py", cause, "dynamic=True")
-        trial.train(5)
+        trial.train(5, audits=())
         assert user_warnings.take() == []
 
     def test_the_error_at_the_limit_says_it_too(self, monkeypatch):

@@ -25,7 +25,8 @@ public sealed class DirectRouteTests : IAsyncDisposable
     [Trait("speed", "slow")]
     public async Task After_an_error_in_an_exchange_the_workers_go_on_over_gRPC()
     {
-        await Serve("only", devices: 2);
+        // The other shard waits in that exchange until the route's deadline, which is a third of this time.
+        await Serve("only", devices: 2, node: null, "--stall-minutes", "0.75");
         var trial = await Train(Direct, "exchange: error");
         Assert.Mentions(trial.Warning, "over gRPC", "an exchange");
         Assert.Equal(2, Proofs);
