@@ -318,6 +318,14 @@ class TestNotebooks(InProject):
         original = "def main(x=1): return x.sin()"
         assert describe(original) == describe(original) != describe(edited)
 
+    def test_the_indices_of_a_subset_count(self):
+        def describe(*indices):
+            identity = Identity()
+            identity.add_data(torch.utils.data.Subset([0.5, 1.5, 2.5], indices))
+            return identity.parts
+
+        assert describe(0, 1) == describe(0, 1) != describe(0, 2)
+
     def test_a_network_never_loses_a_hook(self):
         assert ["would lose its gradient hook" in refusal for refusal in self.fork(HOOKED)] == [True, True]
 
