@@ -216,11 +216,11 @@ class WithTrainer(iteration_steps.WithTrainer):
     validate = None
 
 
-def run_on_noise(example, width):
+def run_on_noise(example, width, has_labels=True):
     """Calls the `main` of an example, with noise instead of Fashion-MNIST."""
     images = torch.randint(256, (400, 1, 28, 28), dtype=torch.uint8)
-    labels = torch.arange(400) % 10
-    with mock.patch.object(example, "read_fashion_mnist", return_value=(images, labels)):
+    data = (images, torch.arange(400) % 10) if has_labels else images
+    with mock.patch.object(example, "read_fashion_mnist", return_value=data):
         return example.main(batch_size=4, width=width)
 
 
@@ -257,7 +257,7 @@ def create_script():
 def create_stylegan2():
     import stylegan2
 
-    return run_on_noise(stylegan2, width=2)
+    return run_on_noise(stylegan2, width=2, has_labels=False)
 
 
 TRAINERS = [OwnAverage, DiffusersAverage, Pool, EpochEnd, Taught, TeacherInExtraState, Frequencies, Codebook]
