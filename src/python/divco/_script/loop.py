@@ -29,7 +29,7 @@ _STEP_ATTRIBUTES = frozenset(
 
 _UNRESTORED = (
     "load() restores no optimizer and no scheduler. To train on with their state, call divco.run again with more "
-    "steps and resume=True; see docs/continue.md"
+    "steps and resume=True; see docs/reuse.md"
 )
 
 loaded_loops: weakref.WeakSet[nn.Module] = weakref.WeakSet()
