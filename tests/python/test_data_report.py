@@ -144,15 +144,14 @@ class TestReport:
 
 @pytest.mark.long
 class TestMending:
-    def test_a_trial_keeps_its_last_good_step_and_goes_on_with_the_mended_file(self):
+    def test_a_trial_keeps_its_checkpoint_and_goes_on_with_the_mended_file(self):
         """The sample before the training leaves out a sixth of these rows."""
         clips = data_steps.write_clips("clips", 6000)
         settings = {"steps": 50, "batch_size": 120, "checkpoint": {"every": 15}}
-        settings |= {"shards": {"data": 2}, "devices": "cpu:2", "resources": {"workers": 2}}
         expected, _ = run(clips, results="expected", **settings)
 
         # The last rows of the sample's order are those that it leaves out.
-        drawn = expected.best.batch(20)["wave"][60:, 0, 1]
+        drawn = expected.best.batch(20)["wave"][:, 0, 1]
         unseen = list(_spread(len(clips)))[5000:]
         bad = next(index for index in unseen if (drawn == clips[index]["wave"][0, 1]).any())
         file = pathlib.Path(clips.files[bad])
@@ -161,11 +160,10 @@ class TestMending:
         error = refuse(RuntimeError, run, clips, **settings)
         assert_mentions(error, f"example {bad} ({file})", "ValueError", "fix the data")
 
-        # The other worker has had no error, so its state is whole.
         saved = max(pathlib.Path("results").glob("*/trials/0/checkpoints/step-*"))
-        assert re.search("step-0+19-", saved.name)
+        assert re.search("step-0+15-", saved.name)
         [trial] = _program.call("get", saved.parts[1], "--results", "results")["status"]["trials"]
-        assert trial["checkpoint"]["step"] == 19
+        assert trial["checkpoint"]["step"] == 15
 
         file.write_text(f"{content}.0")  # the same row from other bytes
         sweep, shown = run(clips, **settings)

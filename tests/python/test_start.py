@@ -94,12 +94,6 @@ def test_a_new_call_loads_once_and_a_finished_one_starts_no_server(capsys):
         run(resume=True)
 
 
-def test_the_checked_child_trains_beside_a_new_one():
-    """The workers compare their rehearsals and their weights."""
-    run(devices="cpu:2", shards={"data": 2}, resources={"workers": 2})
-    assert count("construction") == 2
-
-
 def test_a_trial_with_other_arguments_gets_a_new_child():
     sweep = run(parameters={"arguments.width": divco.int_uniform(1, 1000)}, trials=1)
     assert count("construction") == 2

@@ -421,7 +421,7 @@ class TestRuns:
         assert killed.batch(7).names[3] == f"example 1 of batch 13 ({bad})"
 
         replay = killed.replay(7, shard=1)
-        assert replay.skipped
+        assert replay.is_skipped
         torch.testing.assert_close(replay.module.state_dict(), killed.load(at_step=6).state_dict())
         error = compute_error(killed.load(at_step=8).model, torch.eye(4))
         assert killed.history()["error"].dropna().iloc[-1] == pytest.approx(error.item())
