@@ -24,7 +24,7 @@ public sealed class BareNamesTests
 
     [Theory]
     [InlineData("radius: 0.5")]
-    [InlineData("tau: 0.5, arguments.tau: 1")]
+    [InlineData("threads: 2, arguments.threads: 1")]
     [InlineData("model: {channels: 3}")]
     [InlineData("parameters: {model.channels: [1, 3]}")]
     [InlineData("parameters: {threads: [1, 2]}, arguments.threads: 1")]
@@ -38,6 +38,7 @@ public sealed class BareNamesTests
     [Theory]
     [InlineData("parameters: {threads: [1, 2]}", "arguments.threads")]
     [InlineData("lr: 1, arguments.lr: 2", "arguments.lr")]
+    [InlineData("tau: 0.5, arguments.tau: 1", "arguments.tau")]
     public void An_ambiguous_name_is_refused(string given, string advice) =>
         Assert.Mentions(Assert.Single(BareNames.Qualify(Create(given), _arguments).Errors).Description, advice);
 

@@ -24,7 +24,7 @@ public sealed record PythonStepConfig(string File)
 
     [Setting(
         PythonStepFields.Path,
-        "Your own training, such as train.py:main: a Python file, absolute or relative to the sweep file, and a function in it that returns a divco.Loop, or a LightningModule. It replaces DivCo's networks, losses and optimizers; see docs/loops.md."
+        "Your own training, such as train.py:main: a file, absolute or relative to the sweep file, and a function in it that returns a divco.Loop or a LightningModule. See docs/loops.md."
     )]
     [Setting(
         "arguments.NAME",
