@@ -43,7 +43,7 @@ public sealed class StepMemoryTests
     [Fact]
     public void An_oom_names_only_the_fixes_that_help()
     {
-        Assert.Null(Find(58));
+        Assert.Null(Find(59));
         Assert.Mentions(Find(40)!, "8 shards", "--mem", "trial.shards.data to at most 4");
         Assert.DoesNotContain("trial.shards", Find(20), StringComparison.Ordinal);
 

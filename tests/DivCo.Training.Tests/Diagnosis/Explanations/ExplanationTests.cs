@@ -21,16 +21,22 @@ public sealed class ExplanationTests
     }
 
     [Fact]
-    public void Diverged_weights_get_a_lower_rate_and_a_fork_only_if_it_saves_steps()
+    public void Diverged_weights_get_a_lower_rate_and_a_fork_only_if_it_saves_steps_of_a_built_in_task()
     {
-        Assert.Mentions(
-            Write(FaultCause.Weights, FaultKind.Overflow, step: 233),
-            "optimizers.G.lr",
-            "0.5",
-            "gan/3@133"
-        );
-        var early = Write(FaultCause.Weights, FaultKind.Overflow, step: 2);
-        Assert.DoesNotContain("start_from", early, StringComparison.Ordinal);
+        Assert.Mentions(Explain(step: 233, hasOwnCode: false), "optimizers.G.lr", "0.5", "gan/3@133");
+        Assert.DoesNotContain("start_from", Explain(step: 2, hasOwnCode: false), StringComparison.Ordinal);
+        Assert.DoesNotContain("start_from", Explain(step: 233, hasOwnCode: true), StringComparison.Ordinal);
+
+        static string Explain(int step, bool hasOwnCode) =>
+            Explanation.Write(
+                new Finding(step, "g", FaultCause.Weights),
+                badRows: [],
+                _trial with
+                {
+                    HasOwnCode = hasOwnCode,
+                },
+                isFatal: false
+            );
     }
 
     [Fact]
