@@ -150,23 +150,18 @@ class PartsFile(StoredFile):
         return part
 
 
-def select_weights(step: Step, weights: StoredFile, taken: Collection[str] | None = None) -> StoredFile:
-    """Returns the weights' file with this shard's parts. Raises ChangedError if a whole weight doesn't fit.
-
-    Args:
-        taken: The only whole weights to read, if the file is another trial's.
-    """
+def select_weights(step: Step, weights: StoredFile) -> StoredFile:
+    """Returns the weights' file with this shard's parts. Raises ChangedError if a whole weight doesn't fit."""
     if not step.split.pieces:
         return weights
     parts: dict[str, Part] = {}
     for name, pieces in step.split.pieces.items():
-        chosen = [piece for piece in pieces if taken is None or piece.name in taken]
-        for piece in chosen:
+        for piece in pieces:
             is_needed = name in step.trained or piece.name in weights
             if is_needed and not _has_shape(weights, piece):
                 raise ChangedError(f"the tensor {piece.name} is new, or has another shape or type")
-        averages = [dataclasses.replace(piece, name=piece.name + AVERAGE) for piece in chosen]
-        parts[name] = (step.split.get_part(name), chosen)
+        averages = [dataclasses.replace(piece, name=piece.name + AVERAGE) for piece in pieces]
+        parts[name] = (step.split.get_part(name), pieces)
         parts[name + AVERAGE] = (step.split.get_part(name), [one for one in averages if _has_shape(weights, one)])
     return PartsFile(weights, parts)
 
