@@ -60,9 +60,9 @@ public sealed class StepCommandTests
         scenario.Write("failing.py", Failing);
         scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 4));
         string[] run = ["run", "sweep.yaml", "--id", "s", "--devices", "cpu:1", "--set", "module=failing.py:main"];
-        var unknown = await scenario.Run([.. run, "--set", "goal=train_gg"]);
+        var unknown = await scenario.Run([.. run, "--set", "goal=loss_gg"]);
         Assert.Equal(2, unknown.ExitCode);
-        Assert.Mentions(unknown.Errors, "goal", "train_gg", "train_g, train_d");
+        Assert.Mentions(unknown.Errors, "goal", "loss_gg", "train_g, train_d");
 
         var failed = await scenario.Run(run);
         Assert.Mentions(

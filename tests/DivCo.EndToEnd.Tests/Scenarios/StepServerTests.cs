@@ -176,7 +176,6 @@ public sealed class StepServerTests
             kind: Sweep
             metadata: {name: own}
             spec:
-              goal: train_loss
               resources: {workers: {{workers}}}
               trial:
                 module: {{Installation.Repository}}/tests/python/server_steps.py:{{step}}
