@@ -148,11 +148,8 @@ internal static class Explanation
             FaultCause.Chance or FaultCause.Step or FaultCause.Code when guard is not null => Capitalize(guard),
             FaultCause.Code when !trial.HasOwnCode => "Check the data, the weights of the losses and their settings.",
             FaultCause.Unknown when isFatal => AdviseBlindly(trial),
-            FaultCause.Unknown
-            or FaultCause.NotRepeated
-            or FaultCause.Chance
-            or FaultCause.Step
-            or FaultCause.Code => null,
+            FaultCause.Unknown or FaultCause.NotRepeated or FaultCause.Chance or FaultCause.Step or FaultCause.Code =>
+                null,
         };
     }
 
@@ -165,8 +162,7 @@ internal static class Explanation
                 FaultKind.HalfOverflow => "autocast to bfloat16, or compute that line in float32",
                 FaultKind.Undefined => "guard the input of that operator, for example with clamp or a small epsilon",
                 FaultKind.Overflow => "limit the values in that line, for example with clamp",
-                FaultKind.Data =>
-                    "replace such values before the loop computes with them, for example with nan_to_num",
+                FaultKind.Data => "replace such values before the loop computes with them, for example with nan_to_num",
                 FaultKind.State or FaultKind.Initial => "check the code that creates that tensor",
                 null => "check the roots, logarithms and divisions in your code",
             };
