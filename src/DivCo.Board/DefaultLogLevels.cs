@@ -32,6 +32,14 @@ public static class DefaultLogLevels
         }
     }
 
+    /// <summary>Returns an error for each level that .NET doesn't know. .NET itself would fail with a stack trace that names no setting.</summary>
+    public static IEnumerable<string> FindUnknownLevels(IConfiguration configuration) =>
+        from setting in configuration.GetSection("Logging").AsEnumerable()
+        where setting.Key.Contains(":LogLevel:", StringComparison.OrdinalIgnoreCase)
+        where !string.IsNullOrEmpty(setting.Value) && !Enum.TryParse<LogLevel>(setting.Value, ignoreCase: true, out _)
+        let variable = setting.Key.Replace(":", "__", StringComparison.Ordinal)
+        select $"{variable}={setting.Value}: is not a log level; use one of {string.Join(", ", Enum.GetNames<LogLevel>())}";
+
     /// <summary>Matches like .NET: by the start of the category, or with a star for any text.</summary>
     private static bool Covers(IConfigurationSection setting, string category)
     {

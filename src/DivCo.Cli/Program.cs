@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DivCo.Board;
 using DivCo.Cli;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Connection;
@@ -7,6 +8,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
+using Microsoft.Extensions.Configuration;
 
 var output = new LossyWriter(Console.Out);
 Console.SetOut(output);
@@ -14,6 +16,18 @@ Console.SetError(new LossyWriter(Console.Error));
 var terminal = new Terminal(Console.Out, Console.Error, !Console.IsOutputRedirected);
 
 var parsed = CommandTree.Parse(CommandTree.Build(new Invocation(terminal)), args);
+
+// Such a command may start a server.
+if (Subcommand.WillCompute(parsed) || parsed.CommandResult.Command.Name == "board")
+{
+    var variables = new ConfigurationBuilder().AddEnvironmentVariables().Build();
+    if (DefaultLogLevels.FindUnknownLevels(variables).ToList() is [_, ..] errors)
+    {
+        errors.ForEach(error => terminal.WriteError(error));
+        return (int)ExitCode.Usage;
+    }
+}
+
 if (Subcommand.WillCompute(parsed))
 {
     terminal.MessageFormat = parsed.GetValue(Arguments.MessageFormat);

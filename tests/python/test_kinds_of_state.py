@@ -192,6 +192,14 @@ def test_a_checkpoint_does_not_silently_overwrite_edited_hyperparameters(rate, m
         Trial(define(rate, milestone)).load(1, checkpoint)
 
 
+def test_a_checkpoint_in_another_format_is_refused(monkeypatch):
+    with monkeypatch.context() as earlier_build:
+        earlier_build.setattr("divco._child.training.state.state.LEFTOVERS", "+earlier")
+        checkpoint = Trial(Base.main).train(1).read_state()
+    with pytest.raises(ChangedError, match="another format"):
+        Trial(Base.main).load(1, checkpoint)
+
+
 @pytest.mark.long
 @pytest.mark.needs("diffusers", "torchmetrics")
 class TestLibraries:

@@ -66,9 +66,13 @@ internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
         }
 
         var sweep = await server.Sweeps.SubmitAsync(request, server.CheckDeadline);
-        if (sweep.SubmitNotice != "")
+
+        // The command has already shown the warnings about the settings, with their places in the file.
+        var shown = SweepSpecRules.Warnings(uploaded).Select(warning => $"{warning}").ToHashSet();
+        var notice = string.Join('\n', sweep.SubmitNotice.Split('\n').Where(line => !shown.Contains(line)));
+        if (notice != "")
         {
-            terminal.WriteNotice(sweep.SubmitNotice);
+            terminal.WriteNotice(notice);
         }
 
         if (sweep.Status.State == State.Stopping)

@@ -149,6 +149,19 @@ public sealed class ServerConsoleTests
         Assert.Equal((format, LogLevel.Trace), (console.FormatterName, console.LogToStandardErrorThreshold));
     }
 
+    [Theory]
+    [InlineData("Logging:LogLevel:Default", "Info", true)]
+    [InlineData("Logging:Console:LogLevel:Orleans", "Warn", true)]
+    [InlineData("Logging:LogLevel:Default", "information", false)]
+    [InlineData("Logging:Console:FormatterName", "json", false)]
+    public void An_unknown_level_is_named_by_its_variable(string key, string value, bool isUnknown)
+    {
+        var configuration = new ConfigurationBuilder().AddInMemoryCollection([new(key, value)]).Build();
+        string[] expected = isUnknown ? [$"{key.Replace(":", "__", StringComparison.Ordinal)}={value}"] : [];
+
+        Assert.Equal(expected, DefaultLogLevels.FindUnknownLevels(configuration).Select(error => error.Split(':')[0]));
+    }
+
     private static IHost BuildHost(string key, string value)
     {
         var builder = Host.CreateEmptyApplicationBuilder(settings: null);

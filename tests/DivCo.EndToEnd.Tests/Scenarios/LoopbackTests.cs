@@ -85,6 +85,15 @@ public sealed class LoopbackTests
                 .ResponseAsync
         );
 
+        // A client without divco's checks gets the warnings about its settings, and starts nothing by a mere id.
+        await Refused(StatusCode.InvalidArgument, () =>
+            holder.SubmitAsync(new SubmitRequest { Id = "bare" }, cancellationToken: Cancellation).ResponseAsync
+        );
+        var split = SubmitRequest.Parser.ParseJson(
+            """{"id": "split", "spec": {"trial": {"dataset": {"name": "modes"}, "model": {"width": 4}, "steps": 1, "shards": {"negatives": 2}}}}"""
+        );
+        Assert.Contains("norm: batch", (await holder.SubmitAsync(split, cancellationToken: Cancellation)).SubmitNotice);
+
         // If a token is removed from the file, the open streams of its holder must end, too.
         var sweep = await scenario.Submit(Specs.Tiny(steps: 12, workers: 2), "--id", "waits");
         using var watch = holder.Watch(new WatchSweepRequest { Id = sweep.Id }, cancellationToken: Cancellation);

@@ -36,7 +36,12 @@ internal sealed class SweepService(
 
     public override async Task<Sweep> Submit(SubmitRequest request, ServerCallContext context)
     {
-        var spec = Complete(request.Spec ?? new SweepSpec(), request.Id);
+        if (request.Spec is null)
+        {
+            throw ApiErrors.InvalidSpec([new("spec", "is missing; give it the settings, as in a sweep file")]);
+        }
+
+        var spec = Complete(request.Spec, request.Id);
         if (request.Id != "" && !SweepId.IsValid(request.Id))
         {
             throw ApiErrors.InvalidSpec([
@@ -105,7 +110,14 @@ internal sealed class SweepService(
             RequireMayChange(answer, context); // otherwise the coordinator hasn't saved the places
         }
 
-        answer.SubmitNotice = string.Join('\n', warnings.Prepend(submitted.Notice).Prepend(kept).OfType<string>());
+        string?[] notices =
+        [
+            kept,
+            submitted.Notice,
+            .. warnings,
+            .. SweepSpecRules.Warnings(spec).Select(one => $"{one}"),
+        ];
+        answer.SubmitNotice = string.Join('\n', notices.OfType<string>());
         return answer;
     }
 

@@ -105,7 +105,7 @@ class Export:
         if unknown := [name for name in named if name not in names]:
             raise ValueError(
                 f"{self._trial} has no {' and no '.join(unknown)}; its networks are {known}. "
-                "Give the whole module, or a network by name: load_into(NAME=module, at_step=...)"
+                "Give each network by its name, as in load_into(NAME=network), or give the divco.Loop that main returns"
             )
         return whole | {name: _join(name, given, self._files[name]) for name, given in named.items()}
 

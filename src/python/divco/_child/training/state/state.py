@@ -36,6 +36,7 @@ SPLIT = "+split.json"
 
 LEFTOVERS = "+leftovers"
 """The key of a loop's leftovers and scalers. It also begins their tensors' names, as no attribute can."""
+_TREE_KEYS = {"optimizers", "declared", LEFTOVERS, "frozen", "hyperparameters"}
 
 FROZEN_BYTES = 64 << 20
 """The room that a checkpoint has for tensors that the training hasn't changed."""
@@ -284,6 +285,9 @@ class State:
             tensor.copy_(value)
 
     def _check(self, weights: StoredFile, tree: Mapping[str, Any]) -> None:
+        if not tree.keys() >= _TREE_KEYS:
+            raise ChangedError("a build of divco with another format has written it, so continue with that build")
+
         live = self._step.tensors
         frozen = tree["frozen"]
         wholes = self._step.split.checksums
