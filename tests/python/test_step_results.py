@@ -275,7 +275,7 @@ class TestPairs:
         network = Restoring().G
         best.load_into(G=network)
         torch.testing.assert_close(network.state_dict(), best.load().G.state_dict(), atol=0, rtol=0)
-        with pytest.raises(ValueError, match="no discriminator.*whole module"):
+        with pytest.raises(ValueError, match="no discriminator.*by its name"):
             best.load_into(network, network)
         with pytest.raises(ValueError, match="no D.*are G"):
             best.load_into(D=network)
