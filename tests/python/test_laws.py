@@ -203,7 +203,8 @@ class TestProgram:
         assert loaded[case] == pytest.approx({name: whole[case].metrics[name] for name in loaded[case]}, rel=1e-7)
         assert loaded[case]["trace"] != pytest.approx(read_results(whole[case], STOP)[1]["trace"], rel=1e-7)
 
-    @pytest.mark.filterwarnings("error::UserWarning:test_laws")
+    # No function of the loop uses the searched argument, so load_into rightly warns that it can't check that one.
+    @pytest.mark.filterwarnings("error::UserWarning:test_laws", "ignore:the search has given .* the arguments case=")
     @pytest.mark.parametrize("case", [*STATEFUL, "stylegan2"])
     def test_load_into_gives_the_same_to_a_loop_of_another_seed(self, case, whole):
         loop = law_steps.main(case).eval()
