@@ -48,7 +48,7 @@ def main(gain=1.0):
 class TestNotFinite:
     def test_a_search_shows_its_skips_its_divergence_and_the_row_of_a_bad_metric(self, capsys):
         parameters = {"arguments.gain": [1.0, 1e30]}
-        sweep = divco.run(main, goal="train_g", parameters=parameters, method="grid", **SETTINGS)
+        sweep = divco.run(main, goal={"train_g": "minimize"}, parameters=parameters, method="grid", **SETTINGS)
 
         table = sweep.trials()
         assert list(table["state"]) == ["succeeded", "failed"]
@@ -71,7 +71,7 @@ class TestNotFinite:
 
     def test_the_error_of_a_divergence_has_its_explanation_and_no_advice_to_repeat_the_call(self, capsys):
         with pytest.raises(RuntimeError) as raised:
-            divco.run(main, arguments={"gain": 1e30}, goal="train_g", **SETTINGS)
+            divco.run(main, arguments={"gain": 1e30}, goal={"train_g": "minimize"}, **SETTINGS)
 
         (folder,) = (name for name in os.listdir("results") if not name.startswith("."))
         reason = divco.Sweep(f"results/{folder}")[0].reason
