@@ -282,6 +282,8 @@ class TestLoopWithDataset(Checkpoints, Loops):
         self.assert_only_approximates(f"{sweep.id}/0@1", "inexact")
 
     def test_a_replay_with_the_kernels_of_a_child_has_the_bits_of_the_trial_unless_the_code_differs(self):
+        # With several shards, any code would get the recorded sum of the gradients.
+        sweep = self.train(shards={"data": 1}, steps=6)
         code = f"""
 import divco, opened_steps
 class Other(opened_steps.Gan):
@@ -290,7 +292,7 @@ class Other(opened_steps.Gan):
 def other():
     gan = Other(None, 1000)
     return divco.Loop(gan.train_step, sample=gan.sample)
-trial = divco.Sweep({self.sweep.id!r}, server={self.server!r})[0]
+trial = divco.Sweep({sweep.id!r}, server={self.server!r})[0]
 print(trial.replay(6, using=opened_steps.main).is_exact, trial.replay(6, using=other).is_exact)
 """
         kernels = {"MKL_CBWR": "AVX2", "ATEN_CPU_CAPABILITY": "avx2", "ONEDNN_MAX_CPU_ISA": "AVX2"}
