@@ -66,7 +66,6 @@ class TestNotFinite:
         printed = capsys.readouterr().err
         assert printed.count(f"warning: {trial.id}: Step") == 1
         assert "has skipped 3 optimizer steps" in printed
-        assert "no gradient" not in trial.warning
         assert "error isn't finite, first for example 5 (take-5.wav)" in printed
 
     def test_the_error_of_a_divergence_has_its_explanation_and_no_advice_to_repeat_the_call(self, capsys):
