@@ -16,16 +16,11 @@ Console.SetError(new LossyWriter(Console.Error));
 var terminal = new Terminal(Console.Out, Console.Error, !Console.IsOutputRedirected);
 
 var parsed = CommandTree.Parse(CommandTree.Build(new Invocation(terminal)), args);
-
-// Such a command may start a server.
-if (Subcommand.WillCompute(parsed) || parsed.CommandResult.Command.Name == "board")
+var mayStartServer = Subcommand.WillCompute(parsed) || parsed.CommandResult.Command.Name == "board";
+if (mayStartServer && FindUnknownLogLevels() is [_, ..] unknownLevels)
 {
-    var variables = new ConfigurationBuilder().AddEnvironmentVariables().Build();
-    if (DefaultLogLevels.FindUnknownLevels(variables).ToList() is [_, ..] errors)
-    {
-        errors.ForEach(error => terminal.WriteError(error));
-        return (int)ExitCode.Usage;
-    }
+    unknownLevels.ForEach(error => terminal.WriteError(error));
+    return (int)ExitCode.Usage;
 }
 
 if (Subcommand.WillCompute(parsed))
@@ -75,7 +70,10 @@ terminal.WriteError($"some of the output is lost: {loss}");
 var hasLostResult = terminal.Json || parsed.CommandResult.Command.Name is not ("run" or "serve");
 return (int)(code == ExitCode.Ok && hasLostResult ? ExitCode.Failed : code);
 
-// A function of its own, so that other commands don't load the training's code.
+// These are functions of their own, so that other commands load neither the server's code nor the training's.
+static List<string> FindUnknownLogLevels() =>
+    [.. DefaultLogLevels.FindUnknownLevels(new ConfigurationBuilder().AddEnvironmentVariables().Build())];
+
 static void PrepareEnvironment(Terminal terminal)
 {
     if (KernelVariables.Clear() is { } warning)
