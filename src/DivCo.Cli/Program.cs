@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DivCo.Board;
 using DivCo.Cli;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Connection;
@@ -7,6 +8,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Training.Hardware;
 using DivCo.Training.Torch;
+using Microsoft.Extensions.Configuration;
 
 var output = new LossyWriter(Console.Out);
 Console.SetOut(output);
@@ -14,6 +16,13 @@ Console.SetError(new LossyWriter(Console.Error));
 var terminal = new Terminal(Console.Out, Console.Error, !Console.IsOutputRedirected);
 
 var parsed = CommandTree.Parse(CommandTree.Build(new Invocation(terminal)), args);
+var mayStartServer = Subcommand.WillCompute(parsed) || parsed.CommandResult.Command.Name == "board";
+if (mayStartServer && FindUnknownLogLevels() is [_, ..] unknownLevels)
+{
+    unknownLevels.ForEach(error => terminal.WriteError(error));
+    return (int)ExitCode.Usage;
+}
+
 if (Subcommand.WillCompute(parsed))
 {
     terminal.MessageFormat = parsed.GetValue(Arguments.MessageFormat);
@@ -61,7 +70,10 @@ terminal.WriteError($"some of the output is lost: {loss}");
 var hasLostResult = terminal.Json || parsed.CommandResult.Command.Name is not ("run" or "serve");
 return (int)(code == ExitCode.Ok && hasLostResult ? ExitCode.Failed : code);
 
-// A function of its own, so that other commands don't load the training's code.
+// These are functions of their own, so that other commands load neither the server's code nor the training's.
+static List<string> FindUnknownLogLevels() =>
+    [.. DefaultLogLevels.FindUnknownLevels(new ConfigurationBuilder().AddEnvironmentVariables().Build())];
+
 static void PrepareEnvironment(Terminal terminal)
 {
     if (KernelVariables.Clear() is { } warning)

@@ -105,7 +105,7 @@ class Export:
         if unknown := [name for name in named if name not in names]:
             raise ValueError(
                 f"{self._trial} has no {' and no '.join(unknown)}; its networks are {known}. "
-                "Give the whole module, or a network by name: load_into(NAME=module, at_step=...)"
+                "Give each network by its name, as in load_into(NAME=network), or give the divco.Loop that main returns"
             )
         return whole | {name: _join(name, given, self._files[name]) for name, given in named.items()}
 
@@ -193,7 +193,7 @@ class Export:
         """Loads the undeclared state that lies in a module, but never the variables of the user's code."""
         stored = StoredValues.parse(self._state, self._state.__getitem__)
         scope = join(ROOT, place)
-        homes, left_out = stored.list_homes({scope: module})
+        homes, left_out = stored.list_homes({scope: unwrap(module)})
         if not FoundValues(module, homes, device, inside=place).try_install(stored.nodes, stored.read, undo):
             left_out = list(stored.nodes)
         own = [name for name in left_out if place == _WHOLE or name.startswith(f"{scope}.")]
