@@ -3,19 +3,20 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// <summary>The processes in which a run's steps compute.</summary>
 public sealed class ForkServerTests
 {
-    /// <summary>Each child notes its id and its parent's, and marks PyTorch. The first trial has the child of the check.</summary>
+    /// <summary>Each child marks PyTorch. One that trains notes its id and its parent's; that of the check may not fit the first trial.</summary>
     private const string Script = """
         import ctypes, os, pathlib, signal, divco, torch
 
-        def main(lr=0.1):
+        def main():
             assert not hasattr(torch, "mark"), "another trial has used this Python"
             torch.mark = True
-            with open("children", "a") as file:
-                print(os.getpid(), os.getppid(), file=file)
             G = torch.nn.Linear(32, 1)
-            optimizer = torch.optim.Adam(G.parameters(), lr)
+            optimizer = torch.optim.Adam(G.parameters())
 
             def train_step(batch, step):
+                if step == 3:
+                    with open("children", "a") as file:
+                        print(os.getpid(), os.getppid(), file=file)
                 if step == 3 and os.path.exists("fault"):
                     exec(pathlib.Path("fault").read_text())
                 loss = G(batch["image"]).square().mean()
@@ -68,13 +69,7 @@ public sealed class ForkServerTests
         var scenario = new Scenario { Environment = { ["DIVCO_PYTHON"] = TestPython.Program } };
         scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
         scenario.Write("train.py", Script);
-
-        // Either trial may come first, and the check's child fits any rate.
-        var sweep = SmallStep.CreateSweep(steps: 4, trials: trials);
-        scenario.Write(
-            "sweep.yaml",
-            sweep.Replace("seed: {values: [1, 2]}", "arguments.lr: {values: [0.1, 0.2]}", StringComparison.Ordinal)
-        );
+        scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 4, trials: trials));
         return scenario;
     }
 
