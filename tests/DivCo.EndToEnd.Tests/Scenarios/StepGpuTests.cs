@@ -35,10 +35,10 @@ public sealed class StepGpuTests
         var spec = SmallStep.CreateSweep(Steps, more: InBf16).Replace("report_every: 2", $"report_every: {Steps}");
         (await scenario.Run("run", scenario.Write("sweep.yaml", spec))).MustSucceed();
 
-        // Audits add updates, and wait. They get rarer, so most updates are far from any.
-        var updates = scenario.GpuLog.Steps(gpu: 0, updatesPerStep: 1);
-        var quiet = updates.Count(update => update is { Waits: 0, UpPageable: 0, DownPageable: 0, UpPinned: > 0 });
-        Assert.True(quiet > Steps, string.Join('\n', updates));
+        // Audits add steps, and wait. They get rarer, so most steps are far from any.
+        var steps = scenario.GpuLog.Steps(gpu: 0, updatesPerStep: 2);
+        var quiet = steps.Count(step => step is { Waits: 0, UpPageable: 0, DownPageable: 0, UpPinned: > 0 });
+        Assert.True(quiet > Steps / 2, string.Join('\n', steps));
     }
 
     [Theory]
