@@ -236,8 +236,9 @@ class TestOnGpu:
         trial = self.start(Wide)
         with counting() as counts:
             send(trial.worker.state.inspect_state)
-        assert counts["down"] < MATRIX_BYTES / 2
-        assert counts["waits"] <= 3
+        # A loop may change its frozen weights, so their sums come down too, with a wait of their own.
+        assert counts["down"] < MATRIX_BYTES
+        assert counts["waits"] <= 3 + 1
 
     def test_bilinear_resizing_keeps_its_kernel(self):
         self.start(Base)

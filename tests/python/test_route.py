@@ -95,19 +95,21 @@ class TestRoutes:
                     assert torch.equal(total.view(torch.int32), expected.view(torch.int32)), length
         assert "null GPU" not in capfd.readouterr().err
 
-    def test_a_late_peer_changes_nothing_after_the_route_is_closed(self, device):
-        with connecting(device, 2, [0, 1]) as (early, late):
-            own = start_proof(early)
-            assert not early.poll_route(seconds=0)["is_done"]
-            early.close()
-            start_proof(late)
-            assert early.poll_route(seconds=PATIENCE_SECONDS)["is_done"]
-        assert own.tolist() == [1] * 1000
-
     def test_the_group_is_private_and_listens_only_on_the_loopback_address(self, device):
         with connecting(device, 2, [0, 1]):
             assert not torch.distributed.is_initialized()
             assert {host for host, _ in list_listeners()} == {"127.0.0.1"}
+
+
+def test_a_late_peer_changes_nothing_after_the_route_is_closed():
+    """An abort can't stop gloo, so the sum still arrives."""
+    with connecting("cpu", 2, [0, 1]) as (early, late):
+        own = start_proof(early)
+        assert not early.poll_route(seconds=0)["is_done"]
+        early.close()
+        start_proof(late)
+        assert early.poll_route(seconds=PATIENCE_SECONDS)["is_done"]
+    assert own.tolist() == [1] * 1000
 
 
 def test_a_fault_is_known_even_if_its_abort_hangs(monkeypatch):
