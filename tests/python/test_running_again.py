@@ -245,7 +245,7 @@ class TestOnServer:
         first, _ = run(**call)
         weights = first.best.weights_sha256
         write_step(OTHER_LOSS)
-        with pytest.raises(RuntimeError, match="fit.*inexact=True.*resume=False"):
+        with pytest.raises(RuntimeError, match="other values.*inexact=True.*resume=False"):
             run(**call, steps=12, resume=first.id)
         assert divco.Sweep(f"{first.id}-before-1", server=server).best.weights_sha256 == weights
         kept = run(**call, steps=12, resume=first.id, inexact=True)[0].best
@@ -259,7 +259,7 @@ class TestOnServer:
         write_scale(1.0)
         first, _ = run(server=server, name="constant")
         write_scale(2.0)
-        with pytest.raises(RuntimeError, match="tensor scale.*resume=False"):
+        with pytest.raises(RuntimeError, match="tensor G.scale.*resume=False"):
             run(server=server, name="constant", steps=12, resume=first.id)
 
     def test_a_config_that_a_loop_finds_is_a_difference(self, server):
