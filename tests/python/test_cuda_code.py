@@ -261,14 +261,14 @@ class TestOnGpu:
         loops = [pack(one.create_loop).create({}, "cuda") for one in (trainer, moved)]
         assert [loop.self.alphas.is_cuda for loop in loops] == [False, True]
 
-    def test_the_seed_chooses_the_weights_but_not_the_data(self):
+    def test_the_seed_chooses_all_that_main_draws(self):
         class Step(cuda_steps.PlainTensors, cuda_steps.RowsOnGpu):
             pass
 
         first, same, other = (Trial(Step.main, device="cuda", seed=seed) for seed in (1, 1, 2))
         assert first.hash() == same.hash()
         assert not find_trainer(first).alphas.equal(find_trainer(other).alphas)
-        assert first.rows == other.rows
+        assert first.rows == same.rows != other.rows
 
     def test_compiled_code_is_redirected_too(self, unchecked_rows):
         class Step(cuda_steps.NamedByString):
