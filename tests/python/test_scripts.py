@@ -565,7 +565,7 @@ def test_a_killed_sweep_over_a_namespace_equals_ddp_and_all_its_results_take_pai
     handlers = list(logging.getLogger().handlers)
     trained = trial.load()
     assert (logging.getLogger().handlers, torch.is_anomaly_enabled()) == (handlers, False)
-    with pytest.warns(UserWarning, match="restores no optimizer.*start_from"):
+    with pytest.warns(UserWarning, match="restores no optimizer.*resume=True"):
         assert not trained.optimizer.state
     expected, _ = forked_shards.run_with_gloo(2, lambda: train_plainly(lr=0.05, is_distributed=True))
     assert_equal(read(trained), expected)
