@@ -133,7 +133,7 @@ class Evaluation(Features):
 
 
 class TestBuiltIn(Evaluation):
-    own_settings = FOLDER | {"model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
+    own_settings = {"spec": FOLDER, "model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
     optimizer = {"optimizer": {"type": "adamw", "max_grad_norm": 0.01, "warmup": 4, "ema_decay": 0.9}}
 
     def test_a_falling_rate_continues_from_before_its_decay(self):
@@ -187,5 +187,5 @@ class TestLoopWithDataset(Evaluation):
     def test_a_loop_that_computes_other_values_does_not_continue(self, switch):
         self.train(seed=6, steps=2)
         switch.touch()
-        with pytest.raises(RuntimeError, match="train_step.*inexact=True.*resume=False"):
+        with pytest.raises(RuntimeError, match="other values.*inexact=True.*resume=False"):
             self.train(seed=6, steps=4)

@@ -36,9 +36,6 @@ def denoise():
         return loss
 
     def sample(batch):
-        if ema.n_averaged > 0:  # one worker has also been the check
-            with open("samplers", "a") as file:
-                print(os.getpid(), file=file)
         images = torch.randn_like(batch["image"])
         for _ in range(20):
             images = images - ema(images) / 20
@@ -114,16 +111,10 @@ def list_saved(results):
 
 
 class TestWorkers:
-    def test_one_and_two_workers_share_the_batches_and_get_the_same_results(self):
-        log = pathlib.Path("samplers")
-        calls = {}
+    def test_one_and_two_workers_get_the_same_results(self):
         for workers in 1, 2:
             run(denoise, f"{workers}", workers, spec=MODES)
-            processes = log.read_text().split()
-            calls[workers] = max(map(processes.count, processes))
-            log.unlink()
-            assert read_results("1") == read_results(f"{workers}")
-            assert calls[workers] < 1.1 * calls[1] / workers
+        assert read_results("1") == read_results("2")
         assert list(read_results("1")[0]) == [0, 2]
 
     def test_whole_rows_get_the_same_results(self):

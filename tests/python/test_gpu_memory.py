@@ -34,10 +34,10 @@ class Layers(Trainer):
         return self.net(batch["x"]).square().mean()
 
     def train_step(self, batch):
-        self.optimizer.zero_grad()
         loss = self.loss(batch)
         loss.backward()
         self.optimizer.step()
+        self.optimizer.zero_grad()
         return loss
 
 

@@ -296,7 +296,7 @@ class TestProgram:
     )
     def test_a_kill_and_loading_keep_the_bits_of_a_plain_loop(self, server, kind, shards, parts):
         settings = {"seed": 0, "batch_size": 4 * shards, "shards": {"data": shards}, "resources": {"workers": shards}}
-        settings |= {"steps": 6, "checkpoint": {"every": 2}, "progress": False}
+        settings |= {"steps": 6, "checkpoint": {"every": 2}, "goal": "recent_loss", "progress": False}
         pathlib.Path("kill").touch()
         trial = divco.run(kind.main, arguments=parts, server=server, **settings).best
         assert not pathlib.Path("kill").exists()
