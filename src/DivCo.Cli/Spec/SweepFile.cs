@@ -29,11 +29,8 @@ internal sealed record SweepFile(
     /// <summary>Lines that say how the sweep's step is trained. Empty until a child has opened it.</summary>
     public IReadOnlyList<string> StepSummary { get; init; } = [];
 
-    /// <summary>The most passes through its networks that a sample of one of the sweep's steps takes. Null until a child has counted them.</summary>
-    public int? SamplePasses { get; init; }
-
-    /// <summary>Steps between two validations that are part of the first trial's training. Null if it has none, and until a child has opened it.</summary>
-    public int? ValidationEvery { get; init; }
+    /// <summary>True if a check has seen that the loop has a validation.</summary>
+    public bool Validates { get; init; }
 
     /// <summary>A sample of the own Dataset of the sweep's step. Null if it has none, and until a child has read it.</summary>
     public DataSurvey? DatasetSurvey { get; init; }

@@ -47,6 +47,9 @@ public sealed record CheckpointFacts(
     /// <inheritdoc cref="CheckpointManifest.Plateau"/>
     public Plateau? Plateau { get; init; }
 
+    /// <inheritdoc cref="CheckpointManifest.Validation"/>
+    public LatestValidation? Validation { get; init; }
+
     /// <inheritdoc cref="CheckpointManifest.Approximation"/>
     public string? Approximation { get; init; }
 

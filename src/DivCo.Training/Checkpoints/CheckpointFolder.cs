@@ -465,6 +465,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             Timeline = facts.Timeline,
             RecentLoss = facts.RecentLoss,
             Plateau = facts.Plateau,
+            Validation = facts.Validation,
             Approximation = facts.Approximation,
             Proofs = facts.Proofs,
         };

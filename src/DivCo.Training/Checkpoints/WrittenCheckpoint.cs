@@ -10,20 +10,25 @@ public sealed record WrittenCheckpoint(string Name, string Path, string Manifest
     /// <summary>Results of an evaluation. Null if the checkpoint wasn't evaluated, or if the evaluation hasn't finished.</summary>
     public CheckpointEvaluation? Evaluation { get; init; }
 
-    /// <summary>Metrics of the checkpoint's sample images. Null if they haven't been computed yet.</summary>
+    /// <summary>Metrics of the checkpoint's sample images, or of a loop's validation after it was saved. Null if they haven't been computed yet.</summary>
     public CheckpointEvaluation? Samples { get; init; }
 
-    /// <summary>True if the checkpoint has the metrics of its sample images.</summary>
-    public bool HasSampleMetrics => Samples is not null;
+    /// <summary>True if the checkpoint has the metrics of its sample images, or those of a loop's validation.</summary>
+    public bool HasSampleMetrics => Samples is not null || Validation is not null;
 
-    /// <summary>Metrics from the manifest, the sample images and the evaluation.</summary>
+    /// <summary>Metrics from the manifest, the validation, the sample images and the evaluation.</summary>
     public IReadOnlyDictionary<string, double> Metrics =>
         new SortedDictionary<string, double>(
             Manifest
-                .Metrics.Concat(Samples?.Metrics ?? new Dictionary<string, double>())
+                .Metrics.Concat(Validation ?? new Dictionary<string, double>())
+                .Concat(Samples?.Metrics ?? new Dictionary<string, double>())
                 .Concat(Evaluation?.Metrics ?? new Dictionary<string, double>())
                 .DistinctBy(metric => metric.Key)
                 .ToDictionary(),
             StringComparer.Ordinal
         );
+
+    /// <summary>Null unless the checkpoint's step has ended with a validation.</summary>
+    private IReadOnlyDictionary<string, double>? Validation =>
+        Manifest.Validation?.Step == Manifest.Step ? Manifest.Validation.Metrics : null;
 }

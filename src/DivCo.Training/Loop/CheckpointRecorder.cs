@@ -54,6 +54,7 @@ internal sealed class CheckpointRecorder : IDisposable
             Timeline = history.Timeline,
             RecentLoss = history.RecentLoss,
             Plateau = history.Plateau,
+            Validation = history.Validation,
             Proofs = run.Replica.Proofs is [_, ..] proofs ? proofs : null,
             PixelsSha256 = run.Replica.Dataset?.PixelsSha256,
             Trust = run.Replica.Config.Step?.Trust,

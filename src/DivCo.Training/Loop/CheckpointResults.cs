@@ -54,6 +54,29 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
     /// <summary>Reports a checkpoint as it is, after the results of all earlier ones.</summary>
     public void ReportWithoutSamples(Task<WrittenCheckpoint?> saved) => Enqueue(saved, checkpoint => checkpoint);
 
+    /// <summary>Reports a checkpoint as it is, and waits for that. Call it if a failure ends the trial, so that no later run would report it.</summary>
+    public void ReportBeforeFailure(Task<WrittenCheckpoint?> saved, CancellationToken abort)
+    {
+        ReportWithoutSamples(saved);
+        Wait(unfinished: 0, abort);
+    }
+
+    /// <summary>Adds metrics to a checkpoint unless it has been measured, and reports the checkpoint.</summary>
+    public void AddMetrics(Task<WrittenCheckpoint?> saved, IReadOnlyDictionary<string, double> metrics) =>
+        Enqueue(saved, checkpoint =>
+            checkpoint.HasSampleMetrics
+                ? checkpoint
+                : CheckpointFolder.AddSampleMetrics(checkpoint, metrics, claim: run.Checkpoints.Claim)
+        );
+
+    /// <summary>Writes the picture of a step, on the calling thread.</summary>
+    public void WritePicture(int step, byte[] png) =>
+        Write(() =>
+        {
+            WritePicture(PicturePath(step), png);
+            return step;
+        });
+
     /// <summary>Adds the metrics of an evaluation to a checkpoint, and reports the checkpoint again.</summary>
     /// <param name="sampled">The result of <see cref="AddSamples"/>.</param>
     /// <param name="compute">Computes the metrics, on the thread of this class.</param>

@@ -49,14 +49,6 @@ internal sealed class CheckpointSamples(TrainingRun run, CancellationToken cance
             Share(own, exchange) is { Probe.HasSample: true } sampler ? Make(sampler, step) : null;
     }
 
-    /// <summary>Like <see cref="MakeStartTogether"/>, without the other ranks.</summary>
-    public FinishSamples? MakeStartAlone(int step) =>
-        run.Replica.UseStartSampler(
-            EnsureJudge().ReadExample(),
-            own => own.Probe.HasSample ? Make(own, step) : null,
-            cancel
-        );
-
     public void Dispose() => _ownMetrics?.Dispose();
 
     /// <summary>Returns the sampler for this rank's part of the samples. Null if rank 0 makes all of them instead.</summary>

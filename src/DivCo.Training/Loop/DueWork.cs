@@ -5,15 +5,16 @@ namespace DivCo.Training.Loop;
 
 /// <summary>The work that follows a step. It's the same on all ranks.</summary>
 /// <param name="IsLast">True if the run ends after the step.</param>
-/// <param name="Checkpoint">True for a checkpoint with an audit and samples.</param>
+/// <param name="Checkpoint">True for a checkpoint with its metrics.</param>
 /// <param name="Reading">True if the ranks wait for their devices' numbers, and check them.</param>
 /// <param name="Recovery">True for a checkpoint of the <see cref="RecoveryClock"/>. It depends on the time, so nothing else may depend on it.</param>
 internal readonly record struct DueWork(bool IsLast, bool Checkpoint, bool Report, bool Reading, bool Recovery)
 {
-    public static DueWork After(int step, TrainingConfig config, bool isLast, bool wantsRecovery)
+    /// <param name="isValidated">True if the step has ended with a loop's validation.</param>
+    public static DueWork After(int step, TrainingConfig config, bool isLast, bool isValidated, bool wantsRecovery)
     {
-        var checkpoint = isLast || step % config.CheckpointEvery == 0;
-        var report = isLast || step % config.ReportEvery == 0;
+        var checkpoint = isLast || isValidated || step % config.CheckpointEvery == 0;
+        var report = isLast || isValidated || step % config.ReportEvery == 0;
         var reading = checkpoint || report || step % SkipLimit.CheckEvery == 0;
         return new(isLast, checkpoint, report, reading, Recovery: wantsRecovery && !checkpoint);
     }

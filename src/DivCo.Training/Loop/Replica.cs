@@ -99,8 +99,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
     public virtual bool HasWholeState => true;
 
-    /// <summary>False if only rank 0 can make samples.</summary>
-    internal virtual bool SamplesOnAllRanks => true;
+    /// <summary>True if the latest step has ended with a loop's validation.</summary>
+    internal virtual bool IsValidated => false;
+
+    /// <summary>True if every run saves the current state, however long the trial is.</summary>
+    internal bool IsAtRegularCheckpoint =>
+        IsBetweenSteps && (IsValidated || Step % Config.CheckpointEvery == 0) && ReadHistory().HasUpdates;
 
     /// <summary>The arguments with which the current state was loaded. Null unless it <see cref="IsLoaded"/>.</summary>
     private protected LoadedCheckpoint? Loaded
@@ -155,6 +159,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
             Losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary(),
             RecentLoss = manifest.RecentLoss,
             Plateau = manifest.Plateau,
+            Validation = manifest.Validation,
             Skips = manifest.Skips ?? SkipHistory.None,
             Timeline = manifest.Timeline ?? Timeline.Empty,
             HasUpdates = true,
@@ -292,8 +297,17 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Prepares the calling thread and the device for the steps of a run.</summary>
     internal abstract IStepRunner OpenSteps(TrainingRun run);
 
+    /// <summary>Returns the part of a run that measures its checkpoints. Call it after <see cref="OpenSteps"/>.</summary>
+    /// <param name="results">Null on all ranks but 0.</param>
+    internal virtual RunMeasurement OpenMeasurement(
+        TrainingRun run,
+        CheckpointResults? results,
+        PauseExchange exchange,
+        CancellationToken abort
+    ) => new SampleMeasurement(run, results, exchange, abort);
+
     /// <summary>Checks that the rest of the training depends only on what a checkpoint holds. Every rank calls it before a checkpoint.</summary>
-    internal virtual void Audit(CancellationToken abort) { }
+    internal virtual void Audit(bool isLast, CancellationToken abort) { }
 
     /// <summary>Lets rank 0 save the current state. Every rank calls it before a checkpoint.</summary>
     internal virtual void PrepareCheckpoint() { }
@@ -347,12 +361,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <param name="checkpoint">The weights to use, on any thread. Null for those of the current state, only on the device's own thread.</param>
     /// <param name="example">The row with which to probe a Python step.</param>
     /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
-    internal abstract T UseSampler<T>(
+    internal virtual T UseSampler<T>(
         WrittenCheckpoint? checkpoint,
         DataRow example,
         Func<Sampler, T> use,
         CancellationToken abort
-    );
+    ) => throw new NotSupportedException();
 
     /// <summary>Like <see cref="UseSampler"/>, with the kept start. Without one, the current state is the start.</summary>
     internal virtual T UseStartSampler<T>(DataRow example, Func<Sampler, T> use, CancellationToken abort) =>

@@ -24,12 +24,15 @@ internal sealed class ReportedMetrics(
     /// <summary>Returns the current metrics. Waits until the newest losses are computed.</summary>
     public IReadOnlyDictionary<string, double> ReadLatest() =>
         new SortedDictionary<string, double>(
-            losses().Concat(_pace is { } pace ? [new(MetricNames.SamplesPerS, pace)] : []).ToDictionary(),
+            losses()
+                .UnionBy(_pace is { } pace ? [new(MetricNames.SamplesPerS, pace)] : [], metric => metric.Key)
+                .ToDictionary(),
             StringComparer.Ordinal
         );
 
-    /// <summary>Returns true if a metric isn't a loss, but the speed or a metric of generated images.</summary>
-    public static bool IsAuxiliary(string metric) => MetricNames.FindCurvePrefix(metric) is null;
+    /// <summary>Returns true if one of these metrics isn't a loss or a value of a loop, but comes from the training around them.</summary>
+    public static bool IsAuxiliary(string metric) =>
+        metric is MetricNames.SamplesPerS or MetricNames.RecentLoss or MetricNames.SkippedUpdates;
 
     public void BeginStep() => _began = _clock();
 

@@ -11,17 +11,12 @@ internal sealed class RunCheckpoints(
     TrainingRun run,
     CheckpointRecorder? recorder,
     CheckpointResults? results,
+    RunMeasurement measurement,
     ReportedMetrics metrics,
     PauseExchange exchange,
     CancellationToken abort
-) : IDisposable
+)
 {
-    private readonly CheckpointSamples? _memberSamples = run.IsFirstRank ? null : new(run, abort);
-    private ShardedEvaluation? _evaluation;
-    private bool _isEvaluationOpen;
-
-    public CheckpointSamples Samples => _memberSamples ?? results!.Samples;
-
     /// <summary>Total time that the steps have waited for checkpoints and their results.</summary>
     public TimeSpan Waited => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
 
@@ -50,29 +45,6 @@ internal sealed class RunCheckpoints(
         return found;
     }
 
-    /// <summary>Loads the evaluation's networks before the first step, so that their errors cost no training.</summary>
-    public void PrepareEvaluation()
-    {
-        // Opening it calls sample, which may keep failing with the present weights.
-        if (run.UnmeasuredUntil == 0)
-        {
-            OpenEvaluation();
-        }
-    }
-
-    /// <summary>Returns the evaluation, which the first call opens. Null if the trial has none, or if this rank has no part in it.</summary>
-    public ShardedEvaluation? OpenEvaluation()
-    {
-        if (!_isEvaluationOpen && (run.IsFirstRank || Replica.SamplesOnAllRanks))
-        {
-            using var measuring = new MeasuringScope(Replica.Step);
-            _evaluation = ShardedEvaluation.Open(run, results, exchange, abort);
-            _isEvaluationOpen = true;
-        }
-
-        return _evaluation;
-    }
-
     /// <summary>
     /// Completes what earlier runs left undone. Each checkpoint up to the current step is reported again, and those of fixed steps get
     /// the results that they lack. If the current state should have a checkpoint but has none, it's saved.
@@ -83,6 +55,8 @@ internal sealed class RunCheckpoints(
         {
             CompleteAll(FindCheckpoints(run));
         }
+
+        measurement.EndCompletion();
 
         // Results that an earlier run left undone would block rank 0 in the middle of a step, where the others can't wait for long.
         if (run.Communicator.Size > 1 && Replica.Updates > 0)
@@ -137,8 +111,6 @@ internal sealed class RunCheckpoints(
         };
     }
 
-    public void Dispose() => _memberSamples?.Dispose();
-
     private void Measure(Task<WrittenCheckpoint?>? saved, bool isLast)
     {
         if (Replica.Step <= run.UnmeasuredUntil)
@@ -148,34 +120,7 @@ internal sealed class RunCheckpoints(
         }
 
         using var measuring = new MeasuringScope(Replica.Step);
-        var evaluation = FindDueEvaluation(Replica.Step, isLast);
-
-        if (!Replica.SamplesOnAllRanks)
-        {
-            var measured = results?.AddSamples(saved!);
-            evaluation?.EvaluateAlone(measured!);
-            return;
-        }
-
-        // A single rank makes its samples in the background, from another copy of the weights.
-        var made = run.Communicator.Size > 1 || Replica.KeepsOneCopy ? MakeSamplesTogether(saved) : null;
-        var sampled = results?.AddSamples(saved!, made);
-        evaluation?.Evaluate(sampled, abort);
-    }
-
-    private FinishSamples? MakeSamplesTogether(Task<WrittenCheckpoint?>? saved)
-    {
-        try
-        {
-            return Samples.MakeTogether(exchange);
-        }
-        catch (ChildException e) when (e.Fault == ChildFault.Refused)
-        {
-            // A refusal ends the trial, so no later run would report its weights.
-            results?.ReportWithoutSamples(saved!);
-            Flush();
-            throw;
-        }
+        measurement.Measure(saved, isLast);
     }
 
     // A state that has diverged isn't saved. It ends the trial only at a fixed step, so that every run fails in the same way.
@@ -202,13 +147,12 @@ internal sealed class RunCheckpoints(
         var saved = SaveIfMissing(found);
         foreach (var checkpoint in found.Where(one => saved is null || one.Manifest.Step < Replica.Step))
         {
-            var isEvaluated = checkpoint.Evaluation is not null;
-            Complete(Task.FromResult<WrittenCheckpoint?>(checkpoint), checkpoint.Manifest.Step, isEvaluated);
+            Complete(Task.FromResult<WrittenCheckpoint?>(checkpoint), checkpoint.Manifest.Step, checkpoint);
         }
 
         if (saved is not null)
         {
-            Complete(saved, Replica.Step, isEvaluated: false);
+            Complete(saved, Replica.Step, found: null);
         }
     }
 
@@ -216,8 +160,7 @@ internal sealed class RunCheckpoints(
     private Task<WrittenCheckpoint?>? SaveIfMissing(List<WrittenCheckpoint> found)
     {
         var step = Replica.Step;
-        var isDue =
-            Replica.IsBetweenSteps && Replica.ReadHistory().HasUpdates && step % Replica.Config.CheckpointEvery == 0;
+        var isDue = Replica.IsAtRegularCheckpoint;
 
         // At the end, don't rely on a checkpoint that nobody has verified: this is the last chance to save the state.
         var isMissing = step == run.LastStep || (isDue && found.TrueForAll(one => one.Manifest.Step < step));
@@ -234,23 +177,16 @@ internal sealed class RunCheckpoints(
         return recorder!.Save(Replica.ReadHistory().ListMetrics(), abort);
     }
 
-    private void Complete(Task<WrittenCheckpoint?> checkpoint, int step, bool isEvaluated)
+    private void Complete(Task<WrittenCheckpoint?> saved, int step, WrittenCheckpoint? found)
     {
-        var due = DueWork.After(step, Replica.Config, isLast: step == run.LastStep, wantsRecovery: false);
-        if (!due.Checkpoint || step <= run.UnmeasuredUntil)
+        var isRegular = step == run.LastStep || step % Replica.Config.CheckpointEvery == 0;
+        if (isRegular && step > run.UnmeasuredUntil)
         {
-            results!.ReportWithoutSamples(checkpoint);
-            return;
+            measurement.Complete(saved, step, found);
         }
-
-        var evaluation = FindDueEvaluation(step, due.IsLast);
-        var sampled = results!.AddSamples(checkpoint);
-        if (!isEvaluated)
+        else
         {
-            evaluation?.EvaluateAlone(sampled);
+            results!.ReportWithoutSamples(saved);
         }
     }
-
-    private ShardedEvaluation? FindDueEvaluation(int step, bool isLast) =>
-        OpenEvaluation() is { } evaluation && evaluation.IsDue(step, isLast) ? evaluation : null;
 }

@@ -38,7 +38,7 @@ internal sealed class RunChecks(
     {
         if (due.Checkpoint && divergence is null)
         {
-            Replica.Audit(abort);
+            Replica.Audit(due.IsLast, abort);
         }
 
         if (due.Reading)

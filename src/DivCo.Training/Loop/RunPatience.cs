@@ -18,8 +18,7 @@ internal sealed class RunPatience(TrainingRun run, PauseExchange exchange, Cance
     public void Check()
     {
         var step = Replica.Step;
-        var isDue = step % Replica.Config.CheckpointEvery == 0 && step < Replica.Config.Steps && Replica.IsBetweenSteps;
-        if (run.Patience is not { } patience || !isDue || !Replica.ReadHistory().HasUpdates)
+        if (run.Patience is not { } patience || step >= Replica.Config.Steps || !Replica.IsAtRegularCheckpoint)
         {
             return;
         }

@@ -12,7 +12,8 @@ internal sealed class RunReports(TrainingRun run, ReportedMetrics metrics)
         }
 
         var replica = run.Replica;
-        var all = metrics.ReadLatest().Concat(replica.ReadHistory().ListDiagnostics()).ToDictionary();
+        var diagnostics = replica.ReadHistory().ListDiagnostics(); // a loop may log one of these names itself
+        var all = metrics.ReadLatest().UnionBy(diagnostics, metric => metric.Key).ToDictionary();
         var report = new StepReport(replica.Step, new SortedDictionary<string, double>(all, StringComparer.Ordinal));
         replica.AddReport(report);
         metrics.RestartPace();

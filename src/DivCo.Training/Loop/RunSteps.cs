@@ -28,7 +28,13 @@ internal sealed class RunSteps(
         _isStopped = runner.Run(run.StopRequested, abort);
 
         var wantsRecovery = clock.EndStep();
-        var due = DueWork.After(run.Replica.Step, run.Replica.Config, isLast: HaveEnded, wantsRecovery);
+        var due = DueWork.After(
+            run.Replica.Step,
+            run.Replica.Config,
+            isLast: HaveEnded,
+            run.Replica.IsValidated,
+            wantsRecovery
+        );
         var elapsed = metrics.EndStep(due.Reading || due.Recovery);
         run.StepFlag.EndStep();
         return due;

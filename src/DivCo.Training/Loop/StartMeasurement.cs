@@ -109,12 +109,6 @@ internal sealed class StartMeasurement(
     /// <summary>Makes the samples on all ranks. Returns a function with which rank 0 computes the rest.</summary>
     private Func<CancellationToken, StartResult> Prepare(ShardedEvaluation? evaluation)
     {
-        if (!run.Replica.SamplesOnAllRanks)
-        {
-            return leaving =>
-                Combine(samples.MakeStartAlone(_step), evaluation?.ComputeAlone(saved: null, leaving).Metrics);
-        }
-
         var finish = samples.MakeStartTogether(exchange, _step);
         var evaluate = evaluation?.Prepare(abort);
         return leaving => Combine(finish, evaluate?.Invoke(leaving).Metrics);

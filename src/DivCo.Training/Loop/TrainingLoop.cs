@@ -17,8 +17,8 @@ namespace DivCo.Training.Loop;
 /// If the trial is evaluated, each run loads the networks for the evaluation before its first step.
 /// </para>
 /// <para>
-/// Rank 0 saves the weights right after the step that they belong to. Then all ranks make the samples, and the picture and the metrics follow in
-/// the background. If a run ends before that, the next run computes what's missing. A checkpoint of the <see cref="RecoveryClock"/> gets no samples
+/// Rank 0 saves the weights right after the step that they belong to. A <see cref="RunMeasurement"/> then adds the picture and the metrics.
+/// If a run ends before that, the next run computes what's missing. A checkpoint of the <see cref="RecoveryClock"/> gets no metrics
 /// and no audit, so no result depends on the time.
 /// </para>
 /// </remarks>
@@ -97,8 +97,8 @@ public static class TrainingLoop
         using var runner = run.Replica.OpenSteps(run);
         var exchange = new PauseExchange(run, results);
         var metrics = new ReportedMetrics(run.Replica.Config.BatchSize, () => run.Replica.ReadHistory().ListMetrics());
-        using var checkpoints = new RunCheckpoints(run, recorder, results, metrics, exchange, abort);
-        checkpoints.PrepareEvaluation();
+        using var measurement = run.Replica.OpenMeasurement(run, results, exchange, abort);
+        var checkpoints = new RunCheckpoints(run, recorder, results, measurement, metrics, exchange, abort);
         using var telemetry = new StepTelemetry(
             run,
             () => runner.DataWait,
@@ -108,10 +108,9 @@ public static class TrainingLoop
         var steps = new RunSteps(run, runner, metrics, new RecoveryClock(run, exchange), abort);
         var reports = new RunReports(run, metrics);
         var checks = new RunChecks(run, checkpoints, exchange, abort);
-        var start = new StartMeasurement(run, results, checkpoints.Samples, exchange, abort);
         var patience = new RunPatience(run, exchange, abort);
 
-        start.Begin(checkpoints.OpenEvaluation);
+        measurement.Begin();
         checks.Begin();
         checkpoints.CompleteEarlierRuns();
         patience.Check();
@@ -126,7 +125,7 @@ public static class TrainingLoop
 
             // Check before writing a checkpoint: a wrong one would replace a good one.
             checks.AuditAndCompare(due, divergence);
-            start.CatchUp(due);
+            measurement.Follow(due);
             checks.ThrowIfDiverged(divergence);
             run.Replica.RecordProof();
             checkpoints.Save(due);

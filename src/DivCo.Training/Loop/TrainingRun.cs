@@ -128,6 +128,9 @@ public sealed record TrainingRun
     /// <summary>Null if the trial trains on whatever its metric does. Must be the same on all ranks.</summary>
     public Patience? Patience { get; init; }
 
+    /// <summary>The metrics that the sweep ranks by. A loop fails if it lacks one after its first validation. Must be the same on all ranks.</summary>
+    public IReadOnlyList<string> Goals { get; init; } = [];
+
     /// <summary>The step after which the run ends, unless it's stopped before.</summary>
     internal int LastStep => Math.Min(EndsAfter ?? int.MaxValue, Replica.Config.Steps);
 

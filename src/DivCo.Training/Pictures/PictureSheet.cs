@@ -4,7 +4,7 @@ using SkiaSharp;
 
 namespace DivCo.Training.Pictures;
 
-/// <summary>The pictures of several trials side by side, each below its caption.</summary>
+/// <summary>Several pictures side by side, each below its caption.</summary>
 public static class PictureSheet
 {
     private const int Gap = 24;
@@ -13,10 +13,14 @@ public static class PictureSheet
     /// <summary>Draws the sheet, and returns it as PNG.</summary>
     /// <param name="pictures">PNG files, each with the lines of its caption.</param>
     /// <exception cref="InvalidDataException">A picture is damaged or too large.</exception>
-    public static byte[] EncodePng(IReadOnlyList<(byte[] Png, string[] Caption)> pictures)
+    public static byte[] EncodePng(IReadOnlyList<(byte[] Png, string[] Caption)> pictures) =>
+        EncodePng(pictures.Select(picture => (ImageDecoder.Decode(picture.Png), picture.Caption)));
+
+    /// <exception cref="InvalidDataException">The pictures are too large.</exception>
+    internal static byte[] EncodePng(IEnumerable<(Pixels Pixels, string[] Caption)> pictures)
     {
         var panels = pictures
-            .Select(picture => new Panel(ImageDecoder.Decode(picture.Png), new(picture.Caption, mostLetters: 80)))
+            .Select(picture => new Panel(picture.Pixels, new(picture.Caption, mostLetters: 80)))
             .ToList();
         var top = (panels.Max(panel => panel.Caption.Count) * SamplePicture.LineHeight) + (2 * Margin);
         var width = panels.Sum(panel => panel.Width + Gap) - Gap;

@@ -26,9 +26,6 @@ public sealed class PythonReplica : Replica
     /// <summary>True if the children of several shards take a state at once. Otherwise it waits for the next run.</summary>
     private bool _hasShards;
 
-    /// <summary>Null unless the untrained state is kept.</summary>
-    private KeptStart? _start;
-
     /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses its first step.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
@@ -68,8 +65,8 @@ public sealed class PythonReplica : Replica
     /// <inheritdoc cref="PythonStepData.Loader"/>
     public LoaderSpec? Loader => PythonStepLoader.Describe(Config.Spec, _state.Definition.Rows);
 
-    /// <inheritdoc cref="PythonStepDefinition.ValidationEvery"/>
-    public int? ValidationEvery => _state.Definition.ValidationEvery;
+    /// <inheritdoc cref="PythonStepDefinition.Validates"/>
+    public bool Validates => _state.Definition.Validates;
 
     /// <summary>The most main memory that the children have had.</summary>
     public long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
@@ -82,7 +79,7 @@ public sealed class PythonReplica : Replica
 
     public StepMemory Memory => _state.Memory;
 
-    /// <summary>The step in its child, for samples.</summary>
+    /// <summary>The step in its child.</summary>
     internal PythonStep Python => _state.Python;
 
     /// <inheritdoc cref="PythonStepOutline.Inputs"/>
@@ -93,14 +90,11 @@ public sealed class PythonReplica : Replica
 
     internal override SkipHistory KnownSkips => _state.KnownSkips;
 
-    /// <summary>Samples need the tensors that a checkpoint leaves out as frozen, so they must come before the next step, which could change those.</summary>
-    internal override int ResultsBacklog => 0;
-
     internal override bool KeepsOneCopy => Memory.KeepsOneCopy;
 
     internal override bool IsAuditDue => _state.IsAuditDue;
 
-    internal override bool SamplesOnAllRanks => !_state.IsSharded;
+    internal override bool IsValidated => _state.IsValidated;
 
     private protected override bool RehearsesAllShards => true;
 
@@ -113,24 +107,6 @@ public sealed class PythonReplica : Replica
     private bool HasTrained => Step > 0;
 
     private bool WaitsForShards => _state.IsSharded && !_hasShards;
-
-    public override bool TryKeepStart()
-    {
-        if (_state.IsSharded)
-        {
-            return false;
-        }
-
-        if (_start is null && _state.IsInitial && PromisesEqualBits && !KeepsOneCopy)
-        {
-            // The files leave out large frozen tensors, so nothing may change those in the meantime.
-            var frozen = _state.ListFrozen();
-            var isComplete = !frozen.Keys.Except(FetchFiles().Weights.Entries.Select(entry => entry.Name)).Any();
-            _start = isComplete ? new(frozen, FetchFiles().Share(), Sha256()) : null;
-        }
-
-        return _start is not null;
-    }
 
     /// <summary>Returns a text for each library that a call has seen in another version, such as "torch 2.10.0 instead of 2.11.0".</summary>
     public IReadOnlyList<string> CompareLibraries(StepObservations call) =>
@@ -148,19 +124,6 @@ public sealed class PythonReplica : Replica
     /// <inheritdoc cref="CheckedStep.Keep"/>
     public void KeepForFirstTrial() => CheckedStep.Keep(_state, Dataset, _host);
 
-    /// <summary>Tries the step's methods <c>sample</c> and <c>measure</c> before the training. The state stays the same.</summary>
-    /// <param name="heldOut">The held-out rows of a folder. Null if there are none, or if the step has its own Dataset.</param>
-    /// <exception cref="TrainingConfigException">A sample or a metric has a name that isn't allowed.</exception>
-    /// <exception cref="DatasetException">The first row is damaged.</exception>
-    public SampleCheck CheckSamples(Dataset? heldOut, CancellationToken cancel)
-    {
-        var (training, test) = OpenRows(heldOut);
-        var example = (test ?? training).Get(0);
-        return PythonStepSampler.Use(Python, checkpoint: null, new(Config, _host, example, cancel), step =>
-            SampleCheck.Create(Config, step, training, test, cancel)
-        );
-    }
-
     internal override IStepRunner OpenSteps(TrainingRun run)
     {
         if (WaitsForShards)
@@ -170,6 +133,13 @@ public sealed class PythonReplica : Replica
 
         return new PythonStepRunner(_state, run);
     }
+
+    internal override RunMeasurement OpenMeasurement(
+        TrainingRun run,
+        CheckpointResults? results,
+        PauseExchange exchange,
+        CancellationToken abort
+    ) => new LoopMeasurement(_state, run, results, exchange, abort);
 
     internal override bool HasWholeRehearsal(WrittenCheckpoint checkpoint) =>
         CanCompareRehearsal(checkpoint.Manifest)
@@ -189,7 +159,13 @@ public sealed class PythonReplica : Replica
         PythonStepExperiments.RunTogether(_state, examine);
     }
 
-    internal override void Audit(CancellationToken abort) => _state.Audit(mayTrain: false, abort);
+    internal override void Audit(bool isLast, CancellationToken abort)
+    {
+        if (isLast || !IsValidated || AuditSchedule.IsAudited(ReadHistory().Validation!))
+        {
+            _state.Audit(mayTrain: false, abort);
+        }
+    }
 
     /// <inheritdoc cref="PythonState.FetchFiles"/>
     internal StateFiles FetchFiles() => _state.FetchFiles();
@@ -257,55 +233,6 @@ public sealed class PythonReplica : Replica
         return new Content(Step, files, outline);
     }
 
-    internal override (DataRows Training, DataRows? HeldOut) OpenRows(Dataset? heldOut)
-    {
-        return Dataset is null ? (Find(areHeldOut: false)!, Find(areHeldOut: true)) : base.OpenRows(heldOut);
-
-        DataRows? Find(bool areHeldOut) => DatasetRows.Find(() => Python, areHeldOut, Config, _host.Kill);
-    }
-
-    /// <remarks>The training waits for its child during this call.</remarks>
-    internal override T UseSampler<T>(
-        WrittenCheckpoint? checkpoint,
-        DataRow example,
-        Func<Sampler, T> use,
-        CancellationToken abort
-    )
-    {
-        using var files = checkpoint is null
-            ? PythonStepCheckpoint.Share(Step, _state.ListFrozen(), FetchFiles())
-            : PythonStepCheckpoint.Read(checkpoint.Path, checkpoint.Manifest, Config);
-        return checkpoint is null ? _state.LendFiles(Use, abort) : Use();
-
-        T Use() => PythonStepSampler.Use(Python, files, new(Config, _host, example, abort), use);
-    }
-
-    internal override T UseStartSampler<T>(DataRow example, Func<Sampler, T> use, CancellationToken abort)
-    {
-        if (_start is null)
-        {
-            return base.UseStartSampler(example, use, abort);
-        }
-
-        using var files = PythonStepCheckpoint.Share(step: 0, _start.Frozen, _start.Files);
-        return _state.LendFiles(
-            () => PythonStepSampler.Use(Python, files, new(Config, _host, example, abort), use),
-            abort
-        );
-    }
-
-    internal override string IdentifyStart()
-    {
-        object?[] causes = [_start?.Sha256 ?? Sha256(), Inputs, _state.Definition.Rows, Versions];
-        return JsonSerializer.Serialize(causes, ChildRequest.Json);
-    }
-
-    internal override void DropStart()
-    {
-        _start?.Files.Dispose();
-        _start = null;
-    }
-
     private protected override void ReplaceHistory(TrainingHistory history) => _state.ReplaceHistory(history);
 
     private protected override long CountTensorBytes() => _state.FetchFiles().Bytes;
@@ -336,12 +263,6 @@ public sealed class PythonReplica : Replica
         {
             Store(files, manifest.Step, history);
             return;
-        }
-
-        // Changed code may create other initial weights than this training had.
-        if (Inputs.Except(outline.Inputs).Any(input => input.Kind == ObservationKind.State))
-        {
-            DropStart();
         }
 
         // A child that has trained further may have changed tensors that this checkpoint leaves out.
@@ -525,7 +446,7 @@ public sealed class PythonReplica : Replica
         if (HasSampler)
         {
             return $"{call} sees one batch of batch_sampler, and a step takes {Config.DataShards} of them (shards.data); "
-                + $"batch_size chooses no training examples, but gives sample up to {rows} at a time";
+                + "batch_size chooses no examples";
         }
 
         return _state.IsSharded
@@ -534,8 +455,6 @@ public sealed class PythonReplica : Replica
     }
 
     private sealed record RankStart(LoadedCheckpoint? Loaded, CarriedState? Carried);
-
-    private sealed record KeptStart(IReadOnlyDictionary<string, string> Frozen, StateFiles Files, string Sha256);
 
     private sealed class Content(int step, StateFiles files, PythonStepOutline outline) : ICheckpointContent
     {

@@ -23,6 +23,7 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>True on a GPU: the child makes no copy of its state, and its files may be those of another worker.</summary>
     private readonly bool _sharesCopies;
+    private readonly Action<string> _warn;
     private TrainingHistory _history = TrainingHistory.Empty;
 
     /// <summary>The current state as files. Null if nobody has needed them since the last step.</summary>
@@ -43,6 +44,9 @@ internal sealed class PythonState : IDisposable
     /// <summary>Number of the latest steps whose numbers are still on the GPU.</summary>
     private int _unreadSteps;
 
+    /// <summary>That of the latest validation, until <see cref="TakePicture"/>. Only rank 0 has one.</summary>
+    private byte[]? _picture;
+
     /// <summary>Creates the step in a new child, and rehearses its first step. A <see cref="CheckedStep"/> has done both already.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <param name="seat">The shards that get a child here. Null for a single child.</param>
@@ -57,6 +61,7 @@ internal sealed class PythonState : IDisposable
     {
         _isAudited = config.Step!.IsExact && host.Recording is null;
         _sharesCopies = host.Gpu is not null;
+        _warn = host.Warned;
         Copies = host.Copies ?? new();
         try
         {
@@ -128,8 +133,7 @@ internal sealed class PythonState : IDisposable
     public bool IsSharded => Config.DataShards > 1;
 
     /// <summary>The metrics of the curves that the first call has returned. The main loss comes first.</summary>
-    public IEnumerable<string> LossNames =>
-        Probe.Curves.Select(curve => PythonStepLosses.NameMetric(curve, Definition.Body));
+    public IEnumerable<string> LossNames => Probe.Curves.Where(PythonStepFields.IsName);
 
     /// <summary>True if <see cref="FetchFiles"/> needs no child.</summary>
     public bool HasFiles => _files is not null;
@@ -144,6 +148,9 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>True if the schedule has an audit before the next step.</summary>
     public bool IsAuditDue => _isAudited && AuditSchedule.IsAudited(Step, Batches.StepsPerEpoch);
+
+    /// <inheritdoc cref="Replica.IsValidated"/>
+    public bool IsValidated => _history.Validation?.Step == Step;
 
     private ShardGroup Group => Python.Group;
 
@@ -246,7 +253,8 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>Counts the next step, which the children have trained. The caller has borrowed them.</summary>
     /// <param name="record">The numbers of all shards. Null if they are still on the only child's GPU.</param>
-    public void Commit(ChildRecord? record)
+    /// <param name="hasValidated">True if the step has ended with a validation.</param>
+    public void Commit(ChildRecord? record, bool hasValidated)
     {
         Forget();
         Step++;
@@ -255,7 +263,25 @@ internal sealed class PythonState : IDisposable
         {
             AddRecords([record]);
         }
+
+        if (hasValidated)
+        {
+            ReadPendingRecords();
+            ReadPicture();
+        }
     }
+
+    /// <summary>Validates the current state in all shards, and undoes what that changes. Returns the metrics.</summary>
+    public IReadOnlyDictionary<string, double> ValidateAndUndo(CancellationToken abort)
+    {
+        using var loan = Python.Borrow(abort);
+        var returned = Rehearse(_ => new ChecksRole.Validate(Step))[0];
+        ReadPicture();
+        return LoopMetrics.NameValidation(returned, [.. _history.Losses.Keys], _warn);
+    }
+
+    /// <summary>Returns the picture of the latest validation as PNG, only once. Null if there is none.</summary>
+    public byte[]? TakePicture() => Interlocked.Exchange(ref _picture, null);
 
     /// <summary>Checks that a new child would compute the same bits from this state. Call it between two steps.</summary>
     /// <param name="mayTrain">See <see cref="ChecksRole.Audit.MayTrain"/>. If the child does, <see cref="Step"/> advances.</param>
@@ -271,6 +297,11 @@ internal sealed class PythonState : IDisposable
         ReadPendingRecords();
         var results = Rehearse(shard => new ChecksRole.Audit(Step, IsLast, GetRehearsedBatch(IsLast, shard), mayTrain));
         Python.Note(results.Select(result => result.Carried).MaxBy(carried => carried?.Names.Count));
+        if (results.Any(result => result.HasChangedState))
+        {
+            DropFiles();
+        }
+
         if (Array.FindIndex(results, result => result.Failure is not null) is >= 0 and var failed)
         {
             HasFailedAudit = true;
@@ -298,7 +329,7 @@ internal sealed class PythonState : IDisposable
             throw Python.Child.Reject("its audit has trained a step that wasn't due in all shards");
         }
 
-        Commit(ChildRecord.Join(records));
+        Commit(ChildRecord.Join(records), hasValidated: records[0].Validation is not null);
     }
 
     /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
@@ -580,12 +611,40 @@ internal sealed class PythonState : IDisposable
             throw Python.Child.Reject($"it has the numbers of {records.Count} steps instead of {_unreadSteps}");
         }
 
-        var first = Step - _unreadSteps + 1;
-        var updates = records.SelectMany((record, at) => PythonStepLosses.ListRecords(first + at, Definition, record));
-        var history = _history.Add([.. updates], mainLoss: LossNames.FirstOrDefault());
-        PythonStepLosses.CheckCount(history.Losses.Count);
-        _history = history;
+        foreach (var (at, record) in records.Index())
+        {
+            _history = AddRecord(_history, step: Step - _unreadSteps + 1 + at, record);
+        }
+
         _unreadSteps = 0;
+    }
+
+    private TrainingHistory AddRecord(TrainingHistory history, int step, ChildRecord record)
+    {
+        var curves = LoopMetrics.SelectCurves(record.Curves, history.Losses.Keys.ToHashSet(), _warn);
+        var updates = PythonStepLosses.ListRecords(step, Definition, record with { Curves = curves });
+        history = history.Add(updates, mainLoss: LossNames.FirstOrDefault());
+        if (record.Validation is null)
+        {
+            return history;
+        }
+
+        var metrics = LoopMetrics.NameValidation(record.Validation, [.. history.Losses.Keys], _warn);
+        return history with { Validation = new(step, Gap: step - (history.Validation?.Step ?? 0), metrics) };
+    }
+
+    private void ReadPicture()
+    {
+        try
+        {
+            _picture = Group.Leads
+                ? ValidationPictures.EncodePng(Python.Child.Call(new TrainingRole.ReadPictures()))
+                : null;
+        }
+        catch (InvalidDataException e)
+        {
+            throw Python.Child.Reject(e.Message);
+        }
     }
 
     private void TakeFiles(StateFiles files, int step, TrainingHistory history)

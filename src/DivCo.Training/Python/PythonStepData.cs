@@ -14,8 +14,8 @@ public sealed record PythonStepData(DataSurvey Survey, IReadOnlyList<string> War
 {
     private const string BadRowAdvice = "; fix the data, and the trial can go on from its last checkpoint";
 
-    /// <inheritdoc cref="PythonStepDefinition.ValidationEvery"/>
-    public int? ValidationEvery { get; init; }
+    /// <inheritdoc cref="PythonStepDefinition.Validates"/>
+    public bool Validates { get; init; }
 
     /// <summary>Returns the reason of a trial that has failed at a row of its Dataset. Its first line ends with the way to go on.</summary>
     public static string DescribeBadRow(ChildException error)

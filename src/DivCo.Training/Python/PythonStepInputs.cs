@@ -41,7 +41,7 @@ public static class PythonStepInputs
             var survey = PythonStepData.CheckRows(step, config, limit);
             var loader = PythonStepLoader.Describe(config.Spec, step.Definition.Rows);
             var warnings = PythonStepData.CheckRanges(step, dataset: null);
-            checkedData(new(survey, warnings, loader) { ValidationEvery = step.Definition.ValidationEvery });
+            checkedData(new(survey, warnings, loader) { Validates = step.Definition.Validates });
         }
 
         return Observe(step, config, ListOfTrial(step, withWeights: false));

@@ -119,7 +119,8 @@ internal sealed class PythonStepRunner : IStepRunner
             _loaderWait += shards[shard].ReadDataWait();
         }
 
-        _state.Commit(shards is [{ Record: null }] ? null : ChildRecord.Join([.. shards.Select(RequireRecord)]));
+        var record = shards is [{ Record: null }] ? null : ChildRecord.Join([.. shards.Select(RequireRecord)]);
+        _state.Commit(record, shards[0].HasValidated);
     }
 
     private ChildRecord RequireRecord(TrainedStep shard) =>

@@ -174,7 +174,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             file = CheckLoader(file, trial, data.Loader, cancel);
             file = file with { DatasetSurvey = file.DatasetSurvey ?? data.Survey };
-            file = file with { ValidationEvery = file.ValidationEvery ?? data.ValidationEvery };
+            file = file with { Validates = file.Validates || data.Validates };
             file = file.With([], data.Warnings.Select(warning => new Violation(field, warning)));
         }
     }
@@ -277,7 +277,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal, bool isUnnamed)
     {
         var hasMetric = file.Spec.Goal.Count > 0;
-        if (!hasMetric && !rehearsal.Metrics.Contains(MetricNames.ImageDistance))
+        if (!hasMetric)
         {
             file = file with { Spec = new(file.Spec) { Goal = { new Metric { Name = MetricNames.RecentLoss } } } };
         }
@@ -335,12 +335,12 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             var name = UploadName.Split(trial.Module).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
             file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
-            file = file with { SamplePasses = Math.Max(file.SamplePasses ?? 0, rehearsal.Passes) };
-            file = file with { ValidationEvery = file.ValidationEvery ?? rehearsal.ValidationEvery };
+            file = file with { Validates = file.Validates || rehearsal.Validates };
             file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal, isUnnamed);
             return file.With(
-                CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics)
-                    .Concat(CheckSampler(file.Spec, rehearsal)),
+                (rehearsal.Validates ? [] : CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics)).Concat(
+                    CheckSampler(file.Spec, rehearsal)
+                ),
                 rehearsal.Warnings.Select(warning => CodePacker.SplitField(warning, field))
             );
         }
@@ -400,9 +400,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     {
         var config = Parse(trial);
         var rows = OpenRows(config, trial);
-        var heldOut = rows is null ? null : FindHeldOut(config);
         using var replica = new PythonReplica(config, rows, host, cancel);
-        var samples = replica.CheckSamples(heldOut, cancel);
 
         // Reading rows takes seconds, so errors in the code come first.
         var survey = replica.CheckRows(Survey);
@@ -414,12 +412,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 
         string[] losses = replica.LossNames.Count > 0 ? [.. replica.LossNames, MetricNames.RecentLoss] : [];
         return new(
-            [.. replica.Summary, .. samples.Notices],
-            [.. replica.Warnings, .. samples.Warnings],
-            [.. samples.Metrics, .. losses],
+            replica.Summary,
+            replica.Warnings,
+            losses,
             survey,
-            samples.Passes ?? CheckpointSteps.AssumedPasses,
-            replica.ValidationEvery,
+            replica.Validates,
             replica.HasSampler,
             replica.Loader,
             observations,
@@ -428,32 +425,13 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         );
     }
 
-    private static Dataset? FindHeldOut(TrainingConfig config)
-    {
-        try
-        {
-            return DatasetCatalog.Open(config, Split.Test, DataRoot);
-        }
-        catch (DatasetException e) when (e.IsWithoutTestImages)
-        {
-            return null;
-        }
-        catch (DatasetException e)
-        {
-            throw new TrainingConfigException(
-                $"trial.dataset.path: the validation examples can't be used: {e.Message.ReplaceLineEndings(" ")}"
-            );
-        }
-    }
-
-    /// <param name="Metrics">The names by which a sweep can rank the step's trials.</param>
+    /// <param name="Metrics">The names by which a sweep can rank the step's trials, apart from those of its validation.</param>
     private sealed record Rehearsal(
         IReadOnlyList<string> Summary,
         IReadOnlyList<string> Warnings,
         IReadOnlyList<string> Metrics,
         DataSurvey? Survey,
-        int Passes,
-        int? ValidationEvery,
+        bool Validates,
         bool HasSampler,
         LoaderSpec? Loader,
         StepObservations Observations,

@@ -130,8 +130,7 @@ internal sealed record SweepSource(
         CancellationToken cancel
     )
     {
-        var passes = file.SamplePasses;
-        var validationEvery = file.ValidationEvery;
+        var validates = file.Validates;
 
         // GPUs differ too much in speed for an estimate.
         if (trainsHere && Proposal is { HasGpus: true } && file.Suggestions.ContainsKey("steps"))
@@ -144,7 +143,7 @@ internal sealed record SweepSource(
         var chosen = file.Suggestions.Select(field => $"{field.Key}={field.Value}").ToList();
         if (CheckpointSteps.DependOnStep(spec))
         {
-            spec = CheckpointSteps.Fill(spec, CheckpointSteps.Choose(spec, passes, validationEvery));
+            spec = CheckpointSteps.Fill(spec, CheckpointSteps.Choose(spec, validates));
             chosen.Add($"{CheckpointSteps.Path}={spec.Trial.Checkpoint.Every}");
         }
 
@@ -185,9 +184,7 @@ internal sealed record SweepSource(
 
         var keepsPeriod =
             old.Call.LeavesOpen($"trial.{CheckpointSteps.Path}") && spec.Trial?.Evaluation is not { HasEvery: true };
-        var every = keepsPeriod
-            ? earlier.Trial.Checkpoint?.Every
-            : CheckpointSteps.Choose(spec, file.SamplePasses, file.ValidationEvery);
+        var every = keepsPeriod ? earlier.Trial.Checkpoint?.Every : CheckpointSteps.Choose(spec, file.Validates);
         return CheckpointSteps.Fill(spec, every);
     }
 

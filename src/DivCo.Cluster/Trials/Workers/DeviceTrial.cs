@@ -190,6 +190,7 @@ internal abstract class DeviceTrial<TReplica>(
             StopRequested = stopRequested,
             Halt = Halt,
             Patience = Ticket.FindPatience(),
+            Goals = Ticket.WatchedMetric is { } goal ? [goal.Name] : [],
         };
         _roomMeasuredAt = null;
         if (communicator.Rank == 0)

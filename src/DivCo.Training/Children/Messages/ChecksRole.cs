@@ -31,6 +31,10 @@ internal static class ChecksRole
     public sealed record Audit(int Step, bool IsPastEnd, TrainingBatch Batch, bool MayTrain)
         : ChildRequest<AuditResult>;
 
+    /// <summary>Validates the current state although that isn't due, and undoes all that the validation changes. Shard 0 returns its metrics.</summary>
+    /// <param name="Step">Number of completed steps.</param>
+    public sealed record Validate(int Step) : ChildRequest<Dictionary<string, double>>;
+
     /// <summary>Computes one shard of a step, and looks for gradients that aren't finite.</summary>
     /// <param name="Step">Number of completed steps.</param>
     /// <param name="Redraw">Above 0, selects other random numbers than the step's.</param>
@@ -74,7 +78,14 @@ internal sealed record StateProof(string Rows, string State)
 /// <param name="Failure">The reason why a new child would compute other bits. Null if it wouldn't.</param>
 /// <param name="Carried">Null if the child has found none so far.</param>
 /// <param name="Record">The numbers of the step, if the child has trained it. Null if its state is the same as before.</param>
-internal sealed record AuditResult(StateProof? Proof, string? Failure, CarriedState? Carried, ChildRecord? Record);
+/// <param name="HasChangedState">True if the audit may have changed which values a checkpoint holds.</param>
+internal sealed record AuditResult(
+    StateProof? Proof,
+    string? Failure,
+    CarriedState? Carried,
+    ChildRecord? Record,
+    bool HasChangedState
+);
 
 /// <summary>The way in which a batch holds its values, such as a list of two. Only Python reads it.</summary>
 /// <param name="Names">The names of the values, in their order.</param>

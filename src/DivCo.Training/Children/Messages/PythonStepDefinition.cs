@@ -24,8 +24,8 @@ internal sealed record PythonStepDefinition(
     /// <summary>Number of processes that read the step's own Dataset.</summary>
     public int DataloaderWorkers { get; init; }
 
-    /// <summary>Steps between two validations that are part of the training, as in Lightning. Null if only checkpoints are measured.</summary>
-    public int? ValidationEvery { get; init; }
+    /// <summary>True if the loop has a function <c>validate</c>, or the LightningModule a validation.</summary>
+    public bool Validates { get; init; }
 
     /// <summary>Returns the versions as one line, which is short enough for a trial's record.</summary>
     public string DescribeVersions()

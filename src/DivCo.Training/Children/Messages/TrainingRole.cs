@@ -5,7 +5,7 @@ namespace DivCo.Training.Children;
 /// <summary>The messages that train a step. <c>divco/_child/handlers/training.py</c> answers them.</summary>
 internal static class TrainingRole
 {
-    /// <summary>Calls the loop's body once, with the batch of the child's shard.</summary>
+    /// <summary>Calls the loop's body once, with the batch of the child's shard. If a validation is due, it follows.</summary>
     /// <param name="Step">Number of completed steps.</param>
     /// <param name="Batches">The batches of all shards on this device, by their numbers, so that a replay can choose its shard.</param>
     /// <param name="Later">The shard's batches for the following steps, which its loaders read ahead.</param>
@@ -17,6 +17,9 @@ internal static class TrainingRole
 
     /// <summary>Returns the records that a GPU has kept since the last call, oldest first.</summary>
     public sealed record ReadRecords : ChildRequest<List<ChildRecord>>;
+
+    /// <summary>Returns the pictures of the latest validation. Only shard 0 has any.</summary>
+    public sealed record ReadPictures : ChildRequest<List<ValidationPicture>>;
 
     /// <summary>Gives the child the <see cref="RouteRole"/> until <see cref="CloseRoute"/>. Starts the task in which rank 0 creates its invitation.</summary>
     public sealed record OpenRoute(RouteMembership Membership) : ChildRequest;
@@ -42,7 +45,8 @@ internal sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList
 
 /// <param name="Record">Null if the numbers stay on a GPU until <see cref="TrainingRole.ReadRecords"/>.</param>
 /// <param name="DataSeconds">Time that the child has waited for rows.</param>
-internal sealed record TrainedStep(ChildRecord? Record, double DataSeconds)
+/// <param name="HasValidated">True if the step has ended with a validation, whose metrics are in its record.</param>
+internal sealed record TrainedStep(ChildRecord? Record, double DataSeconds, bool HasValidated)
 {
     public TimeSpan ReadDataWait() => TimeSpan.FromSeconds(DataSeconds is > 0 and < 1e9 ? DataSeconds : 0);
 }
@@ -61,7 +65,10 @@ internal sealed record ChildRecord(
     IReadOnlyList<OptimizerStep> OptimizerSteps
 )
 {
-    /// <summary>Returns one record for all shards. Each curve is the mean over the shards that have it.</summary>
+    /// <summary>The metrics of the validation that has ended the step. Null if it has had none.</summary>
+    public IReadOnlyDictionary<string, double>? Validation { get; init; }
+
+    /// <summary>Returns one record for all shards. Each curve is the mean over the shards that have it, and the validation is that of shard 0.</summary>
     public static ChildRecord Join(IReadOnlyList<ChildRecord> shards) =>
         shards[0] with
         {
@@ -77,3 +84,17 @@ internal sealed record ChildRecord(
 /// <param name="Networks">The networks whose weights the optimizer has.</param>
 /// <param name="HasOverflowed">True if the loop's own scaler has skipped it, and a lower scale may help.</param>
 internal sealed record OptimizerStep(IReadOnlyList<string> Networks, bool IsSkipped, bool HasOverflowed);
+
+/// <summary>A grid of the images that a validation has returned under one name.</summary>
+/// <param name="Low">The value that is drawn black.</param>
+/// <param name="High">The value that is drawn white.</param>
+/// <param name="Levels">The bytes of [channels, height, width], in base64.</param>
+internal sealed record ValidationPicture(
+    string Name,
+    double Low,
+    double High,
+    int Channels,
+    int Height,
+    int Width,
+    string Levels
+);

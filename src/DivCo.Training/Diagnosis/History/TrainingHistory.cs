@@ -23,6 +23,9 @@ internal sealed record TrainingHistory
     /// <summary>Null unless the trial has a <see cref="Patience"/>, and has reached a checkpoint.</summary>
     public Plateau? Plateau { get; init; }
 
+    /// <summary>Null for a built-in task, and until a loop has validated.</summary>
+    public LatestValidation? Validation { get; init; }
+
     public SkipHistory Skips { get; init; } = SkipHistory.None;
 
     public Timeline Timeline { get; init; } = Timeline.Empty;
@@ -99,12 +102,12 @@ internal sealed record TrainingHistory
         var metrics = Sort(Losses);
         if (RecentLoss is not null)
         {
-            metrics[MetricNames.RecentLoss] = RecentLoss.Mean;
+            metrics.TryAdd(MetricNames.RecentLoss, RecentLoss.Mean);
         }
 
         if (Skips.Total > 0)
         {
-            metrics[MetricNames.SkippedUpdates] = Skips.Total;
+            metrics.TryAdd(MetricNames.SkippedUpdates, Skips.Total);
         }
 
         return metrics;

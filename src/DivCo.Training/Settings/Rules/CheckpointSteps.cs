@@ -12,9 +12,6 @@ public static class CheckpointSteps
 {
     public const string Path = "checkpoint.every";
 
-    /// <summary>The passes through its networks that a sample of a Python step takes, unless they were counted: those of a usual diffusion model.</summary>
-    public const int AssumedPasses = 50;
-
     internal const int Most = 10_000_000;
 
     /// <summary>The time for hashing, auditing and copying the state, and for the features of the samples, in steps.</summary>
@@ -26,6 +23,7 @@ public static class CheckpointSteps
     /// <summary>Training on a row takes about three forward passes. Counting only two leaves a margin.</summary>
     private const double PassesPerRow = 2;
 
+    private const int LoopSteps = 1000;
     private const int StepsPerCost = 9;
     private const int Rounding = 500;
 
@@ -59,15 +57,16 @@ public static class CheckpointSteps
 
     /// <summary>Returns the steps between two checkpoints for all trials of a sweep.</summary>
     /// <param name="given">A spec in which <c>checkpoint.every</c> has no value yet.</param>
-    /// <param name="passes">How often one sample passes through the networks. Null if that wasn't counted.</param>
-    /// <param name="validationEvery">Steps between the validations that are part of the training. Each then gets a checkpoint.</param>
-    public static int Choose(SweepSpec given, int? passes = null, int? validationEvery = null)
+    /// <param name="validates">True for a loop with a validation. Each of those gets a checkpoint, so it needs no others.</param>
+    public static int Choose(SweepSpec given, bool validates = false)
     {
-        passes ??= TrainingWay.Of(given).PassesPerSample;
+        if (validates)
+        {
+            return Most;
+        }
+
         var space = new FieldValues(new(given) { Trial = given.Trial ?? new() });
-        var cost = space.Corners.Max(trial => EstimateCost(trial, passes.Value));
-        var affordable = Math.Max(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding);
-        var every = (int)Math.Clamp(validationEvery ?? affordable, 1, Most);
+        var every = TrainingWay.Of(given) == TrainingWay.Python ? LoopSteps : ChooseForSamples(space);
 
         // Stopping bad trials saves more time than their samples take.
         if (StoppingRules.ComparesTrials(given))
@@ -76,7 +75,7 @@ public static class CheckpointSteps
             every = Math.Min(every, Math.Max(rung / RungRounding * RungRounding, RungRounding));
         }
 
-        if (given.EarlyTerminate is { HasPatience: true } && validationEvery is null)
+        if (given.EarlyTerminate is { HasPatience: true })
         {
             var usual = every;
             every = Math.Clamp(space.Corners.Min(trial => ChooseForPatience(trial, usual)), 1, Most);
@@ -88,15 +87,21 @@ public static class CheckpointSteps
         return common == 0 ? every : FindDivisor(common, least: every);
     }
 
+    private static int ChooseForSamples(FieldValues space)
+    {
+        var cost = space.Corners.Max(EstimateCost);
+        return (int)Math.Clamp(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding, Most);
+    }
+
     /// <summary>A patience counts checkpoints. Whoever sets <c>epochs</c> expects it to count those, as in Lightning.</summary>
     private static int ChooseForPatience(TrialSpec trial, int usual) =>
         trial.Epochs > 0 ? trial.Steps / trial.Epochs : Math.Min(usual, trial.Steps / CheckpointsForPatience);
 
     /// <summary>Returns the time of a checkpoint, in steps.</summary>
-    private static double EstimateCost(TrialSpec trial, int passes)
+    private static double EstimateCost(TrialSpec trial)
     {
         var evaluated = trial.Evaluation is { HasEvery: false } evaluation ? evaluation.Samples : 0.0;
-        return FixedCost + ((Samples + evaluated) * passes / (PassesPerRow * Math.Max(1, trial.BatchSize)));
+        return FixedCost + ((Samples + evaluated) / (PassesPerRow * Math.Max(1, trial.BatchSize)));
     }
 
     /// <summary>Returns the smallest divisor from <paramref name="least"/> on, or the number itself if it's smaller.</summary>

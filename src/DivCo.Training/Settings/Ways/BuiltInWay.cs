@@ -8,8 +8,6 @@ internal sealed class BuiltInWay : TrainingWay
 {
     public override TrialRuntime Runtime => TrialRuntime.Libtorch;
 
-    internal override int PassesPerSample => 1;
-
     /// <remarks>BicycleGAN and DRIT show a second image to a discriminator.</remarks>
     public override int CountImagesPerCondition(TrialSpec trial) =>
         BuiltInGan.FindNearest(trial)?.Scheme is GanScheme.BicycleGan or GanScheme.Drit ? 2 : 1;

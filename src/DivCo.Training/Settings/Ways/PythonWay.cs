@@ -8,8 +8,6 @@ internal sealed class PythonWay : TrainingWay
 {
     public override TrialRuntime Runtime => TrialRuntime.Python;
 
-    internal override int PassesPerSample => CheckpointSteps.AssumedPasses;
-
     public override int CountImagesPerCondition(TrialSpec trial) => 1;
 
     /// <remarks>The images of the smaller domain repeat.</remarks>

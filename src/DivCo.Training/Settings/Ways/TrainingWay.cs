@@ -15,9 +15,6 @@ public abstract class TrainingWay
 
     public abstract TrialRuntime Runtime { get; }
 
-    /// <summary>How often one sample passes through the networks, unless that was counted.</summary>
-    internal abstract int PassesPerSample { get; }
-
     public static TrainingWay Of(TrialSpec? trial) => trial is { HasModule: true } ? Python : BuiltIn;
 
     public static TrainingWay Of(SweepSpec spec) =>

@@ -81,7 +81,7 @@ def run_child(socket: int) -> None:
         from divco._core.placement import ignore_gpu_numbers, keep_visible_gpus
 
         ignore_gpu_numbers()
-        progress.listener = functools.partial(channel.report_progress, connection)
+        progress.listen(functools.partial(channel.report_progress, connection))
         worker = create_worker(functools.partial(channel.announce, connection))
         with keep_visible_gpus(report_ignored_gpus):
             channel.serve(connection, worker, worker.explain)

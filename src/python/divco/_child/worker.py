@@ -11,7 +11,6 @@ import sys
 from typing import Any
 
 import torch
-from torch import Tensor
 
 from divco._bundle import bundle
 from divco._child.checks.rehearsals import Rehearsals
@@ -22,7 +21,6 @@ from divco._child.data.observing import describe_rows
 from divco._child.data.rows import Rows
 from divco._child.data.stream_batches import StreamBatches
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
-from divco._child.evaluation.sampling import Checkpoint, Session, copy_buffers
 from divco._child.handlers.checks import Checks
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.handlers.state import StateFiles
@@ -43,16 +41,15 @@ from divco._child.training.optimizers import Optimizers
 from divco._child.training.positions import Positions
 from divco._child.training.seeds import Generators
 from divco._child.training.state.carried import Carried
-from divco._child.training.state.state import State, StoredFile
+from divco._child.training.state.state import State
 from divco._child.training.step import Step
+from divco._child.training.validation import Validation, validates
 from divco._child.training.whole_step import WholeStep
 from divco._core import messages, tensors
-from divco._core.batch import read_form
 from divco._core.errors import (
     AloneError,
     HangError,
     LoaderError,
-    OrderError,
     RaisedError,
     RowError,
     StepError,
@@ -64,17 +61,18 @@ from divco._core.errors import (
 )
 from divco._core.fixed_data import FixedData
 from divco._core.placement import Redirection
-from divco._lightning.step import Length, LightningStep
+from divco._lightning.step import Length
 from divco._state.found import ROOT
 
 
 @dataclasses.dataclass
 class _Opened:
-    """The result of `open`, on which the training and the sampling build.
+    """The result of `open`, on which the training builds.
 
     Attributes:
         common, equal_generators: Only for a loop with several shards.
         whole: Only used for a step with FSDP.
+        epoch_steps: About the steps of an epoch that a sampler ends. None if the data have no length.
     """
 
     source: bundle.Bundle
@@ -83,10 +81,10 @@ class _Opened:
     seed: int
     switches: Switches
     optimizers: Optimizers
-    first_buffers: dict[str, Tensor]
     common: list[str]
     equal_generators: list[object]
     whole: WholeStep
+    epoch_steps: float | None
 
 
 class Worker(messages.Child):
@@ -111,11 +109,8 @@ class Worker(messages.Child):
         self._bad_row: RowError | None = None
         self._dataset: OwnDataset | None = None
         self._training: Trainer | None = None
-        self._carried: Carried | None = None
         self._checks: Checks | None = None
         self._state: StateFiles | None = None
-        self._sampling: Session | None = None
-        self._sampled = contextlib.ExitStack()
         self._features: FeatureNet | None = None
         self._metric: Metric | None = None
 
@@ -129,26 +124,19 @@ class Worker(messages.Child):
 
     @property
     def training(self) -> Trainer:
-        self._refuse_while_sampling()
         return require(self._training, after="configure")
 
     @property
     def checks(self) -> Checks:
-        self._refuse_while_sampling()
         return require(self._checks, after="configure")
 
     @property
     def state(self) -> StateFiles:
-        self._refuse_while_sampling()
         return require(self._state, after="configure")
 
     @property
     def route(self) -> Route:
         return require(self.training.route, after="open_route")
-
-    @property
-    def sampling(self) -> Session:
-        return require(self._sampling, after="begin_sampling")
 
     @property
     def features(self) -> FeatureNet:
@@ -266,7 +254,6 @@ class Worker(messages.Child):
         step.declare_state(optimizers.list_objects())
         with self.collectives.connected():
             equal = find_equal_generators(_list_roots(step, optimizers), device, self.collectives)
-        first_buffers = copy_buffers(step)
         self._opened = _Opened(
             source,
             constructor,
@@ -274,10 +261,10 @@ class Worker(messages.Child):
             seed,
             switches,
             optimizers,
-            first_buffers,
             common,
             equal,
             WholeStep(step, constructor, loads_data=dataloader_workers is not None),
+            _estimate_epoch_steps(described_rows, shards),
         )
         self.device.release_host_memory()
         versions = construction.list_versions(module, data)
@@ -287,7 +274,7 @@ class Worker(messages.Child):
             "rows": described_rows,
             "ranges": construction.read_ranges(module),
             "dataloader_workers": dataloader_workers or 0,
-            "validation_every": module.validation_every if isinstance(module, LightningStep) else None,
+            "validates": validates(module),
             "versions": versions,
             "libraries": construction.list_libraries(versions, source.list_libraries()),
         }
@@ -314,8 +301,6 @@ class Worker(messages.Child):
         if self._bad_row:
             raise self._bad_row
         step = opened.step
-        if isinstance(step.module, LightningStep):
-            step.module.is_in_trial = True
 
         def count_epochs(steps: int) -> int:
             if steps_per_epoch is None:
@@ -323,54 +308,14 @@ class Worker(messages.Child):
                 return self.dataset.count_epochs(batches)
             return steps // steps_per_epoch
 
-        training = self._create_training(opened, Positions(step, count_epochs))
+        training = self._create_training(opened, Positions(step, count_epochs), steps_per_epoch or opened.epoch_steps)
         seeded = list(training.generators.by_path.values())
         state = State(step, opened.optimizers, seeded)
-        self._carried = carried = Carried(state)
-        rehearsals = Rehearsals(training, carried)
+        rehearsals = Rehearsals(training, Carried(state))
         batches = Batches(os.dup(batches_file), self._dataset, self.device)
         self._training = Trainer(training, batches, self.device)
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._length_calls)
         self._state = StateFiles(self._training, state, self.device, opened.whole)
-
-    def begin_sampling(
-        self,
-        *,
-        weights_file: int | None,
-        optimizer_file: int | None,
-        entries: messages.StateEntries,
-        frozen: dict[str, str],
-        lost: list[str],
-        step: int,
-        form: messages.BatchForm | None = None,
-    ) -> None:
-        self._refuse_while_sampling()
-        opened = require(self._opened, after="open")
-        with contextlib.ExitStack() as undo:
-            sampled, carried, first_buffers = opened.step, self._carried, opened.first_buffers
-            if sampled.split:
-                sampled = undo.enter_context(opened.whole.lending())
-                carried = None
-                first_buffers = copy_buffers(sampled)
-            checkpoint = None
-            if weights_file is not None:
-                live = carried.state.lent.find_live(weights_file) if carried else {}
-                weights = StoredFile(weights_file, entries["weights"])
-                optimizer = None if optimizer_file is None else StoredFile(optimizer_file, entries["optimizer"])
-                checkpoint = Checkpoint(weights, frozen, first_buffers, live, optimizer, lost)
-            rows = self._dataset.rows if self._dataset else None
-            self._sampling = Session(sampled, rows, self.device, opened.switches, checkpoint, step, carried)
-            self._sampled = undo.pop_all()
-        self._sampling.served_form = read_form(form)
-
-    def end_sampling(self) -> messages.EndedSampling:
-        session = self.sampling
-        self._sampling = None
-        with self._sampled:
-            session.close()
-        del session
-        self.device.release_host_memory()
-        return {"carried": self._carried.describe() if self._carried else None}
 
     def open_features(
         self,
@@ -425,8 +370,8 @@ class Worker(messages.Child):
     def _warn_of_ranks(self, source: bundle.Bundle) -> None:
         if self.collectives.made_up_at:
             user_warnings.add(
-                f"calls a collective before the training, at {self.collectives.made_up_at}. load() and divco generate "
-                "set up shard 0 alone, so keep the result in a buffer if samples need it"
+                f"calls a collective before the training, at {self.collectives.made_up_at}. load() sets up shard 0 "
+                "alone, so keep the result in a buffer if the loaded model needs it"
             )
         if self.collectives.shards > 1 and (place := source.find_early_rank()):
             user_warnings.add(
@@ -435,25 +380,22 @@ class Worker(messages.Child):
                 'as in divco.run("train.py:main")'
             )
 
-    def _create_training(self, opened: _Opened, positions: Positions) -> Runner:
+    def _create_training(self, opened: _Opened, positions: Positions, epoch_steps: float | None) -> Runner:
         roots = _list_roots(opened.step, opened.optimizers)
         sampler = self._dataset.rows.data.batch_sampler if self._dataset else None
+        generators = Generators(roots, self.device.name, opened.equal_generators)
         return Runner(
             opened.step,
             opened.seed,
             opened.optimizers,
-            Generators(roots, self.device.name, opened.equal_generators),
+            generators,
             opened.switches,
             positions,
             self.collectives,
             opened.common,
             FixedData(sampler, may_read=True),
+            Validation(opened.step, generators, opened.switches, positions, self.collectives.shard, epoch_steps),
         )
-
-    def _refuse_while_sampling(self) -> None:
-        """A session has replaced the weights of the training."""
-        if self._sampling is not None:
-            raise OrderError(needed="end_sampling")
 
     # The workers in the user's own process override the following methods.
 
@@ -488,6 +430,13 @@ class Worker(messages.Child):
 def _list_roots(step: Step, optimizers: Optimizers) -> dict[str, object]:
     """Returns the objects whose generators a training seeds."""
     return {ROOT: step.module, "optimizers": [entry.optimizer for entry in optimizers.entries]}
+
+
+def _estimate_epoch_steps(rows: messages.RowsDefinition | None, shards: int) -> float | None:
+    loader = rows["loader"] if rows else None
+    if loader is None or loader["epoch_rows"] is None:
+        return None
+    return loader["epoch_rows"] / (loader["batch_size"] * shards)
 
 
 def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:

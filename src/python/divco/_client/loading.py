@@ -8,12 +8,12 @@ import torch
 from torch import nn
 
 from divco._bundle import bundle
-from divco._child.evaluation.sampling import Checkpoint
 from divco._child.patches.without_fsdp import keeping_whole
 from divco._child.training.state import found_state
 from divco._child.training.state.state import StoredFile, read_found, read_tree
 from divco._client import comparison
 from divco._client.local_worker import LocalWorker
+from divco._client.stored_weights import load_weights
 from divco._core.errors import StepError, add_note
 from divco._core.placement import Redirection
 from divco._lightning.step import LightningStep
@@ -63,7 +63,7 @@ class _Loader(LocalWorker):
         return self._redirection.is_needed and self._redirection.device == "cpu"
 
     def run(self, trial: str, loading: Json) -> list[str]:
-        """Creates the step, and gives it a checkpoint in the order of a `Session`. Returns warnings."""
+        """Creates the step, and gives it a checkpoint. Returns warnings."""
         outline = loading["outline"]
         with keeping_whole(self._redirection.device), self.cleanup:
             self.expect(**loading["expect"])
@@ -87,10 +87,8 @@ class _Loader(LocalWorker):
 
     def _load_weights(self, trial: str, weights: StoredFile, frozen: dict[str, str]) -> list[str]:
         """Other frozen tensors are no error, as they are in a worker: this process may round random ones otherwise."""
-        stored = {name: checksum for name, checksum in frozen.items() if name in weights}
-        checkpoint = Checkpoint(weights, stored, first_buffers={})
-        checkpoint.check(self.step)
-        checkpoint.load(self.step)
+        stored = [name for name in frozen if name in weights]
+        load_weights(self.step, weights, stored)
         kept = {name: tensor for name, tensor in self.step.tensors.items() if name in frozen and name not in stored}
         return comparison.compare_frozen(trial, kept, frozen)
 

@@ -19,6 +19,7 @@ Name = Literal[
     "probe",
     "prove",
     "read_watched_state",
+    "validate",
     "watch_state",
     "list_batches",
     "name_row",
@@ -63,6 +64,7 @@ Name = Literal[
     "write_state",
     "close_route",
     "open_route",
+    "read_pictures",
     "read_records",
     "train",
 ]
@@ -153,6 +155,7 @@ class ChildRecord(TypedDict):
     rates: dict[str, float]
     loss_scale: float | None
     optimizer_steps: list[OptimizerStep]
+    validation: dict[str, float] | None
 
 
 class AuditResult(TypedDict):
@@ -160,6 +163,7 @@ class AuditResult(TypedDict):
     failure: str | None
     carried: CarriedState | None
     record: ChildRecord | None
+    has_changed_state: bool
 
 
 FaultKind = Literal["undefined", "overflow", "half_overflow", "data", "state", "initial"]
@@ -249,6 +253,8 @@ class ChecksRole(Protocol):
     def prove(self, *, step: int, is_past_end: bool, batch: TrainingBatch) -> StateProof: ...
 
     def read_watched_state(self) -> WatchedState: ...
+
+    def validate(self, *, step: int) -> dict[str, float]: ...
 
     def watch_state(self) -> None: ...
 
@@ -525,7 +531,7 @@ class PythonStepDefinition(TypedDict):
     libraries: dict[str, str]
     ranges: dict[str, list[float]]
     dataloader_workers: int
-    validation_every: int | None
+    validates: bool
 
 
 class SetupRole(Protocol):
@@ -646,15 +652,28 @@ class RouteMembership(TypedDict):
     seconds: float
 
 
+class ValidationPicture(TypedDict):
+    name: str
+    low: float
+    high: float
+    channels: int
+    height: int
+    width: int
+    levels: str
+
+
 class TrainedStep(TypedDict):
     record: ChildRecord | None
     data_seconds: float
+    has_validated: bool
 
 
 class TrainingRole(Protocol):
     def close_route(self) -> None: ...
 
     def open_route(self, *, membership: RouteMembership) -> None: ...
+
+    def read_pictures(self) -> list[ValidationPicture]: ...
 
     def read_records(self) -> list[ChildRecord]: ...
 
@@ -696,6 +715,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "probe": lambda child: child.checks.probe,
     "prove": lambda child: child.checks.prove,
     "read_watched_state": lambda child: child.checks.read_watched_state,
+    "validate": lambda child: child.checks.validate,
     "watch_state": lambda child: child.checks.watch_state,
     "list_batches": lambda child: child.dataset.list_batches,
     "name_row": lambda child: child.dataset.name_row,
@@ -740,6 +760,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "write_state": lambda child: child.state.write_state,
     "close_route": lambda child: child.training.close_route,
     "open_route": lambda child: child.training.open_route,
+    "read_pictures": lambda child: child.training.read_pictures,
     "read_records": lambda child: child.training.read_records,
     "train": lambda child: child.training.train,
 }

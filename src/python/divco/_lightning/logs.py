@@ -17,6 +17,9 @@ from divco._lightning.refusals import LOGGER_ADVICE
 
 Packed = tuple[dict[str, Any], ...]
 
+_LOSS = "loss_training_step"
+"""The name of the loss that a step passes to `backward`, whether the module logs it or not."""
+
 _STATE = ("value", "cumulated_batch_size", "has_reset", "_computed", "_forward_cache", "_update_count")
 
 
@@ -56,12 +59,12 @@ def collecting_curves(trainer: Any, logger: Any) -> Iterator[dict[str, Any]]:
     backward = trainer.strategy.backward
 
     def note_loss(loss: Tensor, *arguments: Any, **keywords: Any) -> Tensor:
-        if "training_step" not in curves:
-            curves["training_step"] = loss.detach() * trainer.accumulate_grad_batches
+        if _LOSS not in curves:
+            curves[_LOSS] = loss.detach() * trainer.accumulate_grad_batches
         return backward(loss, *arguments, **keywords)
 
     def note_metrics(metrics: Mapping[str, Tensor], step: int | None = None) -> None:
-        if step is None:  # only validation batches have a counter of their own
+        if not trainer.validating:
             logged.update(metrics)
 
     def note_batch() -> None:

@@ -6,7 +6,6 @@ Lightning's loops call all hooks, optimizers and schedulers, and also run the va
 
 import contextlib
 import dataclasses
-import itertools
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
@@ -23,6 +22,7 @@ from divco._core.fixed_data import SET_EPOCH_ADVICE, FixedData
 from divco._lightning import logs, refusals, streams
 from divco._lightning.fit import Fit, find_package
 from divco._lightning.trainer import connect, create_trainer
+from divco._state import objects
 from divco.data import Data
 
 
@@ -54,9 +54,7 @@ class LightningStep(nn.Module):
 
     Attributes:
         logged: The sums of `self.log`, for the training and for the validation.
-        validated: The metrics of the latest step's validation. None if that step had none.
-        is_in_trial: True in a worker that trains. Elsewhere, the code or the data may be newer than `validated`.
-        validation_every: The steps between two validations. None if there are none, and until `start`.
+        validates: True if the Trainer has a validation. False until `start`.
     """
 
     divco_body = "training_step"
@@ -65,11 +63,9 @@ class LightningStep(nn.Module):
         super().__init__()
         self.module = module
         self.trainer = create_trainer(lightning, fit.trainer, device)
-        self.goal = getattr(module, "goal", None)
         self.logged: tuple[logs.Packed, logs.Packed] = ((), ())
-        self.validated: dict[str, Tensor] | None = None
-        self.is_in_trial = False
-        self.validation_every: int | None = None
+        self.validates = False
+        self._validated: dict[str, Tensor] | None = None
         self._lightning = lightning
         self._length = length
         self._data = data or Data(None)
@@ -98,12 +94,10 @@ class LightningStep(nn.Module):
         self._has_data = True
         self._fixed_data = FixedData(self.trainer.train_dataloader)
 
-        validation = None
         if self.trainer.enable_validation:
             source = self._validation_loop._data_source
             source.instance = self._lightning.trainer.connectors.data_connector._request_dataloader(source)
-            validation = streams.to_loader(self._list_validation_loaders()[0])
-        return dataclasses.replace(self._data, train=self.trainer.train_dataloader, validation=validation)
+        return dataclasses.replace(self._data, train=self.trainer.train_dataloader, validation=None)
 
     def configure(self) -> None:
         """Completes the module, moves it to its device, and creates its optimizers."""
@@ -131,13 +125,12 @@ class LightningStep(nn.Module):
             if trainer.enable_validation:
                 self._validation_loop.setup_data()
                 self._common_batches = self._count_common_batches()
-                self.validation_every = self._count_steps_between_validations()
+                self.validates = True
+                vars(self)[objects.VALIDATION_DATA] = self._list_validation_data()
             trainer._run_sanity_check()
             trainer.fit_loop.reset()
             with self._fixed_data.checking("on_train_start"):
                 trainer.fit_loop.on_run_start()
-        if not trainer.enable_validation:
-            vars(self)["measure"] = None
 
     def training_step(self, batch: Any, step: int, epoch: int, batch_idx: int, is_last_batch: bool) -> dict[str, Any]:
         """Returns the loss of the first backward pass. Shard 0 adds all that Lightning's logger would get."""
@@ -168,33 +161,16 @@ class LightningStep(nn.Module):
             )
         return curves
 
-    def measure(self, batch: Any, batch_idx: int) -> None:
-        """Validates a checkpoint that lies between two of the Trainer's validations. divco undoes that afterwards."""
-        loop = self._validation_loop
-        if batch_idx >= loop.max_batches[0] * self.trainer.world_size:
-            return
-        with _being_alone():
-            if batch_idx == 0:
-                self.trainer.validating = True
-                loop._logged_outputs = []
-                loop._data_fetcher = _Fetcher(batch=None, done=False)
-                loop.on_run_start()
-            loop._evaluation_step(self._convert_batch(batch), batch_idx, 0, None)
+    def take_validation(self) -> dict[str, Tensor] | None:
+        """Returns the metrics of the latest step's validation, and forgets them. None if that step had none."""
+        validated, self._validated = self._validated, None
+        return validated
 
-    def reduce_measures(self, results: list[None]) -> dict[str, Tensor]:
-        """Returns the validation's metrics. divco only reads the batches of the first loader."""
-        if self.reusable_metrics is not None:
-            return self.reusable_metrics
-        loop = self._validation_loop
-        with _being_alone():
-            loop._store_dataloader_outputs()
-            for number, loader in list(enumerate(self._list_validation_loaders()))[1:]:
-                limit = loop.max_batches[number] * self.trainer.world_size
-                for batch_idx, batch in enumerate(itertools.islice(loader, None if math.isinf(limit) else limit)):
-                    loop._evaluation_step(batch, batch_idx, number, None)
-                    progress.report()
-                loop._store_dataloader_outputs()
-            return _merge(loop.on_run_end())
+    def validate(self) -> dict[str, Tensor]:
+        """Validates a trial that ends between two of the Trainer's validations. divco undoes that afterwards."""
+        self.trainer.validating = True
+        with self._running(), logs.collecting_curves(self.trainer, self._logger):
+            return _merge(self._validation_loop.run())
 
     def release(self, device: str) -> nn.Module:
         """Returns the user's module, without the Trainer."""
@@ -207,27 +183,17 @@ class LightningStep(nn.Module):
         return [path for path in paths if path.startswith("module.") and not path.startswith(metrics)]
 
     @property
-    def reusable_metrics(self) -> dict[str, Tensor] | None:
-        """The metrics of the present weights, if the Trainer has just validated those. Otherwise None."""
-        return self.validated if self.is_in_trial else None
-
-    @property
     def _validation_loop(self) -> Any:
         return self.trainer.fit_loop.epoch_loop.val_loop
 
-    def _list_validation_loaders(self) -> list[Any]:
-        """Returns the user's loaders, which give all examples in each shard."""
-        given = self._validation_loop._data_source.instance
-        combined = self._lightning.utilities.CombinedLoader
-        if isinstance(given, combined) and given._mode != "sequential":
-            raise StepError(f"val_dataloader: can't follow the CombinedLoader {given._mode!r}; return a list instead")
-        loaders: list[Any] = combined(getattr(given, "iterables", given), "sequential").flattened
-        if not loaders or not all(isinstance(loader, (DataLoader, IterableDataset)) for loader in loaders):
-            raise StepError(
-                f"val_dataloader: expected a DataLoader or a list of those, found {given!r:.60}; "
-                'to train without validation, set trainer={"limit_val_batches": 0}'
-            )
-        return loaders
+    def _list_validation_data(self) -> list[object]:
+        """Returns the validation's loaders with their parts, as the user has given them and as Lightning reads them."""
+        loop = self._validation_loop
+        given = loop._data_source.instance
+        given = self._lightning.utilities.CombinedLoader(getattr(given, "iterables", given), "sequential")
+        loaders = [one for one in [*given.flattened, *loop._combined_loader.flattened] if isinstance(one, DataLoader)]
+        trained = set(map(id, objects.list_loader_parts(self.trainer.train_dataloader)))
+        return [part for loader in loaders for part in objects.list_loader_parts(loader) if id(part) not in trained]
 
     def _count_common_batches(self) -> list[int]:
         """Returns the number of batches that all shards have in each validation loader. 0 if that's unknown."""
@@ -241,18 +207,6 @@ class LightningStep(nn.Module):
         if self._length.epochs and self._reads_stream:
             return self._length.epochs - epoch - is_last_batch if epoch < self._length.epochs else -1
         return self._length.count_steps(self.trainer.num_training_batches) - step - 1
-
-    def _count_steps_between_validations(self) -> int | None:
-        """Returns an epoch's steps if the validations within an epoch aren't evenly spaced. None if that's unknown."""
-        trainer = self.trainer
-        interval: int = trainer.val_check_batch
-        batches: int = trainer.num_training_batches
-        epochs: int | None = trainer.check_val_every_n_epoch
-        if self._reads_stream:
-            return None if math.isinf(interval) else interval
-        if epochs is None or (epochs == 1 and batches % interval == 0):
-            return interval
-        return epochs * batches
 
     def _prepare_data(self) -> None:
         """Each shard may run on another machine, so each calls the hook. They take turns, as they may share a disk."""
@@ -377,9 +331,9 @@ class LightningStep(nn.Module):
 
         def keep_metrics() -> None:
             with self._fixed_data.checking("on_validation_epoch_end or on_validation_end"):
-                self.validated = _merge(end_validation())
+                self._validated = _merge(end_validation())
 
-        self.validated = None
+        self._validated = None
         try:
             with self._fixed_data.checking("training_step or a hook around it"):
                 epoch_loop.advance(fetcher)
@@ -465,8 +419,3 @@ def adapt(module: nn.Module, fit: Fit | None, data: object, length: Length, devi
 def _merge(outputs: list[Mapping[str, Tensor]]) -> dict[str, Tensor]:
     """Joins the metrics of all validation loaders."""
     return {name: value for output in outputs for name, value in output.items()}
-
-
-def _being_alone() -> contextlib.AbstractContextManager[Any]:
-    """One shard gets all batches, so Lightning and torchmetrics must not add the results of others."""
-    return mock.patch.object(distributed, "is_initialized", return_value=False)

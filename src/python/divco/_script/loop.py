@@ -17,14 +17,11 @@ from torch.utils.data import DataLoader
 
 from divco._core.errors import StepError, format_traceback, summarize
 from divco._core.keywords import suggest
-from divco._script.variables import find_variables
+from divco._script.variables import find_validation_data, find_variables
 from divco._state import objects
 from divco.data import Data
 
-_STEP_ATTRIBUTES = frozenset(
-    {"load_data", "measure", "per_shard", "reduce_measures", "sample"}
-    | {"fps", "goal", "named_batches", "ranges", "sample_rate", "tiling"}
-)
+_STEP_ATTRIBUTES = frozenset({"load_data", "per_shard", "validate", "validate_every"})
 """divco reads these of any step, so no variable may stand in for them."""
 
 _UNRESTORED = (
@@ -32,11 +29,22 @@ _UNRESTORED = (
     "steps and resume=True; see docs/reuse.md"
 )
 
+_OWN_VALIDATION = "validate=, a function without a batch that reads its own loader and returns numbers and images"
+
+_VALIDATION_PARAMETERS = ("step", "epoch")
+
 loaded_loops: weakref.WeakSet[nn.Module] = weakref.WeakSet()
 """The results of `Trial.load`."""
 
 
-@suggest(measure="validate", validation="validation_data", val_loader="validation_data", epochs="divco.run(epochs=)")
+@suggest(
+    validation=_OWN_VALIDATION,
+    validation_data=_OWN_VALIDATION,
+    val_loader=_OWN_VALIDATION,
+    sample=_OWN_VALIDATION,
+    val_check_interval="validate_every",
+    epochs="divco.run(epochs=)",
+)
 class Loop(nn.Module):
     """A training loop, made of inner functions of your `main`. Return it there, and give `main` to `divco.run`.
 
@@ -51,14 +59,18 @@ class Loop(nn.Module):
             the parameters `step`, `epoch`, `batch_idx` and `is_last_batch`. It returns its loss, a dictionary of
             values for the curves, or None.
         data: A DataLoader, a Dataset or a `divco.Data`. None if `divco.run` gets the data.
-        validate: Gets a batch of `validation_data`, in `eval()` and without gradients. It returns a dictionary with the
-            batch's mean of each metric.
-        validation_data: A DataLoader or a Dataset. By default, `validate` and `sample` get training examples.
-        sample: Gets a batch like `validate`, and returns a dictionary of tensors [examples, ...] for the pictures.
+        validate: Your script's validation, with its own loader, `eval()` and `no_grad()`. It gets no batch, but may
+            have the parameters `step` (the completed steps) and `epoch` (that of the last step, from 0). It runs in
+            every shard, and is part of the training, so it may step a scheduler. It returns a dictionary, of which
+            that of shard 0 counts: numbers are metrics, and tensors [images, 1 or 3, height, width] are pictures.
+            docs/validation.md is the guide.
+        validate_every: The steps between two validations. By default, each epoch ends with one. If the data have no
+            length, the default is 1,000.
         per_shard: The names of the networks of which each shard has its own weights.
 
     Raises:
-        TypeError: A function isn't callable, or `validation_data` comes without plain `data`.
+        TypeError: A function isn't callable, `validate` needs a batch, or `data` has a validation set.
+        ValueError: `validate_every` isn't a positive whole number, or comes without `validate`.
     """
 
     divco_body = "train_step"
@@ -70,26 +82,30 @@ class Loop(nn.Module):
         data: Any = None,
         *,
         validate: Callable[..., Any] | None = None,
-        validation_data: Any = None,
-        sample: Callable[..., Any] | None = None,
+        validate_every: int | None = None,
         per_shard: str | Sequence[str] = (),
     ):
         super().__init__()
-        optional = {"validate": validate, "sample": sample}
-        functions = {"train_step": train_step} | {name: one for name, one in optional.items() if one is not None}
-        for name, function in functions.items():
-            if not callable(function):
-                raise TypeError(f"{name}: expected a function that takes a batch, found {function!r:.60}")
+        if not callable(train_step):
+            raise TypeError(f"train_step: expected a function that takes a batch, found {train_step!r:.60}")
+        _check_validation(validate, validate_every)
+        if isinstance(data, Data) and data.validation is not None:
+            raise TypeError(f"divco.Data(validation=) is only for a LightningModule; give divco.Loop {_OWN_VALIDATION}")
 
         self.per_shard = per_shard
+        self.validate_every = validate_every
+        training_data = data.train if isinstance(data, Data) else data
         own = vars(self)
-        methods = {"measure": validate, "sample": sample, "load_data": _create_loading(data, validation_data)}
-        own.update({name: method for name, method in methods.items() if method is not None})
         own[objects.CELLS] = {}
-        own[objects.LOADERS] = _list_loaders(data, validation_data)
+        own[objects.LOADERS] = _list_loaders(training_data)
+        if data is not None:
+            own["load_data"] = lambda: data  # inside a function, the data don't count as state
+        if validate is not None:
+            own["validate"] = validate
+            own[objects.VALIDATION_DATA] = find_validation_data(validate, train_step, training_data)
         self.divco_body = self._find_free_name(_name_function(train_step))
         own[self.divco_body] = functools.partial(train_step)
-        self._add_variables(list(functions.values()))
+        self._add_variables([train_step] if validate is None else [train_step, validate])
         self._replace_running_trains()
 
     def __getattr__(self, name: str) -> Any:
@@ -164,28 +180,27 @@ class Loop(nn.Module):
         return name
 
 
-def _create_loading(data: Any, validation_data: Any) -> Callable[[], Any] | None:
-    """Returns the method `load_data`. The data stay inside it, so that they don't count as state."""
-    if validation_data is not None and (data is None or isinstance(data, Data)):
-        raise TypeError(
-            f"validation_data needs a DataLoader or a Dataset as data, found {data!r:.60}; "
-            "give the validation set where you give the training set, as in divco.Data(train, validation=...)"
-        )
-    if data is None:
-        return None
-    both = data if validation_data is None else Data(data, validation=validation_data)
-    return lambda: both
+def _check_validation(validate: object, every: object) -> None:
+    if every is not None and (type(every) is not int or every < 1):
+        raise ValueError(f"validate_every: expected a number of steps from 1 up, found {every!r:.60}")
+    if validate is None:
+        if every is not None:
+            raise ValueError("validate_every needs a function to call; add validate=, or remove validate_every")
+        return
+    if not callable(validate):
+        raise TypeError(f"validate: expected a function without arguments, found {validate!r:.60}")
+    for one in inspect.signature(validate).parameters.values():
+        is_needed = one.default is one.empty and one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
+        if is_needed and one.name not in _VALIDATION_PARAMETERS:
+            raise TypeError(
+                f"validate has the parameter {one.name}, but divco only passes step and epoch. It reads its own "
+                "loader; to pass it arguments, write validate=lambda: evaluate(model, val_loader)"
+            )
 
 
-def _list_loaders(*sources: Any) -> list[object]:
-    """Returns the DataLoaders and their samplers. The functions may still use them, as in `len(loader)`."""
-    found: list[object] = []
-    for source in sources:
-        if isinstance(source, Data):
-            found += _list_loaders(source.train, source.validation)
-        elif isinstance(source, DataLoader):
-            found += [source, source.sampler, source.batch_sampler]
-    return found
+def _list_loaders(data: object) -> list[object]:
+    """Returns a DataLoader and its samplers. The functions may still use them, as in `len(loader)`."""
+    return [data, data.sampler, data.batch_sampler] if isinstance(data, DataLoader) else []
 
 
 def _name_function(function: Callable[..., Any]) -> str:

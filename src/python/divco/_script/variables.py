@@ -67,6 +67,28 @@ def find_variables(functions: Iterable[Callable[..., Any]]) -> Variables:
     return Variables(list(search.cells.values()), networks, weights)
 
 
+def find_validation_data(validate: Callable[..., Any], train_step: Callable[..., Any], data: object) -> list[object]:
+    """Returns the DataLoaders and Datasets that `validate` uses, with their parts, but without those of the training.
+
+    Args:
+        data: The training's DataLoader or Dataset.
+    """
+    # A method reaches all attributes of its object, so that doesn't show which of them the training reads.
+    trained = _find_data(train_step.__func__ if inspect.ismethod(train_step) else train_step)
+    shared = set(map(id, _list_with_parts([data, *trained])))
+    own = {id(part): part for part in _list_with_parts(_find_data(validate)) if id(part) not in shared}
+    return list(own.values())
+
+
+def _find_data(function: Callable[..., Any]) -> list[object]:
+    return [value for _, value in _Search([function]).run() if issubclass(type(value), (DataLoader, Dataset))]
+
+
+def _list_with_parts(values: Iterable[Any]) -> Iterator[object]:
+    for value in values:
+        yield from objects.list_loader_parts(value) if issubclass(type(value), DataLoader) else [value]
+
+
 class _Search:
     """A search that gives each object its shortest name. `cells` has the variables by their ids."""
 

@@ -60,6 +60,9 @@ CELLS = "_divco_cells"
 LOADERS = "_divco_loaders"
 """The attribute with the loaders and samplers of a `divco.Loop`. divco reads the batches, so they are no state."""
 
+VALIDATION_DATA = "_divco_validation_data"
+"""The attribute with the loaders, samplers and Datasets that only its validation uses. They are no state either."""
+
 _PLAIN_BASES = (object, types.SimpleNamespace, collections.defaultdict, torch.Size, *CONTAINERS)
 _HEAP_TYPE = 1 << 9
 
@@ -102,6 +105,18 @@ def find_registry(value: object, name: str) -> dict[str, Any] | None:
 def find_cells(value: object) -> dict[str, types.CellType]:
     """Returns the variables of a `divco.Loop` by their names. Empty for any other object."""
     return _get_dictionary(value).get(CELLS, {}) if issubclass(type(value), torch.nn.Module) else {}
+
+
+def list_data(module: torch.nn.Module) -> list[object]:
+    """Returns the objects in `LOADERS` and in `VALIDATION_DATA`. Empty for a module that's no loop."""
+    own = _get_dictionary(module)
+    return [*own.get(LOADERS, ()), *own.get(VALIDATION_DATA, ())]
+
+
+def list_loader_parts(loader: DataLoader[Any]) -> list[object]:
+    """Returns a loader with its samplers, its Dataset and its generator."""
+    parts = [loader, loader.sampler, loader.batch_sampler, loader.dataset, loader.generator]
+    return [part for part in parts if part is not None]
 
 
 def read_cell(cell: types.CellType, default: object = None) -> Any:

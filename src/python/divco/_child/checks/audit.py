@@ -64,6 +64,7 @@ class Audit:
         self._device = device
         self._plan = plan
         self._savepoint = rehearsals.save()
+        self._has_changed_state = False
 
     def run(self, may_train: bool, expected: messages.StateProof | None) -> messages.AuditResult:
         """Names the carried state, and returns the proof. Raises StepError if a new child would compute other bits.
@@ -159,6 +160,7 @@ class Audit:
         return self._conclude(old.proof, record=None)
 
     def _judge_again(self, suspects: list[Attribute]) -> messages.AuditResult:
+        self._has_changed_state = True
         return self._judge(self._rehearse(self._plan, watched=suspects), None, suspects)
 
     def _accept(self, proof: messages.StateProof, record: Record | None) -> messages.AuditResult:
@@ -170,7 +172,13 @@ class Audit:
     def _conclude(self, proof: messages.StateProof, record: messages.ChildRecord | None) -> messages.AuditResult:
         carried = self._carried.describe()
         self._device.check()  # while the step can still be undone
-        return {"proof": proof, "failure": None, "carried": carried, "record": record}
+        return {
+            "proof": proof,
+            "failure": None,
+            "carried": carried,
+            "record": record,
+            "has_changed_state": self._has_changed_state,
+        }
 
     def _rehearse(
         self,

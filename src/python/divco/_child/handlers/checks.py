@@ -18,7 +18,7 @@ from divco._child.checks.rehearsals import Plan, Rehearsals
 from divco._child.checks.spared_files import sparing_files
 from divco._child.data.loader_length import LengthCalls
 from divco._child.handlers.training import Trainer
-from divco._child.process import breakpoints, forks, host_memory
+from divco._child.process import breakpoints, forks, host_memory, interruption
 from divco._child.process.device import Device
 from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import Entry
@@ -114,10 +114,12 @@ class Checks(messages.ChecksRole):
             self.first_proof = proof if is_new_child else None
             self.device.check()
         lengths = self.length_calls.list_warnings(self.trainer.collectives.shards)
+        length = self.constructor.length
+        rare = training.validation.list_warnings(length.steps, length.epochs)
         return {
             "curves": curves,
             "summary": step_summary.describe(training) + self.constructor.describe(),
-            "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *lengths],
+            "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *lengths, *rare],
             "proof": proof,
             "row": row,
             "form": forms[0],
@@ -155,13 +157,28 @@ class Checks(messages.ChecksRole):
                 if type(error) is not StepError or not transcript.is_complete:
                     raise
                 carried = self.rehearsals.carried.describe()
-                return {"proof": None, "failure": str(error), "carried": carried, "record": None}
+                return {
+                    "proof": None,
+                    "failure": str(error),
+                    "carried": carried,
+                    "record": None,
+                    "has_changed_state": True,
+                }
             except Exception as error:
                 if not (plan.is_ending and plan.is_ending(error)):
                     raise
             with self.device.checking(), sparing_files():
                 proof = self.rehearsals.rehearse(plan)
-            return {"proof": proof, "failure": None, "carried": self.rehearsals.carried.describe(), "record": None}
+            carried = self.rehearsals.carried.describe()
+            return {"proof": proof, "failure": None, "carried": carried, "record": None, "has_changed_state": True}
+
+    def validate(self, *, step: int) -> dict[str, float]:
+        savepoint = self.rehearsals.save()
+        try:
+            with self.device.checking(), self.trainer.collectives.connected(), interruption.allowed():
+                return self.trainer.training.validation.run(step)
+        finally:
+            savepoint.restore()
 
     def examine(
         self,

@@ -11,10 +11,9 @@ import torch
 from divco._child.data.batch_sampler import to_index
 from divco._child.data.dataset_report import survey
 from divco._child.data.rows import Request, Rows
-from divco._child.evaluation.sampling import Row, split_rows, write_rows
 from divco._child.process.device import Device
 from divco._core import messages
-from divco._core.errors import CollateError, require
+from divco._core.errors import require
 
 
 @dataclasses.dataclass
@@ -45,18 +44,6 @@ class OwnDataset(messages.DatasetRole):
         requests = map(self.to_request, batches)
         return [name for request in requests for name in self.rows.name(request, may_read=time.monotonic() < end)]
 
-    def name_row(self, *, index: int, is_held_out: bool) -> str:
-        return self.rows.find_names(Request(((index, 0),), is_held_out=is_held_out), may_read=True)[0] or ""
-
-    def read_rows(
-        self, *, results_file: int, indexes: list[int], is_held_out: bool, names: list[str] | None
-    ) -> list[messages.WrittenRow]:
-        request = Request(tuple((index, 0) for index in indexes), is_held_out=is_held_out)
-        try:
-            return self._write_rows(results_file, request.split(self.rows.count_collated(is_held_out)), names)
-        except CollateError:  # rows of several sizes
-            return self._write_rows(results_file, request.split(), names)
-
     def read(self, batch: messages.DatasetBatch) -> dict[str, Any]:
         """Waits for a batch, and returns a copy on the device."""
         return self.rows.loaders.get(self.to_request(batch), self.device)
@@ -79,14 +66,3 @@ class OwnDataset(messages.DatasetRole):
         has_only_numbers = set(map(type, indexes)) == {int}
         rows = zip(indexes if has_only_numbers else map(to_index, indexes), batch["draws"])
         return Request(tuple(rows), self.seed, epoch=batch["epoch"], is_trained=True)
-
-    def _write_rows(self, file: int, requests: list[Request], names: list[str] | None) -> list[messages.WrittenRow]:
-        loaders = self.rows.loaders
-        try:
-            for request in requests:
-                loaders.prefetch(request)
-            parts = (split_rows(loaders.get(request, Device("cpu")), len(request.rows)) for request in requests)
-            return write_rows(file, (Row(row) for part in parts for row in part), names)
-        finally:
-            for request in requests:
-                loaders.forget(request)

@@ -93,17 +93,21 @@ class Trainer(messages.TrainingRole):
         seconds = self.batches.seconds - seconds_before
         self._recompilations.check(step)
         self._device.check()
+        has_validated = record.validation is not None
         if self.collectives.shards > 1:
             [record] = download_records([record])
         elif self._device.is_gpu:
             self.unread.append(record)
-            return {"record": None, "data_seconds": seconds}
-        return {"record": record.describe(), "data_seconds": seconds}
+            return {"record": None, "data_seconds": seconds, "has_validated": has_validated}
+        return {"record": record.describe(), "data_seconds": seconds, "has_validated": has_validated}
 
     def read_records(self) -> list[messages.ChildRecord]:
         records = download_records(self.unread)
         self.unread.clear()
         return [record.describe() for record in records]
+
+    def read_pictures(self) -> list[messages.ValidationPicture]:
+        return self.training.validation.pictures
 
     def open_route(self, *, membership: messages.RouteMembership) -> None:
         self._set_route(Route(self._device, membership))

@@ -2,7 +2,7 @@
 
 import bisect
 import inspect
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from divco._child.training.step import Step
 from divco._core.errors import StepError
@@ -21,11 +21,24 @@ class Positions:
 
     def __init__(self, step: Step, count_epochs: Callable[[int], int]):
         self._count_epochs = count_epochs
-        self._wanted = list_wanted(step, step.body, _NAMES)
+        self._wanted = _list_wanted(step)
+        validate = vars(step.module).get("validate")
+        self._wanted_by_validation = list(inspect.signature(validate).parameters) if validate else []
 
     def find(self, step: int) -> dict[str, int]:
         """Returns the keywords for a call after `step` completed steps. It may run a sampler, which draws numbers."""
         return {name: self._find_value(name, step) for name in self._wanted}
+
+    def find_for_validation(self, step: int) -> dict[str, int]:
+        """Returns the keywords for `validate` after `step` completed steps. Its epoch is that of the last step."""
+        keywords = {"step": step} if "step" in self._wanted_by_validation else {}
+        if "epoch" in self._wanted_by_validation:
+            keywords["epoch"] = self._count_epochs(step - 1)
+        return keywords
+
+    def ends_epoch(self, step: int) -> bool:
+        """Returns True if the step after `step` completed steps is the last of its epoch."""
+        return self._count_epochs(step + 1) > self._count_epochs(step)
 
     def _find_value(self, name: str, step: int) -> int:
         if name == "step":
@@ -34,17 +47,17 @@ class Positions:
         if name == "epoch":
             return epoch
         if name == "is_last_batch":
-            return self._count_epochs(step + 1) > epoch
+            return self.ends_epoch(step)
         return step - bisect.bisect_left(range(step), epoch, key=self._count_epochs)
 
 
-def list_wanted(step: Step, method: str, offered: Sequence[str]) -> list[str]:
-    """Returns the offered names that a method has after its batch. Raises StepError if it needs any other value."""
-    parameters = list(inspect.signature(getattr(step.module, method)).parameters.values())[1:]
+def _list_wanted(step: Step) -> list[str]:
+    """Returns the offered names that the body has after its batch. Raises StepError if it needs any other value."""
+    parameters = list(inspect.signature(getattr(step.module, step.body)).parameters.values())[1:]
     named = [one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
-    if unknown := [one.name for one in named if one.name not in offered and one.default is one.empty]:
+    if unknown := [one.name for one in named if one.name not in _NAMES and one.default is one.empty]:
         raise StepError(
-            f"{method} has the parameter {unknown[0]}, for which divco has no value; after the batch, "
-            f"use any of {', '.join(offered)}, or give it a default"
+            f"{step.body} has the parameter {unknown[0]}, for which divco has no value; after the batch, "
+            f"use any of {', '.join(_NAMES)}, or give it a default"
         )
-    return [one.name for one in named if one.name in offered]
+    return [one.name for one in named if one.name in _NAMES]

@@ -8,8 +8,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from divco._child.process import user_warnings
 from divco._core import messages
-from divco._core.errors import StepError
 from divco._core.tensors import read_numbers
 
 Curves = dict[str, Tensor]
@@ -18,13 +18,18 @@ Curves = dict[str, Tensor]
 
 @dataclasses.dataclass
 class Record:
-    """The numbers of a step. They are tensors until `download_records` has read them."""
+    """The numbers of a step. They are tensors until `download_records` has read them.
+
+    Attributes:
+        validation: The metrics of the validation that has ended the step. None if it has had none.
+    """
 
     curves: Mapping[str, Tensor]
     norms: Mapping[str, Tensor | float]
     rates: Mapping[str, Tensor | float]
     loss_scale: Tensor | float | None
     optimizer_steps: list[dict[str, Any]]
+    validation: dict[str, float] | None = None
 
     def describe(self) -> messages.ChildRecord:
         """Returns the record for the server. A GPU waits for each tensor that it still has."""
@@ -34,6 +39,7 @@ class Record:
             "rates": _to_floats(self.rates),
             "loss_scale": None if self.loss_scale is None else float(self.loss_scale),
             "optimizer_steps": read_numbers(self.optimizer_steps),
+            "validation": self.validation,
         }
 
 
@@ -44,16 +50,18 @@ def download_records(records: list[Record]) -> list[Record]:
 
 @torch.no_grad()
 def read_curves(body: str, result: Any) -> Curves:
-    """Reads the result of the function `body`. The loss is a single result, or the value with the function's name."""
-    named = result if isinstance(result, Mapping) else {"loss": result}
-    values = {name: value for name, value in named.items() if value is not None}
-    for name, value in values.items():
-        if not isinstance(name, str) or not isinstance(value, (Tensor, numbers.Real)):
-            raise StepError(
-                f"{body} returns {type(value).__name__} for {name!r}; "
+    """Reads the result of the function `body`. A single result is train_loss. Only numbers become curves."""
+    named = result if isinstance(result, Mapping) else {"train_loss": result}
+    curves = {}
+    for name, value in named.items():
+        if isinstance(value, (Tensor, numbers.Real)):
+            curves[str(name)] = _average(value)
+        elif value is not None:
+            user_warnings.add(
+                f"has no curve {name}, for which {body} returns a {type(value).__name__}; "
                 "return a tensor, or a dictionary with a tensor or a number for each name"
             )
-    return {name: _average(values[name]) for name in sorted(values, key=lambda name: name != body)}
+    return curves
 
 
 def _to_floats(values: Mapping[str, Tensor | float]) -> dict[str, float]:

@@ -60,8 +60,15 @@ class Generators:
 
     def seed_step(self, seed: int, step: int, shard: int) -> None:
         """Seeds all generators for a shard's part of a step. Any change to these texts changes all trained weights."""
-        own = repr((seed, step, "iteration", shard))
-        first = repr((seed, step, "iteration", 0))
+        self._seed_shard((seed, step, "iteration"), shard)
+
+    def seed_validation(self, shard: int) -> None:
+        """Seeds all generators for a shard's validation. All validations of all trials get the same numbers."""
+        self._seed_shard(("validation",), shard)
+
+    def _seed_shard(self, address: tuple[object, ...], shard: int) -> None:
+        own = repr((*address, shard))
+        first = repr((*address, 0))
         for path, key, seed_one in self._seeders:
             seed_one(_derive_seed(path, first if key in self._equal else own))
 

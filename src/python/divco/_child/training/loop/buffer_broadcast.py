@@ -53,11 +53,18 @@ class BufferBroadcast:
 
     def end_step(self) -> None:
         """Each shard takes part, whichever networks it has called. The others follow the last backward pass."""
+        self._broadcast("the broadcast of the buffers after the step", self._buffers, self._list_kept())
+
+    def end_validation(self) -> None:
+        """Repeats that broadcast, because a validation in train() changes the statistics of a batch norm."""
+        self._broadcast("the broadcast of the buffers after the validation", self._buffers, self._list_kept())
+
+    def _list_kept(self) -> set[str]:
+        """Returns the buffers that DDP wouldn't replace before the next pass."""
         is_taken = {buffer.name: not self._leftovers.unsynced for buffer in self._buffers}
         for network, is_due in self._is_due.items():
             is_taken |= {buffer.name: is_due for buffer in self._networks[network]}
-        kept = {name for name in is_taken if not is_taken[name]}
-        self._broadcast("the broadcast of the buffers after the step", self._buffers, kept)
+        return {name for name in is_taken if not is_taken[name]}
 
     def _wrap(self, name: str, network: nn.Module) -> Callable[..., object]:
         original: Callable[..., object] = vars(network).get(_CALL) or network._call_impl

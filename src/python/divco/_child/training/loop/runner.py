@@ -1,7 +1,8 @@
 """Runs a loop's body on this process's shard, as it's written."""
 
+import contextlib
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import torch
@@ -18,6 +19,7 @@ from divco._child.training.positions import Positions
 from divco._child.training.results import Curves, Record, read_curves
 from divco._child.training.seeds import Generators
 from divco._child.training.step import Step
+from divco._child.training.validation import Validation
 from divco._core import split
 from divco._core.batch import create_batch
 from divco._core.errors import StepError
@@ -44,6 +46,7 @@ class Runner:
     collectives: Collectives
     common: list[str]
     fixed_data: FixedData
+    validation: Validation
 
     def __post_init__(self) -> None:
         self._calls = StepCalls(self.step, self.optimizers)
@@ -61,9 +64,15 @@ class Runner:
         self._broadcast = BufferBroadcast(self.step, buffers, self.collectives, leftovers)
 
     def run(self, step: int, rows: Mapping[str, Any], is_past_end: bool = False) -> Record:
-        """Trains one step with the random numbers that `draw_for` has chosen."""
+        """Trains one step with the random numbers that `draw_for` has chosen, and validates if that's due."""
         steps = GuardedSteps(self.step.split, self.collectives)
-        return steps.create_record(self.call(step, rows, steps, is_past_end))
+        with self._stepping():
+            record = steps.create_record(self._train(step, rows, steps, is_past_end))
+            if not is_past_end:
+                record.validation = self.validation.follow(step + 1)
+            if record.validation is not None:
+                self._broadcast.end_validation()
+        return record
 
     def draw_for(self, step: int, shard: int) -> None:
         """Gives the next call the random numbers of a step and a shard."""
@@ -71,7 +80,7 @@ class Runner:
         self.generators.seed_step(self.seed, step, shard)
 
     def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool = False) -> Curves:
-        """Calls the user's function.
+        """Calls the loop's body, without a validation.
 
         Args:
             step: The number that the function gets. It may save its model under that number, so the weights must not
@@ -79,23 +88,31 @@ class Runner:
             on_step: Gets each step of an optimizer.
             is_past_end: True if the function may fail in some shards, so that the others must not wait for those.
         """
-        position = self.positions.find(step)
+        with self._stepping():
+            return self._train(step, rows, on_step, is_past_end)
+
+    @contextlib.contextmanager
+    def _stepping(self) -> Iterator[None]:
         with self.collectives.stepping(), interruption.allowed():
-            with (
-                self.step.split.settling(self.step.body),
-                torch.enable_grad(),
-                self.fixed_data.checking(self.step.body),
-                self._mean.following_passes(),
-                self._broadcast.following_networks(),
-                self._calls.intercepting(on_step),
-            ):
-                result = getattr(self.step.module, self.step.body)(create_batch(rows, step), **position)
-            self.switches.check(self.step.body)
-            self.step.check_parameters()
-            self.step.keep_assigned_buffers()
-            if not is_past_end:
-                self._broadcast.end_step()
-            result = _gather(result) if self.step.split else result
+            yield
+
+    def _train(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool) -> Curves:
+        position = self.positions.find(step)
+        with (
+            self.step.split.settling(self.step.body),
+            torch.enable_grad(),
+            self.fixed_data.checking(self.step.body),
+            self._mean.following_passes(),
+            self._broadcast.following_networks(),
+            self._calls.intercepting(on_step),
+        ):
+            result = getattr(self.step.module, self.step.body)(create_batch(rows, step), **position)
+        self.switches.check(self.step.body)
+        self.step.check_parameters()
+        self.step.keep_assigned_buffers()
+        if not is_past_end:
+            self._broadcast.end_step()
+        result = _gather(result) if self.step.split else result
         return read_curves(self.step.body, result)
 
 

@@ -94,7 +94,7 @@ def walk(roots: Mapping[str, object], is_complete: bool = False) -> Iterator[tup
         if type(value) not in _ATOMS and id(value) not in seen:
             seen[id(value)] = value
             if issubclass(type(value), nn.Module):
-                seen.update((id(loader), loader) for loader in vars(value).get(objects.LOADERS, ()))
+                seen.update((id(loader), loader) for loader in objects.list_data(value))
             yield path, value
             is_data = type(value) is list and len(value) > _LONG_LIST and len(seen) + len(waiting) > _MANY_OBJECTS
             waiting.extend(_list_parts(path, value[:1] if is_data and not is_complete else value))

@@ -1,0 +1,111 @@
+using DivCo.Training.Checkpoints;
+using DivCo.Training.Children;
+using DivCo.Training.Loop;
+
+namespace DivCo.Training.Python;
+
+/// <summary>
+/// Gives the checkpoints of a loop the results of its own validation. A validation that was due is part of its step, so its metrics are in the manifest.
+/// If the run ends between two of those, the shards validate after the state is saved, and undo that. No other checkpoint is ever validated.
+/// </summary>
+/// <param name="results">Null on all ranks but 0.</param>
+internal sealed class LoopMeasurement(
+    PythonState state,
+    TrainingRun run,
+    CheckpointResults? results,
+    PauseExchange exchange,
+    CancellationToken abort
+) : RunMeasurement
+{
+    private static readonly Dictionary<string, double> _none = [];
+
+    /// <summary>On rank 0, the last checkpoint, if an earlier run was interrupted before it could validate that.</summary>
+    private Task<WrittenCheckpoint?>? _unvalidated;
+
+    private bool LacksValidation => state.Definition.Validates && !run.Replica.IsValidated;
+
+    /// <remarks>The picture comes before the checkpoint, because nothing could draw it again after a kill.</remarks>
+    public override void Follow(DueWork due) => WritePicture();
+
+    public override void Measure(Task<WrittenCheckpoint?>? saved, bool isLast)
+    {
+        if (isLast && LacksValidation)
+        {
+            ValidateAtEnd(saved);
+            return;
+        }
+
+        results?.AddMetrics(saved!, _none);
+        RequireGoalOfFirstValidation();
+    }
+
+    public override void Complete(Task<WrittenCheckpoint?> saved, int step, WrittenCheckpoint? found)
+    {
+        if (step == run.LastStep && LacksValidation && found is not { HasSampleMetrics: true })
+        {
+            _unvalidated = saved;
+            return;
+        }
+
+        results!.AddMetrics(saved, _none);
+    }
+
+    public override void EndCompletion()
+    {
+        if (run.Replica.Step == run.LastStep && exchange.Gather([Convert.ToByte(_unvalidated is not null)])[0][0] != 0)
+        {
+            using var measuring = new MeasuringScope(run.Replica.Step);
+            ValidateAtEnd(_unvalidated);
+        }
+
+        RequireGoalOfFirstValidation();
+    }
+
+    private void ValidateAtEnd(Task<WrittenCheckpoint?>? saved)
+    {
+        IReadOnlyDictionary<string, double> metrics;
+        try
+        {
+            metrics = state.ValidateAndUndo(abort);
+        }
+        catch (ChildException e) when (e.Fault == ChildFault.Refused)
+        {
+            results?.ReportBeforeFailure(saved!, abort);
+            throw;
+        }
+
+        WritePicture();
+        results?.AddMetrics(saved!, metrics);
+        if (state.ReadHistory().Validation is null)
+        {
+            RequireGoal(metrics);
+        }
+    }
+
+    private void WritePicture()
+    {
+        if (state.TakePicture() is { } png)
+        {
+            results?.WritePicture(run.Replica.Step, png);
+        }
+    }
+
+    private void RequireGoalOfFirstValidation()
+    {
+        if (run.Replica.IsValidated && state.ReadHistory().Validation is { } latest && latest.Gap == latest.Step)
+        {
+            RequireGoal(latest.Metrics);
+        }
+    }
+
+    /// <exception cref="ChildException">The loop doesn't report the goal. The checkpoint is reported first.</exception>
+    private void RequireGoal(IReadOnlyDictionary<string, double> validation)
+    {
+        var curves = state.ReadHistory().ListMetrics().Keys;
+        if (LoopMetrics.ExplainMissingGoal(run.Goals, validation.Keys, curves) is { } problem)
+        {
+            exchange.WaitForResults(unfinished: 0, abort);
+            throw new ChildException(ChildFault.Refused, problem);
+        }
+    }
+}

@@ -1,0 +1,175 @@
+"""Runs a loop's own validation, in every shard, as a part of its training."""
+
+import contextlib
+import random
+import time
+from collections.abc import Iterator
+from typing import Any
+from unittest import mock
+
+import numpy
+import torch
+from torch.nn.modules.module import register_module_forward_pre_hook
+from torch.utils.data import dataloader
+
+from divco._child.process.backend_flags import Switches
+from divco._child.training.positions import Positions
+from divco._child.training.seeds import Generators
+from divco._child.training.step import Step
+from divco._child.training.validation_results import Results, read_results
+from divco._core import messages, progress
+from divco._lightning.step import LightningStep
+from divco._script.loop import Loop
+from divco._state import objects
+
+WITHOUT_EPOCHS = 1000
+"""The steps between two validations if the data have no length."""
+
+_FEW = 5
+_SECONDS_BETWEEN_REPORTS = 0.5
+
+
+def validates(module: torch.nn.Module) -> bool:
+    """Returns True if a loop or a LightningModule has a validation."""
+    return module.validates if isinstance(module, LightningStep) else "validate" in vars(module)
+
+
+class Validation:
+    """Decides when a loop validates, and calls its function. Lightning's Trainer does both by itself.
+
+    Args:
+        generators: Those of the training.
+        epoch_steps: The steps of an epoch. It need not be exact. None if the data have no length.
+
+    Attributes:
+        pictures: Those of the latest validation.
+    """
+
+    def __init__(
+        self,
+        step: Step,
+        generators: Generators,
+        switches: Switches,
+        positions: Positions,
+        shard: int,
+        epoch_steps: float | None,
+    ):
+        self.pictures: list[messages.ValidationPicture] = []
+        self._step = step
+        self._switches = switches
+        self._positions = positions
+        self._shard = shard
+        self._epoch_steps = epoch_steps
+        self._loaders = vars(step.module).get(objects.VALIDATION_DATA, [])
+        self._generators = [generators, Generators({"validation": self._loaders}, step.device)]
+
+    def follow(self, step: int) -> dict[str, float] | None:
+        """Validates if that's due after `step` completed steps. Returns the metrics, or else None."""
+        module = self._step.module
+        if isinstance(module, LightningStep):
+            logged = module.take_validation()
+            return None if logged is None else self._keep(self._read(logged))
+        return self.run(step) if self._is_due(step) else None
+
+    def run(self, step: int) -> dict[str, float]:
+        """Validates after `step` completed steps. Only shard 0 returns metrics."""
+        module = self._step.module
+        position = self._positions.find_for_validation(step)
+        self._seed()
+        with (
+            self._step.split.settling("validate"),
+            torch.enable_grad(),
+            _restoring_modes(module),
+            _reporting_progress(),
+        ):
+            try:
+                result = module.validate(**position)
+            finally:
+                self._end_workers()
+        self._switches.check("validate")
+        self._step.check_parameters()
+        self._step.keep_assigned_buffers()
+        return self._keep(self._read(result))
+
+    def list_warnings(self, steps: int | None, epochs: int | None) -> list[str]:
+        """Returns advice if a trial with so many steps, or else epochs, hardly validates by default."""
+        module = self._step.module
+        if not isinstance(module, Loop) or not validates(module) or module.validate_every is not None:
+            return []
+        if self._epoch_steps:
+            count = epochs or (steps or 0) / self._epoch_steps
+            rule = "after each epoch"
+        else:
+            count = (steps or 0) // WITHOUT_EPOCHS
+            rule = f"every {WITHOUT_EPOCHS} steps, because its data have no length"
+        if count >= _FEW:
+            return []
+        return [
+            f"has fewer than {_FEW} validations, because it validates {rule}; "
+            "for more points on its curves, give divco.Loop a number of steps as validate_every"
+        ]
+
+    def _is_due(self, step: int) -> bool:
+        module = self._step.module
+        if not validates(module):
+            return False
+        if module.validate_every is None and self._epoch_steps:
+            return self._positions.ends_epoch(step - 1)
+        return step % (module.validate_every or WITHOUT_EPOCHS) == 0
+
+    def _seed(self) -> None:
+        """The global generators get a plain seed, so that a user can repeat a validation after `load()`."""
+        for generators in self._generators:
+            generators.seed_validation(self._shard)
+        random.seed(self._shard)
+        numpy.random.seed(self._shard)
+        torch.manual_seed(self._shard)
+
+    def _end_workers(self) -> None:
+        """Persistent workers would draw on from random numbers that no checkpoint holds."""
+        for loader in self._loaders:
+            if isinstance(loader, dataloader.DataLoader):
+                loader._iterator = None
+
+    def _read(self, result: Any) -> Results:
+        return read_results(result) if self._shard == 0 else Results({}, [])
+
+    def _keep(self, results: Results) -> dict[str, float]:
+        self.pictures = results.pictures
+        return results.metrics
+
+
+@contextlib.contextmanager
+def _restoring_modes(module: torch.nn.Module) -> Iterator[None]:
+    """Calls `train()` on each network that has left that mode, because a LoRA may undo a merge there."""
+    modes = [(layer, layer.training) for layer in module.modules()]
+    yield
+    for layer, mode in modes:
+        if layer.training != mode:
+            layer.train(mode)
+
+
+@contextlib.contextmanager
+def _reporting_progress() -> Iterator[None]:
+    """Counts each batch of a DataLoader, and each call of a module, as a sign that the validation doesn't hang."""
+    last = time.monotonic()
+
+    def report(*_: object) -> None:
+        nonlocal last
+        if not torch.compiler.is_compiling() and time.monotonic() > last + _SECONDS_BETWEEN_REPORTS:
+            progress.report()
+            last = time.monotonic()
+
+    read_batch = dataloader._BaseDataLoaderIter.__next__
+
+    def report_and_read(iterator: Any) -> Any:
+        report()
+        return read_batch(iterator)
+
+    with (
+        register_module_forward_pre_hook(report),
+        mock.patch.object(dataloader._BaseDataLoaderIter, "__next__", report_and_read),
+        # PyTorch warns that such a hook also sees the wrapper of a compiled network. That's what this one needs.
+        mock.patch.object(torch.nn.modules.module, "_has_any_global_hook", return_value=False),
+    ):
+        yield
