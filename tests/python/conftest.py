@@ -1,6 +1,5 @@
 """Gives each test its own folder, undoes what it does to this process, and skips it if the machine lacks something."""
 
-import contextlib
 import ctypes
 import importlib.util
 import os
@@ -126,23 +125,6 @@ def preserved_process(folder):
 
     with preserve_process("cpu"):
         torch.manual_seed(0)
-        yield
-
-
-@pytest.fixture(autouse=True)
-def compilation_turned_on_again(preserved_process, monkeypatch):
-    """A worker turns torch.compile off while it samples. A test may end there, where a real child would exit."""
-    from divco._child.process import compilations
-
-    running_eagerly = compilations.running_eagerly
-
-    def enter_until_the_end():
-        context = until_the_end.enter_context(contextlib.ExitStack())
-        context.enter_context(running_eagerly())
-        return context
-
-    with contextlib.ExitStack() as until_the_end:
-        monkeypatch.setattr(compilations, "running_eagerly", enter_until_the_end)
         yield
 
 

@@ -3,6 +3,7 @@
 The rows come from the loop's Dataset in their order. For several shards, see forked_shards.py.
 """
 
+import base64
 import contextlib
 import functools
 import json
@@ -80,7 +81,7 @@ class Trial:
 
     Attributes:
         opened, probed: The worker's answers to `open` and to `probe`.
-        records: The numbers of each step so far.
+        records: The numbers of each step since the start, or since `load`.
         warning: The warning on state that checkpoints don't hold.
         lost: The names of that state in the last audit.
     """
@@ -136,6 +137,12 @@ class Trial:
     def steps_per_epoch(self) -> int | None:
         return None if self.rows["has_sampler"] else self.rows["count"] // (ROWS * self.shards)
 
+    @property
+    def validations(self) -> dict[int, dict[str, float]]:
+        """The metrics of the validations that were due in `records`, by the number of completed steps."""
+        steps = enumerate(self.records, start=self.step - len(self.records) + 1)
+        return {step: record["validation"] for step, record in steps if record["validation"] is not None}
+
     def create_worker(self) -> Worker:
         return Worker()
 
@@ -180,24 +187,13 @@ class Trial:
     def rehearse(self, method: Callable[..., Answer]) -> Answer:
         return send(method, step=self.step, is_past_end=False, batch=self.find_batch(self.shard))
 
-    def measure(
-        self, checkpoint: list[dict[str, Tensor]] | None = None, is_held_out: bool = False
-    ) -> dict[str, str | float]:
-        """Returns the first row's metrics and the checksums of its samples, for a checkpoint or the present state."""
-        worker = self.worker
-        stored, rest = checkpoint or self.read_state()
-        batch: messages.SampledRows = {"indexes": [0], "is_held_out": is_held_out, "later": [], "parts": []}
-        with create_files(3) as (weights, optimizer, results):
-            entries = messages.StateEntries(weights=write_file(weights, stored), optimizer=write_file(optimizer, rest))
-            begin_sampling(worker, weights, optimizer, entries, lost=self.lost)
-            probed = send(worker.sampling.probe_sample, rows_file=-1, batch=batch, count=1, measures=True)
-            fields: dict[str, Any] = {"count": 1, "seed": 0, "series": 0, "first": 0, "names": None}
-            [row] = send(worker.sampling.sample, rows_file=-1, results_file=results, batch=batch, **fields)
-            samples = read_file(results, row["tensors"])
-            metrics = measure_batch(worker, batch) if probed["measure"] else {}
-        carried = send(worker.end_sampling)["carried"]
-        self.warning = carried["warning"] if carried else None
-        return {**tensors.checksum_each(samples), **metrics}
+    def validate(self) -> dict[str, float]:
+        """Validates the present state and undoes that, as a trial does that ends between two validations."""
+        return send(self.worker.checks.validate, step=self.step)
+
+    def read_pictures(self) -> dict[str, Tensor]:
+        """Returns the latest validation's grids by their names, as bytes [channels, height, width]."""
+        return {picture["name"]: decode_picture(picture) for picture in send(self.worker.training.read_pictures)}
 
     def save(self) -> Checkpoint:
         """Returns a checkpoint with its proof. Like one of the recovery clock, it has no audit."""
@@ -234,6 +230,7 @@ class Trial:
             )
             send(self.worker.state.load, weights_file=weights, optimizer_file=optimizer, entries=entries)
         self.step = step
+        self.records = []
         if isinstance(checkpoint, Checkpoint) and checkpoint.proof:
             found = self.prove()
             assert self.shard > 0 or found == checkpoint.proof, f"the proof of step {step} fails"
@@ -258,21 +255,9 @@ class Trial:
         return {"indexes": indexes, "draws": [epoch] * ROWS, "epoch": epoch}
 
 
-def begin_sampling(
-    worker: Worker,
-    weights: int | None,
-    optimizer: int | None,
-    entries: messages.StateEntries,
-    frozen: dict[str, str] | None = None,
-    lost: Collection[str] = (),
-    step: int = 0,
-) -> None:
-    files: dict[str, Any] = {"weights_file": weights, "optimizer_file": optimizer, "entries": entries}
-    send(worker.begin_sampling, **files, frozen=frozen or {}, lost=list(lost), step=step)
-
-
-def measure_batch(worker: Worker, batch: messages.SampledRows, number: int = 0) -> dict[str, float]:
-    return send(worker.sampling.measure_batch, rows_file=-1, batch=batch, seed=0, number=number)["numbers"]
+def decode_picture(picture: messages.ValidationPicture) -> Tensor:
+    levels = torch.frombuffer(bytearray(base64.b64decode(picture["levels"])), dtype=torch.uint8)
+    return levels.view(picture["channels"], picture["height"], picture["width"])
 
 
 def place(forms: list[messages.TensorForm]) -> list[messages.TensorEntry]:

@@ -8,7 +8,7 @@ class Trainer(nn.Module):
     """Subclasses create their networks and optimizers, and define `load_data` and `train_step`."""
 
     validate = None
-    sample = None
+    validate_every = None
     separate = ()
     """The argument per_shard of the loop."""
 
@@ -18,7 +18,7 @@ class Trainer(nn.Module):
         return cls(**arguments).create_loop()
 
     def create_loop(self):
-        options = {"validate": self.validate, "sample": self.sample, "per_shard": self.separate}
+        options = {"validate": self.validate, "validate_every": self.validate_every, "per_shard": self.separate}
         return divco.Loop(self.train_step, self.load_data(), **options)
 
     def load_data(self):
