@@ -142,11 +142,17 @@ class Validation:
 @contextlib.contextmanager
 def _restoring_modes(module: torch.nn.Module) -> Iterator[None]:
     """Calls `train()` on each network that has left that mode, because a LoRA may undo a merge there."""
-    modes = [(layer, layer.training) for layer in module.modules()]
+    modes = {layer: layer.training for layer in module.modules()}
+
+    def restore(network: torch.nn.Module) -> None:
+        for layer in network.modules():
+            if layer.training != modes.get(layer, layer.training):
+                layer.train(modes[layer])
+                layer.training = modes[layer]  # its own train() may ignore the mode
+                restore(layer)  # that has also switched its parts, which another network may have restored before
+
     yield
-    for layer, mode in modes:
-        if layer.training != mode:
-            layer.train(mode)
+    restore(module)
 
 
 @contextlib.contextmanager
