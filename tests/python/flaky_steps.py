@@ -6,7 +6,6 @@ import pathlib
 import signal
 import threading
 
-import divco
 import torch
 from torch import nn
 from trainers import Trainer
@@ -47,6 +46,8 @@ class Points(torch.utils.data.Dataset):
 
 
 class Flaky(Trainer):
+    validate_every = 10
+
     def __init__(self, fault="nowhere raise 0"):
         super().__init__()
         self.D = nn.Linear(4, 4)
@@ -56,7 +57,7 @@ class Flaky(Trainer):
         self.fault = fault
 
     def load_data(self):
-        return divco.Data(Points(self.fault), validation=[{"x": torch.ones(4)}] * 2)
+        return Points(self.fault)
 
     def train_step(self, batch, step):
         if step == 3:
@@ -86,13 +87,12 @@ class Flaky(Trainer):
         self.optimizer_g.step()
         return loss
 
-    def sample(self, batch):
-        misbehave(self.fault, "sample", batch["step"])
-        return {"x": self.G(batch["x"])}
-
-    def validate(self, batch, sample):
-        misbehave(self.fault, "validate", batch["step"])
-        return {"error": (sample["x"] - batch["x"]).square()}
+    @torch.no_grad()
+    def validate(self, step):
+        self.eval()
+        misbehave(self.fault, "validate", step)
+        x = torch.ones(2, 4)
+        return {"error": (self.G(x) - x).square().mean()}
 
 
 def main(fault="nowhere raise 0"):

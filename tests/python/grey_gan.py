@@ -14,6 +14,8 @@ SIDE = 32
 class Gan(Trainer):
     """It has batch and spectral norms, a lazy R1, a schedule, clipping, an average, and a pool in each shard."""
 
+    validate_every = 10
+
     def __init__(self):
         super().__init__()
         self.G = nn.Sequential(
@@ -58,11 +60,10 @@ class Gan(Trainer):
         nn.utils.clip_grad_norm_(self.D.parameters(), 0.05)
         self.for_d.step()
 
-    def sample(self, batch):
-        return {"image": generate(self.average, batch["label"])}
-
-    def validate(self, batch):
-        return {"brightness": generate(self.average, batch["label"]).mean()}
+    @torch.no_grad()
+    def validate(self):
+        images = generate(self.average.eval(), torch.arange(4, device=self.G[0].weight.device))
+        return {"brightness": images.mean(), "samples": images}
 
 
 def generate(generator, labels):

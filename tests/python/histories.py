@@ -21,8 +21,8 @@ class Event(NamedTuple):
     """A checkpoint, and what follows it.
 
     Attributes:
-        kind: After "validate", the same processes train on. After "stop" and "kill", new ones do. The checkpoint of
-            a kill is one of the recovery clock, so it has no audit.
+        kind: "validate" is the validation that closes a run, after which the same processes train on. After "stop"
+            and "kill", new ones do. The checkpoint of a kill is one of the recovery clock, so it has no audit.
     """
 
     step: int
@@ -33,8 +33,16 @@ class Stage(NamedTuple):
     """The result of one process. Only that of the last stage has weights, and only the others have a checkpoint."""
 
     warning: str | None
+    validations: dict[int, dict[str, float]]
     checkpoint: stand_in.Checkpoint | None = None
     weights: dict[str, str] | None = None
+
+
+class Outcome(NamedTuple):
+    """The checksums of each shard's weights, and the results of shard 0's validations by their steps."""
+
+    weights: list[dict[str, str]]
+    validations: dict[int, dict[str, float]]
 
 
 class Failure(NamedTuple):
@@ -51,7 +59,7 @@ def draw(random):
 
 
 def find_failure(program, history):
-    """Returns None if each shard ends with the weights of the plain script, and without a warning."""
+    """Returns None if each shard has the weights and the metrics of the plain script, without a warning."""
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "program.py")
         file.write_text(program.write())
@@ -66,7 +74,11 @@ def find_failure(program, history):
 
     if warnings:
         return Failure("divco warns", "\n".join(warnings))
-    return None if found == expected else Failure("the weights differ silently")
+    if found.weights != expected.weights:
+        return Failure("the weights differ silently")
+    if repr(found.validations) != repr(expected.validations):  # a NaN doesn't equal itself
+        return Failure("the metrics differ", f"expected {expected.validations}, found {found.validations}")
+    return None
 
 
 def shrink(program, history, failure):
@@ -79,22 +91,26 @@ def shrink(program, history, failure):
 
 
 def _train_reference(file, shards):
-    """Returns the weights of each rank. Gloo adds three numbers in another order, so those come from a calm trial."""
+    """Gloo adds three numbers in another order, so the outcome of three ranks comes from a calm trial."""
 
     def train(rank):
         main = functools.partial(programs.import_main(file), has_ddp=shards > 1)
-        return _hash_weights(plain_loop.train(main, STEPS, shards, rank), rank)
+        validations = {}
+        loop = plain_loop.train(main, STEPS, shards, rank, validations=validations)
+        return Stage(None, validations, weights=_hash_weights(loop, rank))
 
     if shards == 1:
-        return forked_shards.run_shards(1, lambda _: train(0))
-    if shards == 2:
-        return forked_shards.run_with_gloo(2, lambda: train(torch.distributed.get_rank()))
-    weights, _ = _train(file, shards, history=[], audits=())
-    return weights
+        ranks = forked_shards.run_shards(1, lambda _: train(0))
+    elif shards == 2:
+        ranks = forked_shards.run_with_gloo(2, lambda: train(torch.distributed.get_rank()))
+    else:
+        return _train(file, shards, history=[], audits=())[0]
+    return Outcome([rank.weights for rank in ranks], ranks[0].validations)
 
 
 def _train(file, shards, history, audits):
-    """Returns the weights of each shard, and all warnings."""
+    """Returns the outcome, and all warnings."""
+    validations = {}
     start = 0
     checkpoint = None
     warnings = set()
@@ -103,9 +119,10 @@ def _train(file, shards, history, audits):
         work = functools.partial(_train_stage, file, start, checkpoint, events, audits)
         stages = forked_shards.run_shards(shards, work)
         warnings.update(stage.warning for stage in stages if stage.warning)
+        validations |= stages[0].validations
         start = end
         checkpoint = stages[0].checkpoint
-    return [stage.weights for stage in stages], sorted(warnings)
+    return Outcome([stage.weights for stage in stages], validations), sorted(warnings)
 
 
 def _train_stage(file, start, checkpoint, events, audits, seat):
@@ -126,12 +143,11 @@ def _train_stage(file, start, checkpoint, events, audits, seat):
             trial.audit()
         checkpoint = save()
         if event.kind != "validate":
-            return Stage(trial.warning, checkpoint)
-        if seat.shard == 0:
-            trial.measure(checkpoint)
+            return Stage(trial.warning, trial.validations, checkpoint)
+        trial.validate()
 
     trial.train(STEPS, audits)
-    return Stage(trial.warning, weights=_hash_weights(trial.worker.step.module, seat.shard))
+    return Stage(trial.warning, trial.validations, weights=_hash_weights(trial.worker.step.module, seat.shard))
 
 
 def _hash_weights(loop, shard):

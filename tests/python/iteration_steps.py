@@ -23,19 +23,23 @@ def create_network():
 
 class Data(Trainer):
     bad_row = None
+    validate_every = 1000
 
     def load_data(self):
         points = torch.arange(4.0 * ROWS).view(ROWS, 4)
         if self.bad_row is not None:
             points[self.bad_row] = torch.nan
         rows = [{"x": point.sin(), "y": point.cos()} for point in points]
-        return divco.Data(rows, validation=rows[:2], batch_sampler=torch.arange(ROWS).view(-1, 4).tolist())
+        return divco.Data(rows, batch_sampler=torch.arange(ROWS).view(-1, 4).tolist())
 
-    def sample(self, batch):
-        return {"y": self.G(batch["x"])}
+    def predict(self, x):
+        return self.G(x)
 
-    def validate(self, batch, sample):
-        return {"error": F.mse_loss(sample["y"], batch["y"])}
+    @torch.no_grad()
+    def validate(self):
+        self.eval()
+        points = torch.arange(8.0, device=next(self.parameters()).device).view(2, 4)
+        return {"error": F.mse_loss(self.predict(points.sin()), points.cos())}
 
 
 class Plain(Data):
@@ -133,8 +137,8 @@ class Averaged(Plain):
         self.last = super().train_step(batch).detach()
         self.average.update_parameters(self.G)
 
-    def sample(self, batch):
-        return {"y": self.average(batch["x"])}
+    def predict(self, x):
+        return self.average(x)
 
 
 class WithClosure(Plain):
@@ -253,8 +257,8 @@ class WithTrainer(Data):
                 scheduler.step()
         return {"g": self.model.loss_g, "d": self.model.loss_d}
 
-    def sample(self, batch):
-        return {"y": self.average(batch["x"])}
+    def predict(self, x):
+        return self.average(x)
 
 
 class Normalized(Plain):

@@ -56,8 +56,6 @@ class RandomImages(torch.utils.data.Dataset):
 class Killed(Gan):
     """With `kills`, a loader dies after step 2, a child in step 5, and another during an exchange of step 7."""
 
-    sample = None  # its pictures and their metric would take much of the time
-
     def __init__(self, kills=False):
         super().__init__()
         self.kills = kills

@@ -57,6 +57,8 @@ class Classifier(Trainer):
 
 
 class Diffusion(Trainer):
+    validate_every = 2
+
     def __init__(self):
         import diffusers
 
@@ -89,13 +91,17 @@ class Diffusion(Trainer):
         self.ema.step(self.unet.parameters())
         return loss
 
-    def sample(self, batch):
-        self.ema.copy_to(self.unet.parameters())  # divco undoes that afterwards
-        images = torch.randn_like(batch["image"])
+    @torch.no_grad()
+    def validate(self):
+        self.unet.eval()
+        self.ema.store(self.unet.parameters())
+        self.ema.copy_to(self.unet.parameters())
+        images = torch.randn(4, 3, 8, 8, device=self.unet.device)
         self.scheduler.set_timesteps(2)
         for time in self.scheduler.timesteps:
             images = self.scheduler.step(self.unet(images, time).sample, time, images).prev_sample
-        return {"image": images}
+        self.ema.restore(self.unet.parameters())
+        return {"brightness": images.mean(), "samples": images}
 
 
 class Sentences(torch.utils.data.Dataset):

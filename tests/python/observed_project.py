@@ -45,15 +45,13 @@ def main(size="a"):
         optimizer.zero_grad()
         AFTER
         return loss
-    def sample(batch):
-        return {"y": G(batch["x"]) * 1}
-    def validate(batch, sample):
-        return {"error": sample["y"].abs().mean()}
-    return divco.Loop(fit, DATA, validate=validate, sample=sample)
+    def validate():
+        return {"error": G(torch.ones(1, 4)).abs().mean()}
+    return divco.Loop(fit, DATA, validate=validate)
 """
 
 
-def write_step(top="", construct="pass", data="divco.Data(Rows(), Rows(8))", loss="output.square()", after="pass"):
+def write_step(top="", construct="pass", data="divco.Data(Rows())", loss="output.square()", after="pass"):
     """Returns a file's text with the function main. `top` follows it, and `after` ends each step."""
     text = HEAD
     for place, part in {"CONSTRUCT": construct, "DATA": data, "LOSS": loss, "AFTER": after}.items():

@@ -74,10 +74,7 @@ class Gan:
         latents = torch.randn(len(batch["image"]), 4, device=batch["image"].device)
         return self.G(self.norm(latents)).tanh()
 
-    def sample(self, batch):
-        return {"image": self.generate(batch).view(-1, 1, SIZE, SIZE)}
-
 
 def main(fails_in=None, diverges_in=1000):
     gan = Gan(fails_in, diverges_in)
-    return divco.Loop(gan.train_step, sample=gan.sample)
+    return divco.Loop(gan.train_step)

@@ -13,11 +13,14 @@ class Part(NamedTuple):
         setup: Those in `main`.
         before: Those before the loss. They may add to `shift`, which moves the target.
         after: Those after the optimizer's step.
+        before_validation, after_validation: Those in `validate`. The later ones have its `error`, equal in all ranks.
     """
 
     setup: str = ""
     before: str = ""
     after: str = ""
+    before_validation: str = ""
+    after_validation: str = ""
 
 
 class Value(NamedTuple):
@@ -331,6 +334,46 @@ EXTRAS = {
         dual.step()""",
     ),
 }
+
+STEERING = {
+    "plateau": Part(
+        "on_plateau = ReduceLROnPlateau(optimizer, 'min', 0.5, 1, threshold=0.9)",
+        after_validation="on_plateau.step(error)",
+    ),
+    "patience": Part(
+        "record = {'best': float('inf'), 'bad': 0}",
+        after_validation="""
+        record['bad'] = 0 if error < 0.5 * record['best'] else record['bad'] + 1
+        record['best'] = min(record['best'], error)
+        optimizer.param_groups[0]['lr'] *= 0.8 ** record['bad']""",
+    ),
+    "rollback": Part(
+        "kept = {}",
+        after_validation="""
+        if kept:
+            model[0].load_state_dict(kept)
+            kept.clear()
+        else:
+            kept.update(copy.deepcopy(model[0].state_dict()))""",
+    ),
+    "swapped_average": Part(
+        "smooth = model[0].weight.detach().clone()",
+        after="smooth.lerp_(model[0].weight.detach(), 0.3)",
+        before_validation="""
+        trained = model[0].weight.detach().clone()
+        model[0].weight.data.copy_(smooth)""",
+        after_validation="model[0].weight.data.copy_(trained)",
+    ),
+    "curriculum": Part(
+        "errors = []", "shift += sum(errors[-2:]) + len(errors)", after_validation="errors.append(error)"
+    ),
+    "own_loss": Part(
+        "mine = [0.0]", "shift += mine[0]", after_validation="mine[0] = loss.item()  # differs between the ranks"
+    ),
+    "position": Part("seen = [0]", "shift += seen[0]", after_validation="seen[0] = step + 0.3 * epoch"),
+    "thaw": Part(after_validation="model[0].bias.requires_grad_(epoch != 1)"),
+}
+"""The ways in which a validation changes the training."""
 
 # A checkpoint creates no object of the user's classes, so none of these replaces one, not even a named tuple.
 VALUES = {

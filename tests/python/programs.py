@@ -91,23 +91,34 @@ $before
 $after
         return loss
 
-    def validate(x):
-        return {"error": (model(x) + torch.rand(())).square().mean()}
+    def validate(step, epoch):
+$declarations
+        model.train($validates_in_train_mode)
+$before_validation
+        with torch.no_grad():
+            output = wrapped(points[:4].flip(1))
+        loss = (output + torch.rand(()) + random.random() + numpy.random.rand()).square().mean()
+        error = add_up(loss)
+        x = points[:4]
+$after_validation
+        return {"error": error}
 
-    def sample(x):
-        return {"y": model(x)}
-
-    return divco.Loop(train_step, loader, validate=validate, sample=sample)
+    return divco.Loop(train_step, loader, validate=validate, validate_every=$validate_every)
 """)
 
 
 class Variable(NamedTuple):
-    """A value that the loop carries. The fields are keys of PLACES, VALUES, WRITES and READS."""
+    """A value that the loop carries. The fields are keys of PLACES, VALUES, WRITES and READS.
+
+    Attributes:
+        writer: The function that changes the value: "train_step" or "validate".
+    """
 
     place: str
     value: str
     writes: str = "always"
     reads: str = "always"
+    writer: str = "train_step"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -128,6 +139,9 @@ class Program:
     average: str = "none"
     extras: tuple[str, ...] = ()
     variables: tuple[Variable, ...] = ()
+    validate_every: int | None = None
+    validates_in_train_mode: bool = False
+    steering: tuple[str, ...] = ()
 
     def __repr__(self):
         choices = ", ".join(f"{name}={value!r}" for name, value in self.list_choices().items())
@@ -153,6 +167,7 @@ class Program:
         chosen = [schedule._replace(after=_put_below(self.schedule_condition, schedule.after))]
         chosen.append(parts.AVERAGES[self.average])
         chosen += [parts.EXTRAS[name] for name in self.extras]
+        chosen += [parts.STEERING[name] for name in self.steering]
         declarations = []
         for number, variable in enumerate(self.variables):
             name = f"held{number}"
@@ -170,6 +185,8 @@ class Program:
             declarations=_indent(declarations, depth=2),
             before=_indent([part.before for part in chosen], depth=2),
             after=_indent([part.after for part in chosen], depth=2),
+            before_validation=_indent([part.before_validation for part in chosen], depth=2),
+            after_validation=_indent([part.after_validation for part in chosen], depth=2),
         )
 
 
@@ -191,6 +208,9 @@ def draw(random):
         average=random.choice(list(parts.AVERAGES)) if random.random() < 0.4 else "none",
         extras=tuple(random.sample(list(parts.EXTRAS), random.randrange(4))),
         variables=tuple(_draw_variable(random) for _ in range(random.randrange(4))),
+        validate_every=random.choice([None, None, 1, 3, 5]),
+        validates_in_train_mode=random.random() < 0.25,
+        steering=tuple(random.sample(list(parts.STEERING), random.randrange(3))),
     )
 
 
@@ -208,7 +228,10 @@ def _draw_variable(random):
     value = random.choice(list(parts.VALUES))
     if parts.PLACES[place].needs_audit:
         return Variable(place, value)  # docs/limits.md says that an interruption may lose any other
-    return Variable(place, value, random.choice(list(parts.WRITES)), random.choice(list(parts.READS)))
+    reads = random.choice(list(parts.READS))
+    if random.random() < 0.3:
+        return Variable(place, value, reads=reads, writer="validate")
+    return Variable(place, value, random.choice(list(parts.WRITES)), reads)
 
 
 def _create_part(variable, name):
@@ -216,8 +239,11 @@ def _create_part(variable, name):
     value = parts.VALUES[variable.value]
     setup = f"{place.setup}\nVALUE = {value.first}"
     before = _put_below(parts.READS[variable.reads], f"shift += float({value.number})")
-    after = _put_below(parts.WRITES[variable.writes], value.change)
-    return Part(*(text.replace("VALUE", place.expression).replace("NAME", name) for text in (setup, before, after)))
+    change = _put_below(parts.WRITES[variable.writes], value.change)
+    part = Part(setup, before, after=change)
+    if variable.writer == "validate":
+        part = Part(setup, before, after_validation=change)
+    return Part(*(text.replace("VALUE", place.expression).replace("NAME", name) for text in part))
 
 
 def _put_below(condition, code):

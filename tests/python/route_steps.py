@@ -56,7 +56,7 @@ class Struck(Gan):
     With `leaves_route`, the second step fails unless all threads of the route end.
     """
 
-    sample = validate = None  # they would take most of the time
+    validate = validate_every = None
 
     def __init__(self, proof="none", exchange="none", leaves_route=False):
         super().__init__()

@@ -74,8 +74,9 @@ class Gan(Trainer):
 
 
 class ForTorchrun(Gan):
-    """It has its own wrappers, other weights in each rank, an average only in rank 0, and a collective in `sample`."""
+    """It has its own wrappers, other weights in each rank, an average only in rank 0, and a collective in `validate`."""
 
+    validate_every = 4
     wrapped_by_reference = ()
 
     def prepare(self):
@@ -93,10 +94,13 @@ class ForTorchrun(Gan):
         if self.average:
             super().move_average()
 
-    def sample(self, batch):
-        result = self.G(batch["x"]) + self.average(batch["x"])
-        distributed.all_reduce(result, ReduceOp.AVG)
-        return {"x": result}
+    @torch.no_grad()
+    def validate(self):
+        self.eval()
+        network = self.average or self.G.module
+        size = network(torch.ones(2, 3, device=self.D.module.weight.device)).abs().mean()
+        distributed.all_reduce(size, ReduceOp.AVG)
+        return {"size": size}
 
 
 def mix_ranks(rows):

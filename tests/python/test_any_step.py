@@ -207,7 +207,7 @@ class Loops(Way):
         for replay in replays:
             torch.testing.assert_close(replay.module.G.weight, saved["G.weight"])
             assert replay.is_exact or "other bits" in replay.difference, replay.difference
-        mean = sum(replay.losses["loss"] for replay in replays) / 2
+        mean = sum(replay.losses["train_loss"] for replay in replays) / 2
         metrics = read_manifest(find_checkpoint(self.reference, 8))["metrics"]
         assert metrics["train_loss"] == pytest.approx(mean, abs=5e-6)
 
@@ -291,7 +291,7 @@ class Other(opened_steps.Gan):
         return 2 * super().generate(batch)
 def other():
     gan = Other(None, 1000)
-    return divco.Loop(gan.train_step, sample=gan.sample)
+    return divco.Loop(gan.train_step)
 trial = divco.Sweep({sweep.id!r}, server={self.server!r})[0]
 print(trial.replay(6, using=opened_steps.main).is_exact, trial.replay(6, using=other).is_exact)
 """

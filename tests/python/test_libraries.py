@@ -33,8 +33,8 @@ class TestState:
         whole = Trial(kind.main).train(3)
         continued = Trial(kind.main).load(3, whole.save())
         assert continued.train(5).hash() == whole.train(5).hash()
-        if kind.sample or kind.validate:
-            assert continued.measure() == whole.measure() != Trial(kind.main).measure()
+        if kind.validate:
+            assert continued.validate() == whole.validate() != Trial(kind.main).validate()
         assert whole.warning is None
         return whole
 
@@ -61,7 +61,9 @@ class TestState:
                     self.error.reset()
                 return super().loss(x, y, batch)
 
-            def validate(self, batch):
-                return {"error": self.error(self.G(batch["x"]), batch["y"])}
+            @torch.no_grad()
+            def validate(self):
+                x = torch.ones(2, 4)
+                return {"error": self.error(self.G(x), x)}
 
         self.train(Step)

@@ -56,10 +56,11 @@ def list_non_finite(trial):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_it_gives_the_bits_of_a_plain_loop_through_audits_measurements_and_a_checkpoint(kind):
+def test_it_gives_the_bits_of_a_plain_loop_through_audits_validations_and_a_checkpoint(kind, monkeypatch):
+    monkeypatch.setattr(kind, "validate_every", 3)
     whole = Trial(kind.main).train(5)
     checkpoint = whole.save()
-    whole.measure(checkpoint)
+    whole.validate()
     assert_same(whole.train(9), train_plainly(kind, range(9)))
     assert Trial(kind.main).load(5, checkpoint).train(9).hash() == whole.hash()
     assert (whole.warning, whole.probed["warnings"]) == (None, [])
@@ -77,15 +78,14 @@ def test_one_shard_has_a_process_group_too():
     assert trial.warning is None
 
 
-def test_a_measurement_leaves_pending_gradients_alone():
+def test_a_closing_validation_leaves_pending_gradients_alone():
     class Probing(steps.Accumulating):
-        def validate(self, batch, sample):
-            with torch.enable_grad():
-                self.backward(batch)
+        def validate(self):
+            self.backward({"x": torch.ones(2, 4), "y": torch.zeros(2, 4)})
             return {"error": self.G[0].weight.grad.norm()}
 
     trial = Trial(Probing.main).train(1)
-    assert trial.measure() == Trial(Probing.main).measure(trial.save())
+    assert trial.validate() == Trial(Probing.main).load(1, trial.save()).validate()
     assert_same(trial.train(2), train_plainly(Probing, range(2)))
 
 
@@ -178,7 +178,7 @@ class TestCurves:
     @pytest.mark.parametrize(
         ("kind", "names"),
         [
-            (steps.Plain, [["loss"]] * 2),
+            (steps.Plain, [["train_loss"]] * 2),
             (steps.NeverCleared, [[]] * 2),
             (steps.Accumulating, [["mse"], ["mse", "norm"]]),
         ],

@@ -78,12 +78,6 @@ HARMLESS = {
     "library of an unused function": (UTILS, edit("1.0", "1.1", METADATA), ["the library mylib"]),
     "unused library": ({"top": "import mylib"}, edit("1.0", "1.1", METADATA), ["the library mylib"]),
     "validate": ({}, edit(".abs()", ".square()"), ["model.py"]),
-    "sampler": ({}, edit("* 1", "* 2"), ["model.py"]),
-    "validation examples": (
-        {},
-        edit("Rows(8)", "Rows(9)"),
-        ["model.py", "the validation examples", "the number of validation examples"],
-    ),
     "moved project": (CONFIG | FOLDER, Project.move, []),
     "staged data": ({"data": "Rows(200, os.environ['SCRATCH'])"}, stage, []),
     "staged declared data": ({"data": "divco.Data(Rows(), files=os.environ['SCRATCH'])"}, stage, []),
@@ -151,9 +145,8 @@ HARMFUL = {
         edit("abs", "square", "utils.py"),
         ["utils.py"],
     ),
-    "sample that trains": ({"loss": "sample(batch)['y']"}, edit("* 1", "* 2"), ["model.py", "proof"]),
     "validate that trains": (
-        {"loss": "validate(batch, {'y': output})['error']"},
+        {"loss": "output * validate()['error']"},
         edit(".abs()", ".square()"),
         ["model.py", "proof"],
     ),
@@ -222,8 +215,6 @@ UNSAMPLED = {
 WAYS = {name: f"[{rows}]" for name, rows in UNSAMPLED.items()} | {
     "indices": "torch.utils.data.Subset(Rows(300), [*range(198), NUMBER, 199])",
     "joined": "Rows(8) + torch.utils.data.Subset(Rows(300), [*range(198), NUMBER, 199])",
-    "validation": "divco.Data(Rows(), torch.utils.data.Subset(Rows(300), [*range(198), NUMBER, 199]))",
-    "shared rows": "divco.Data(ALL, [*ALL[:198], ALL[NUMBER], ALL[199]])",
 }
 
 
@@ -232,17 +223,14 @@ WAYS = {name: f"[{rows}]" for name, rows in UNSAMPLED.items()} | {
 def test_one_other_row_outside_the_sample_is_other_data(project, way, is_passed):
     """The number comes from a file that isn't observed, so that only the data can show it."""
     data = WAYS[way].replace("NUMBER", "os.path.getsize('number')")
-    top = "ALL = [{'x': torch.full((4,), float(row))} for row in range(300)]\n"
-    project.write(
-        "model.py", write_step(f"{top}rows = {data}", data="None") if is_passed else write_step(top, data=data)
-    )
+    project.write("model.py", write_step(f"rows = {data}", data="None") if is_passed else write_step(data=data))
     project.write("number", 250 * "x")
     before = project.observe()
     assert not project.observe().list_differences(before)
     project.write("number", 251 * "x")
     differences = project.observe().list_differences(before)
     assert HELD in differences
-    assert not differences & {ROWS, "the validation examples"}
+    assert ROWS not in differences
     assert bool(differences & {VALUES, "the tensors of the data"}) == is_passed
 
 

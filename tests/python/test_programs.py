@@ -1,4 +1,4 @@
-"""Random scripts end with the weights of plain PyTorch, or of DDP, whatever interrupts their trials.
+"""Random scripts end with the weights and the metrics of plain PyTorch, or of DDP, whatever interrupts their trials.
 
 The quick tests have a fixed sample. DIVCO_TEST_PROGRAMS sets the number of programs, with those of the long tests.
 """
@@ -26,7 +26,7 @@ def warm_up():
     """Imports all that a first training needs, so that each fork has it."""
     file = pathlib.Path("program.py").absolute()
     file.write_text(Program().write())
-    stand_in.Trial(programs.import_main(file)).train(2).measure()
+    stand_in.Trial(programs.import_main(file)).train(2).validate()
 
 
 @pytest.fixture(autouse=True)

@@ -95,7 +95,7 @@ class TestProgram:
     @pytest.mark.parametrize("workers", [1, 2])
     def test_passing_faults_end_with_the_undisturbed_result(self, workers):
         faults = ["d raise 2 15", "d lack 1 15", "g raise 1 15 20", "after raise 1 13 15 17", "g kill 1 5 7 25"]
-        faults += ["row raise 1 0", "row kill 1 0", "validate raise 1 30", "sample raise 99 10"]
+        faults += ["row raise 1 0", "row kill 1 0", "validate raise 1 10 30", "validate kill 1 20"]
         trials = self.train(*faults, workers=workers)
         assert {(one.weights_sha256, one.value) for one in trials} == {(trials[0].weights_sha256, trials[0].value)}
 

@@ -6,14 +6,12 @@ namespace DivCo.Protocol.Tests.Rules;
 public sealed class CheckpointStepsTests
 {
     [Theory]
-    [InlineData(32, 1)]
-    [InlineData(32, 50)]
-    [InlineData(1, 50)]
-    [InlineData(256, 1000)]
-    public void Samples_take_less_than_a_tenth_of_all_passes(int batch, int passes)
+    [InlineData(1)]
+    [InlineData(32)]
+    public void Samples_take_less_than_a_tenth_of_all_passes(int batch)
     {
-        var every = CheckpointSteps.Choose(new() { Trial = new() { BatchSize = batch } }, passes);
-        var sampling = 288.0 * passes;
+        var every = CheckpointSteps.Choose(new() { Trial = new() { BatchSize = batch } });
+        var sampling = 288.0;
         Assert.InRange(sampling / (sampling + (3.0 * batch * every)), 0.002, 0.1);
     }
 
@@ -63,22 +61,21 @@ public sealed class CheckpointStepsTests
             );
     }
 
-    [Theory]
-    [InlineData(7, 7)]
-    [InlineData(30_000, 200)]
-    public void Each_validation_of_a_training_gets_a_checkpoint_unless_trials_are_compared_earlier(
-        int every,
-        int compared
-    )
+    [Fact]
+    public void A_loop_that_validates_gets_no_further_checkpoints_however_it_may_be_stopped()
     {
-        var spec = new SweepSpec { Trial = new() { Steps = 2000 } };
-        Assert.Equal(every, CheckpointSteps.Choose(spec, validationEvery: every));
+        var spec = new SweepSpec
+        {
+            Trial = new() { Module = "train.py:main", Steps = 2000 },
+        };
+        Assert.Equal(1000, CheckpointSteps.Choose(spec));
+        Assert.True(CheckpointSteps.Choose(spec, validates: true) > 2000);
 
         spec.EarlyTerminate = new() { Patience = 3 };
-        Assert.Equal(every, CheckpointSteps.Choose(spec, validationEvery: every));
+        Assert.True(CheckpointSteps.Choose(spec, validates: true) > 2000);
 
         spec.EarlyTerminate = new();
-        Assert.Equal(compared, CheckpointSteps.Choose(spec, validationEvery: every));
+        Assert.True(CheckpointSteps.Choose(spec, validates: true) > 2000);
     }
 
     [Theory]
