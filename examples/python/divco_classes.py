@@ -160,16 +160,19 @@ def main(lambda_contra=1.0, tau=1.0, radius=0.001, lr=0.001, batch_size=32, widt
         update_ema(G_ema, G, decay=0.99)
         return {"adversarial": adversarial, "contra": contra, "discriminator": loss_d}
 
-    def validate(batch):
-        real, labels = batch
-        fake = G_ema(draw_latents(labels), labels)
-        return {"energy_distance": energy_distance(fake, real, labels)}
+    @torch.no_grad()
+    def validate():
+        device = next(G_ema.parameters()).device
+        distances = []
+        for real, labels in validation_loader:
+            labels = labels.to(device)
+            fake = G_ema(draw_latents(labels), labels)
+            distances.append(energy_distance(fake, real.to(device), labels))
 
-    def sample(batch):
-        _, labels = batch
-        return {"generated": G_ema(draw_latents(labels), labels)}
+        shown = torch.arange(CLASSES, device=device).repeat_interleave(6)
+        return {"energy_distance": torch.stack(distances).mean(), "samples": G_ema(draw_latents(shown), shown)}
 
-    return divco.Loop(train_step, loader, validate=validate, validation_data=validation_loader, sample=sample)
+    return divco.Loop(train_step, loader, validate=validate, validate_every=250)
 
 
 if __name__ == "__main__":

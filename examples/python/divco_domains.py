@@ -23,7 +23,7 @@ import torch
 from divco.losses import Contrastive
 from torch import nn
 from torch.nn import functional as F
-from torch.utils.data import DataLoader, Dataset, StackDataset
+from torch.utils.data import DataLoader, Dataset
 
 SNEAKER = 7
 BOOT = 9
@@ -147,7 +147,8 @@ def main(lambda_contra=0.3, tau=0.1, radius=0.01, lambda_cycle=3.0, lr=0.0005, b
     boots = images[labels == BOOT] / 127.5 - 1
     held_out = len(sneakers) // 10
     loader = DataLoader(Unpaired(sneakers[held_out:], boots[held_out:]), batch_size, shuffle=True, drop_last=True)
-    validation_loader = DataLoader(StackDataset(sneaker=sneakers[:held_out], boot=boots[:held_out]), batch_size=300)
+    validation_sneakers = sneakers[:held_out]
+    validation_boots = boots[:held_out]
 
     # G["boot"] makes boots, and D["boot"] judges them.
     G = nn.ModuleDict({"sneaker": Generator(width), "boot": Generator(width)})
@@ -194,20 +195,28 @@ def main(lambda_contra=0.3, tau=0.1, radius=0.01, lambda_cycle=3.0, lr=0.0005, b
     def translate(images, target):
         return G_ema[target](draw_latents(images), images)
 
-    def validate(batch):
+    def draw_rows(images, target):
+        """Returns eight rows of a picture. Each has an image, and seven translations of it."""
+        columns = [images[:8], *(translate(images[:8], target) for _ in range(7))]
+        return torch.stack(columns, dim=1).flatten(0, 1)
+
+    @torch.no_grad()
+    def validate():
         """`spread` is the distance between two boots that are made from the same sneaker."""
-        boots = translate(batch["sneaker"], "boot")
-        other_boots = translate(batch["sneaker"], "boot")
-        sneakers = translate(batch["boot"], "sneaker")
+        device = next(G_ema.parameters()).device
+        real_sneakers = validation_sneakers.to(device)
+        real_boots = validation_boots.to(device)
+        fake_boots = translate(real_sneakers, "boot")
+        other_boots = translate(real_sneakers, "boot")
+        fake_sneakers = translate(real_boots, "sneaker")
         return {
-            "energy_distance": energy_distance(boots, batch["boot"]) + energy_distance(sneakers, batch["sneaker"]),
-            "spread": (boots - other_boots).flatten(1).norm(dim=1).mean(),
+            "energy_distance": energy_distance(fake_boots, real_boots) + energy_distance(fake_sneakers, real_sneakers),
+            "spread": (fake_boots - other_boots).flatten(1).norm(dim=1).mean(),
+            "to_boot": draw_rows(real_sneakers, "boot"),
+            "to_sneaker": draw_rows(real_boots, "sneaker"),
         }
 
-    def sample(batch):
-        return {"to_boot": translate(batch["sneaker"], "boot"), "to_sneaker": translate(batch["boot"], "sneaker")}
-
-    return divco.Loop(train_step, loader, validate=validate, validation_data=validation_loader, sample=sample)
+    return divco.Loop(train_step, loader, validate=validate, validate_every=250)
 
 
 if __name__ == "__main__":

@@ -174,20 +174,30 @@ def main(lambda_contra=0.3, tau=0.03, radius=0.01, lambda_l1=10.0, lr=0.0005, ba
         update_ema(G_ema, G, decay=0.99)
         return {"l1": l1, "adversarial": adversarial, "contra": contra, "discriminator": loss_d}
 
-    def validate(batch):
+    def translate(outlines):
+        return G_ema(draw_latents(outlines), outlines)
+
+    @torch.no_grad()
+    def validate():
         """The energy score is lowest if an outline's samples vary just as its real photos would."""
-        outlines, real = batch
-        fake = G_ema(draw_latents(outlines), outlines)
-        other = G_ema(draw_latents(outlines), outlines)
-        error = distance(fake, real)
-        spread = distance(fake, other)
-        return {"energy_score": error - spread / 2, "error": error, "spread": spread}
+        device = next(G_ema.parameters()).device
+        errors = []
+        spreads = []
+        for outlines, real in validation_loader:
+            outlines = outlines.to(device)
+            real = real.to(device)
+            fake = translate(outlines)
+            errors.append(distance(fake, real))
+            spreads.append(distance(fake, translate(outlines)))
+        error = torch.stack(errors).mean()
+        spread = torch.stack(spreads).mean()
 
-    def sample(batch):
-        outlines, _ = batch
-        return {"generated": G_ema(draw_latents(outlines), outlines)}
+        # Each row of the picture has an outline of the last batch, its real photo, and six samples.
+        columns = [outlines[:8], real[:8], *(translate(outlines[:8]) for _ in range(6))]
+        samples = torch.stack(columns, dim=1).flatten(0, 1)
+        return {"energy_score": error - spread / 2, "error": error, "spread": spread, "samples": samples}
 
-    return divco.Loop(train_step, loader, validate=validate, validation_data=validation_loader, sample=sample)
+    return divco.Loop(train_step, loader, validate=validate, validate_every=250)
 
 
 if __name__ == "__main__":

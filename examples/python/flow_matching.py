@@ -147,16 +147,15 @@ def main(lr=0.003, label_dropout=0.1, batch_size=32, width=20):
         update_ema(ema, model, decay=0.99)
         return loss
 
-    def validate(batch):
+    @torch.no_grad()
+    def validate():
         """Each validation gets the same random numbers, so its losses are comparable."""
-        images, labels = batch
-        return {"val_loss": flow_loss(ema, images, labels)}
+        device = next(ema.parameters()).device
+        losses = [flow_loss(ema, images.to(device), labels.to(device)) for images, labels in validation_loader]
+        shown = torch.arange(CLASSES, device=device).repeat_interleave(6)
+        return {"val_loss": torch.stack(losses).mean(), "samples": generate(ema, shown)}
 
-    def sample(batch):
-        _, labels = batch
-        return {"generated": generate(ema, labels)}
-
-    return divco.Loop(train_step, loader, validate=validate, validation_data=validation_loader, sample=sample)
+    return divco.Loop(train_step, loader, validate=validate, validate_every=250)
 
 
 if __name__ == "__main__":

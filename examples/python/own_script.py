@@ -62,15 +62,17 @@ def main(lr=0.003, kl_weight=0.01):
             scheduler.step()
         return {"loss": loss, "divergence": divergence}
 
-    def validate(batch):
-        reconstruction, _ = ema(batch["image"])
-        return {"error": F.mse_loss(reconstruction, batch["image"])}
+    @torch.no_grad()
+    def validate():
+        device = next(ema.parameters()).device
+        errors = []
+        for batch in validation_loader:
+            images = batch["image"].to(device)
+            reconstruction, _ = ema(images)
+            errors.append(F.mse_loss(reconstruction, images))
+        return {"error": torch.stack(errors).mean(), "real": images[:16], "reconstruction": reconstruction[:16]}
 
-    def sample(batch):
-        reconstruction, _ = ema(batch["image"])
-        return {"image": reconstruction}
-
-    return divco.Loop(train_step, train_loader, validate=validate, validation_data=validation_loader, sample=sample)
+    return divco.Loop(train_step, train_loader, validate=validate)
 
 
 if __name__ == "__main__":

@@ -289,13 +289,13 @@ def main(gamma=1.0, path_weight=2.0, lr=0.01, batch_size=16, width=8):
     def generate(count):
         return G_ema(G_ema.draw_styles(count)).clamp(-1, 1)
 
-    def validate(real):
-        return {"energy_distance": energy_distance(generate(len(real)), real)}
+    @torch.no_grad()
+    def validate():
+        device = next(G_ema.parameters()).device
+        distances = [energy_distance(generate(len(real)), real.to(device)) for real in validation_loader]
+        return {"energy_distance": torch.stack(distances).mean(), "samples": generate(64)}
 
-    def sample(real):
-        return {"generated": generate(len(real))}
-
-    return divco.Loop(train_step, loader, validate=validate, validation_data=validation_loader, sample=sample)
+    return divco.Loop(train_step, loader, validate=validate, validate_every=250)
 
 
 if __name__ == "__main__":

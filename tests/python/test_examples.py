@@ -5,8 +5,8 @@ import functools
 import gzip
 import importlib.util
 import inspect
-import math
 import pathlib
+import random
 import subprocess
 import sys
 
@@ -22,6 +22,7 @@ from torch.testing import assert_close
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "examples/python"
 SEARCHES = ["divco_classes", "divco_pairs", "divco_domains"]
 NAMES = [*SEARCHES, "stylegan2", "flow_matching"]
+GOALS = dict.fromkeys(NAMES, "energy_distance") | {"divco_pairs": "energy_score", "flow_matching": "val_loss"}
 IMAGES = 240
 
 
@@ -63,6 +64,8 @@ class TestTraining:
         resumed = Trial(shrink(name)).load(1, checkpoint).train(3)
         assert resumed.hash() == whole.train(3).hash()
         assert_trained(untrained, find_generator(whole.worker.step.module))
+        assert resumed.validate()[GOALS[name]] == whole.validate()[GOALS[name]]
+        assert whole.read_pictures()
 
     @pytest.mark.parametrize("name", NAMES)
     def test_two_shards_keep_the_same_weights(self, name):
@@ -77,8 +80,9 @@ class TestTraining:
     def test_each_searched_value_changes_the_generator(self, name):
         def train(**arguments):
             torch.manual_seed(0)
+            random.seed(0)
             loop = shrink(name, **arguments)()
-            loop.train_step(next(iter(loop.load_data().validation)))
+            loop.train_step(next(iter(loop.load_data())))
             return nn.utils.parameters_to_vector(loop.G.parameters())
 
         usual = train()
@@ -90,16 +94,15 @@ class TestTraining:
     def test_all_tensors_are_created_on_the_device_of_the_batch(self, name):
         """Here, any other tensor lands on the device meta. Adam creates its counters in the first step."""
         loop = shrink(name)()
-        batch = next(iter(loop.load_data().validation))
+        batch = next(iter(loop.load_data()))
+        if hasattr(loop, "validation_loader"):
+            loop.validation_loader = list(loop.validation_loader)  # a DataLoader can't draw its seed on that device
         train_step = functools.partial(loop.train_step, step=0) if name == "stylegan2" else loop.train_step
         train_step(batch)
         with torch.device("meta"):
             train_step(batch)
-            with torch.no_grad():
-                metrics = loop.measure(batch)
-                samples = loop.sample(batch)
-        assert all(math.isfinite(value) for value in metrics.values())
-        assert all(images.isfinite().all() for images in samples.values())
+            results = loop.validate()
+        assert all(value.isfinite().all() for value in results.values())
 
 
 @pytest.mark.long
@@ -109,7 +112,7 @@ def test_it_trains_and_validates_on_a_gpu(name, monkeypatch):
     # Only one worker of a process can replace these operators.
     monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)
     trial = Trial(shrink(name), device="cuda").train(2, audits=())
-    assert trial.measure()
+    assert GOALS[name] in trial.validate()
     assert all(weight.is_cuda for weight in trial.worker.step.module.parameters())
 
 

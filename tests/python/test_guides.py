@@ -182,13 +182,14 @@ class TestFirstHour(Guide):
         self.assert_written("results/*/trials/0/samples/*.png")
 
     def test_loop(self):
-        self.follow("docs/loops.md", until="Epochs, validation and samples")
+        self.follow("docs/loops.md", until="Epochs and validation")
 
     def test_trainer_class(self):
         self.follow("docs/loops.md", since="A trainer class", until="Common mistakes")
 
     def test_validation(self):
-        self.follow("docs/validation.md", until="Pictures of samples")
+        self.follow("docs/validation.md")
+        self.assert_written("denoised.png")
 
     def test_streams(self):
         self.follow("docs/streams.md", until="The time to resume")
