@@ -1,7 +1,7 @@
 """Times whole jobs of divco beside those of Ray Tune, Optuna, torchrun and a PyTorch script, in turns. Prints JSON.
 
 Needs an idle machine, torchvision, Ray Tune and Optuna, and the precompiled divco of a release or of the wheel.
-The images are packed beforehand. No job finds anything else that an earlier one has computed.
+No job finds anything else that an earlier one has computed.
 """
 
 import argparse
@@ -74,10 +74,8 @@ class Job:
 
 
 def describe_sweep(photos, **fields):
-    common = {"name": "job", "dataset": {"name": "image-folder", "path": photos}, "batch_size": peer.BATCH}
-    loop = {"module": f"{os.path.abspath(peer.__file__)}:create_loop"}
-    plain = loop | {"checkpoint": {"every": peer.CHECKPOINT_EVERY}}
-    return json.dumps(common | plain | fields)
+    loop = {"module": f"{os.path.abspath(peer.__file__)}:create_loop", "arguments": {"photos": photos}}
+    return json.dumps({"name": "job", "dataset": {"name": "python"}} | loop | fields)
 
 
 def time_sweep(photos):
@@ -141,8 +139,8 @@ def main():
         os.environ.update(
             DIVCO_CACHE=f"{folder}/cache", DIVCO_TRUSTED_CODE=f"{folder}/steps", DIVCO_PYTHON=sys.executable
         )
-        for source in (describe_sweep(options.photos), options.photos):
-            Job(find_program(), "validate", source).finish()
+        os.mkdir("cache")
+        Job(find_program(), "validate", describe_sweep(options.photos)).finish()
         shutil.copytree("cache", "prepared")
         for name in options.jobs:
             for _ in range(options.rounds):

@@ -77,22 +77,40 @@ def train_gan(networks, optimizers, images, numbers):
     return loss
 
 
-def create_loop(lr=2e-4):
-    """Returns the same training for divco, which reads the photos."""
-    import divco
+def create_loader(photos):
+    """Returns the batches of one process. All processes together take BATCH photos in each step."""
     import torch
+    import torchvision
+
+    dataset = torchvision.datasets.ImageFolder(photos, torchvision.transforms.ToTensor())
+    rows = BATCH // int(os.environ.get("WORLD_SIZE", 1))
+    return torch.utils.data.DataLoader(dataset, rows, shuffle=True, drop_last=True)
+
+
+def draw_samples(generator):
+    import torch
+
+    with torch.no_grad():
+        samples = generator.eval()(torch.randn(16 * CLASSES, LATENT_DIM), torch.eye(CLASSES).repeat(16, 1))
+    generator.train()
+    return samples
+
+
+def create_loop(photos, lr=2e-4):
+    """Returns the same training for divco."""
+    import divco
 
     networks = create_networks()
     optimizers = create_optimizers(networks, lr)
 
     def train_step(batch):
-        return train_gan(networks, optimizers, batch["image"], batch["label"])
+        images, numbers = batch
+        return train_gan(networks, optimizers, images * 2 - 1, numbers)
 
-    def sample(batch):
-        labels = torch.nn.functional.one_hot(batch["label"], CLASSES).float()
-        return {"image": networks[0](torch.randn(len(labels), LATENT_DIM), labels)}
+    def validate():
+        return draw_samples(networks[0]) if os.environ["RANK"] == "0" else None
 
-    return divco.Loop(train_step, sample=sample)
+    return divco.Loop(train_step, create_loader(photos), validate=validate, validate_every=CHECKPOINT_EVERY)
 
 
 def train(networks, photos, folder, steps, lr=2e-4):
@@ -110,13 +128,10 @@ def train(networks, photos, folder, steps, lr=2e-4):
         part.load_state_dict(state)
 
     rank = int(os.environ.get("RANK", 0))
-    rows = BATCH // int(os.environ.get("WORLD_SIZE", 1))
     if torch.distributed.is_initialized():
         networks = [torch.nn.parallel.DistributedDataParallel(network) for network in networks]
     torch.manual_seed(rank + done)
-    dataset = torchvision.datasets.ImageFolder(photos, torchvision.transforms.ToTensor())
-    batches = torch.utils.data.DataLoader(dataset, rows, shuffle=True, drop_last=True)
-    for step, (images, numbers) in zip(range(done + 1, steps + 1), batches):
+    for step, (images, numbers) in zip(range(done + 1, steps + 1), create_loader(photos)):
         loss = train_gan(networks, optimizers, images * 2 - 1, numbers)
         if rank > 0:
             continue
@@ -125,10 +140,7 @@ def train(networks, photos, folder, steps, lr=2e-4):
         if step % CHECKPOINT_EVERY == 0:
             torch.save((step, [part.state_dict() for part in parts]), f"{checkpoint}.new")
             os.replace(f"{checkpoint}.new", checkpoint)
-            with torch.no_grad():
-                samples = generator.eval()(torch.randn(16 * CLASSES, LATENT_DIM), torch.eye(CLASSES).repeat(16, 1))
-            torchvision.utils.save_image(samples / 2 + 0.5, f"{folder}/{step}.png")
-            generator.train()
+            torchvision.utils.save_image(draw_samples(generator) / 2 + 0.5, f"{folder}/{step}.png")
     return loss.item()
 
 
@@ -195,7 +207,7 @@ def run_script(photos):
 def run_divco(photos):
     import divco
 
-    divco.run(create_loop, data=photos, steps=2, report_every=1, batch_size=BATCH)
+    divco.run(create_loop, arguments={"photos": photos}, steps=2, report_every=1)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """Times the steps of `divco run`, beside the same code in a PyTorch loop. Prints JSON.
 
-Each side is paused while the other one runs. Our time includes all processes, and the audits, checkpoints, samples and
-metrics that fall between the two steps.
+Each side is paused while the other one runs. Our time includes all processes, and the audits, checkpoints and
+validations that fall between the two steps.
 """
 
 import argparse
@@ -70,8 +70,9 @@ class SuperResolution(nn.Module):
         descend(self.for_d, (F.softplus(-real_logits) + F.softplus(fake_logits)).mean())
         return loss
 
-    def sample(self, batch):
-        return {"image": self.G(batch["input"])}
+    @torch.no_grad()
+    def validate(self):
+        return self.G(draw_image(32)[None])
 
 
 class Points(nn.Module):
@@ -145,7 +146,10 @@ def create_loop(name):
     case = CASES[name]
     trainer = case.create()
     rows = [case.draw_row(row) for row in range(16 * case.batch_size)]
-    return divco.Loop(trainer.train_step, rows[1:], validation_data=rows[:1], sample=getattr(trainer, "sample", None))
+    loader = torch.utils.data.DataLoader(rows, case.batch_size, shuffle=True, drop_last=True)
+    if hasattr(trainer, "validate"):
+        return divco.Loop(trainer.train_step, loader, validate=trainer.validate, validate_every=case.checkpoint_every)
+    return divco.Loop(trainer.train_step, loader)
 
 
 class PlainLoop:
@@ -153,9 +157,7 @@ class PlainLoop:
 
     def __init__(self, name):
         loop = create_loop(name)
-        rows = loop.load_data().train
-        loader = torch.utils.data.DataLoader(rows, CASES[name].batch_size, shuffle=True, drop_last=True)
-        self.batches = itertools.chain.from_iterable(itertools.repeat(loader))
+        self.batches = itertools.chain.from_iterable(itertools.repeat(loop.load_data()))
         self.train_step = loop.train_step
 
     def train(self, steps):
@@ -178,7 +180,6 @@ class Run:
             "module": f"{os.path.abspath(__file__)}:create_loop",
             "arguments": {"name": name},
             "steps": 10000,
-            "batch_size": case.batch_size,
             "threads": threads,
             "report_every": case.report_every,
             "checkpoint": {"every": case.checkpoint_every},
