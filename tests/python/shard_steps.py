@@ -74,7 +74,7 @@ class Gan(Trainer):
 
 
 class ForTorchrun(Gan):
-    """It has its own wrappers, other weights in each rank, an average only in rank 0, and a collective in `validate`."""
+    """It has its own wrappers, other weights in each rank, an average only in rank 0, and a validation."""
 
     validate_every = 4
     wrapped_by_reference = ()

@@ -147,7 +147,7 @@ def test_arguments_reach_the_workers_and_come_back_in_the_results():
 
     table = sweep.trials()
     assert repr(list(table["params.config.model.depth"])) == repr(depths)
-    for depth, seen in zip(depths, table["metrics.train_seen"]):
+    for depth, seen in zip(depths, table["metrics.seen"]):
         fixed["config"]["model"]["depth"] = depth
         assert seen == summarize(fixed)
     assert sweep[3].load().seen == summarize(fixed)
@@ -155,7 +155,7 @@ def test_arguments_reach_the_workers_and_come_back_in_the_results():
 
     again = divco.run(spec=pathlib.Path("results", sweep.id, "spec.yaml"), name="again", **place).trials()
     assert repr(list(again["params.config.model.depth"])) == repr(depths)
-    assert list(again["metrics.train_seen"]) == list(table["metrics.train_seen"])
+    assert list(again["metrics.seen"]) == list(table["metrics.seen"])
 
 
 @pytest.mark.slow

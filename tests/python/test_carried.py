@@ -55,8 +55,8 @@ class OwnAverage(Quiet):
         for old, new in zip(self.ema.network.parameters(), self.G.parameters()):
             old.data.lerp_(new, 0.5)
 
-    def validate(self, batch):
-        return {"error": (self.ema.network(batch["x"]) - batch["y"]).square()}
+    def validate(self):
+        return {"error": self.ema.network(torch.eye(8)).square().mean()}
 
 
 class EpochEnd(Quiet):
@@ -116,7 +116,7 @@ class PrintsItsMean(Quiet):
 
 
 class FadeIn(Quiet):
-    """Each step overwrites the value, but samples need it."""
+    """Each step overwrites the value, but the validation needs it."""
 
     alpha = 0.0
 
@@ -124,8 +124,8 @@ class FadeIn(Quiet):
         self.alpha = int(step) / 10
         self.unread = step
 
-    def sample(self, batch):
-        return {"y": self.alpha * self.G(batch["x"])}
+    def validate(self):
+        return {"size": self.alpha * self.G(torch.eye(8)).norm()}
 
 
 class Threshold(Quiet):
@@ -135,8 +135,8 @@ class Threshold(Quiet):
     def note(self, x, step):
         self.threshold = self.unread = 60 + x.mean().item()
 
-    def validate(self, batch):
-        return {"excess": batch["x"] - self.threshold}
+    def validate(self):
+        return {"threshold": self.threshold}
 
 
 class AverageOnAWeight(Quiet):
@@ -169,8 +169,8 @@ class SetsItsMode(Quiet):
             self.table = torch.ones(8)
         return x + self.table
 
-    def sample(self, batch):
-        return {"y": self.G(self.shift(batch["x"]))}
+    def validate(self):
+        return {"size": self.G.eval()(self.shift(torch.eye(8))).norm()}
 
 
 class SwapsInEval(OwnAverage):
@@ -179,7 +179,8 @@ class SwapsInEval(OwnAverage):
             own.data, average.data = average.data, own.data
         return super().train(mode)
 
-    def validate(self, batch):
+    def validate(self):
+        self.eval()
         return {"error": self.G[0].bias.sum()}
 
 
@@ -213,7 +214,7 @@ class Clock(Quiet):
         self.started = time.perf_counter()
         return self.started % 1
 
-    def validate(self, batch):
+    def validate(self):
         return {"time": time.perf_counter()}
 
 
@@ -245,9 +246,7 @@ class CopiedTeacher(Teacher):
 
 
 def train(kind):
-    trial = Trial(kind.main).train(5)
-    trial.measure()
-    return trial
+    return Trial(kind.main).train(5)
 
 
 @pytest.fixture
@@ -267,13 +266,13 @@ class TestWarnings:
         whole = train(case)
         assert whole.warning is None
         continued = Trial(case.main).load(5, whole.save())
-        assert continued.measure() == whole.measure()
+        assert not case.validate or continued.validate() == whole.validate()
         assert continued.train(8).hash() == whole.train(8).hash()
         assert continued.records == whole.records[5:]
 
     @pytest.mark.parametrize("case", [CacheByShape, GrowingTable, Clock, LazyScratch])
     def test_scratch_values_and_caches_get_none(self, case):
-        assert train(case).warning is None
+        assert train(case).train(9).warning is None
 
     def test_the_first_audit_after_a_change_names_it(self):
         class Step(Quiet):
@@ -343,46 +342,43 @@ class TestWarnings:
         assert_mentions(raised.value, "step 1", "self.meter", "AttributeError", "test_carried.py")
 
 
-class TestMeasuring:
-    def test_eval_comes_once_and_after_the_state(self):
+class TestValidation:
+    def test_an_average_that_eval_swaps_in_is_swapped_out_again(self):
+        class Often(SwapsInEval):
+            validate_every = 2
+
         trial = Trial(SwapsInEval.main).train(3)
         average = find_trainer(trial).ema.network[0].bias.sum().item()
-        assert trial.measure() == Trial(SwapsInEval.main).measure(trial.save()) == {"error": average}
+        assert trial.validate() == {"error": average}
+        assert Trial(Often.main).train(5).hash() == trial.train(5).hash()
 
     @pytest.mark.parametrize("case", [Teacher, CopiedTeacher])
     @pytest.mark.parametrize("is_huge", [False, True])
-    def test_an_old_checkpoint_has_its_own_teacher_and_leaves_the_present_one(self, case, is_huge, request):
+    def test_a_closing_one_may_change_the_teacher(self, case, is_huge, request):
+        class Step(case):
+            def validate(self):
+                self.follow(step=None)
+                return super().validate()
+
         if is_huge:
             request.getfixturevalue("huge_tensors")
-        trial = Trial(case.main).train(1)
-        checkpoint = trial.save()
-        results = trial.measure()
-        assert trial.train(3, audits=[2]).measure(checkpoint) == results != trial.measure()
-        assert trial.train(4).hash() == Trial(case.main).train(4).hash()
+        trial = Trial(Step.main).train(1)
+        assert trial.validate() == trial.validate()
+        assert trial.train(4).hash() == Trial(Step.main).train(4).hash()
         assert trial.warning is None
 
-    @pytest.mark.usefixtures("huge_tensors")
-    def test_a_change_that_cannot_be_undone_is_refused(self):
-        class Step(Base):
-            def setup(self):
-                self.outside = [torch.zeros(99)]
-
-            def validate(self, batch):
-                return {"error": self.outside[0].add_(1)}
-
-        with pytest.raises(StepError, match="(measure|validate).*self.outside.0"):
-            Trial(Step.main).measure()
-
-    def test_the_checksum_shows_a_changed_optimizer(self):
+    def test_a_closing_one_may_change_the_optimizer(self):
         class Step(Base):
             def create_optimizer(self):
                 return torch.optim.Adagrad(self.parameters())
 
-            def validate(self, batch):
-                return {"error": self.optimizer.state[self.G[0].bias]["sum"].add_(1)}
+            def validate(self):
+                return {"error": self.optimizer.state[self.G[0].bias]["sum"].add_(1).sum()}
 
-        with pytest.raises(StepError, match="(measure|validate).*optimizer"):
-            Trial(Step.main).measure()
+        trial = Trial(Step.main).train(1)
+        before = trial.hash()
+        assert trial.validate()["error"] >= 16
+        assert trial.hash() == before
 
 
 class LazyLimit(Quiet):

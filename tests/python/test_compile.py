@@ -217,6 +217,8 @@ class TestRecompilations:
 
 
 class Attending(Base):
+    validate_every = 2
+
     def __init__(self):
         super().__init__()
         self.G = trace(nn.Linear(4, 64))
@@ -226,26 +228,20 @@ class Attending(Base):
     def compute_loss(self, batch):
         return self.G(batch["x"]).square().mean()
 
-    def sample(self, batch):
-        tokens = self.G(batch["x"]).view(-1, 1, 4, 16)
-        return {"y": self.attend(tokens, tokens, tokens)}
-
-
-class AttendingCompiled(Attending):
-    @torch.compiler.set_stance("default")
-    def sample(self, batch):
-        return super().sample(batch)
+    @torch.no_grad()
+    def validate(self):
+        tokens = self.G.eval()(torch.ones(3, 4)).view(-1, 1, 4, 16)
+        size = self.attend(tokens, tokens, tokens).norm()
+        return {"size": size, "graphs": torch._dynamo.utils.counters["stats"]["unique_graphs"]}
 
 
 @pytest.mark.slow
-def test_uncompiled_flex_attention_gets_a_warning_whose_line_helps():
-    eager = Trial(Attending.main).train(1)
-    eager.measure()
-    assert_mentions(*user_warnings.take(), "flex_attention", '@torch.compiler.set_stance("default")')
-    compiled = Trial(AttendingCompiled.main).train(1)
-    compiled.measure()
+@pytest.mark.filterwarnings("error:.*(hook|flex_attention)")
+def test_a_validation_compiles_only_once():
+    trial = Trial(Attending.main).train(8)
+    assert [metrics["graphs"] for metrics in trial.validations.values()] == [trial.validations[2]["graphs"]] * 4
     assert user_warnings.take() == []
-    assert compiled.train(3).hash() == eager.train(3).hash()
+    assert trial.validate()["size"] == trial.validations[8]["size"]
 
 
 class Limited(Base):
@@ -312,5 +308,5 @@ class TestProgram:
             for count in (1, 2)
         )
         assert one.weights_sha256 == two.weights_sha256
-        assert one.metrics["train_graphs"] == two.metrics["train_graphs"] == 2
+        assert one.metrics["graphs"] == two.metrics["graphs"] == 2
         assert sum(any(cache.rglob("*.so")) for cache in caches.iterdir()) == 3

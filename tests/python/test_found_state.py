@@ -1,4 +1,4 @@
-"""Tests that checkpoints hold the state outside the networks if it's data, and that other state ranks nothing."""
+"""Tests that checkpoints hold the state outside the networks if it's data, and that other state gets a warning."""
 
 import contextlib
 import copy
@@ -12,7 +12,7 @@ import divco
 import pytest
 import torch
 from assertions import assert_mentions
-from divco._core.errors import ChangedError, StepError
+from divco._core.errors import ChangedError
 from divco._state.found import FOUND, ROOT, FoundValues, StoredValues, locate
 from forked_shards import Shard, run_shards
 from ordinary_steps import Base
@@ -46,8 +46,9 @@ class Validated(Base):
     def follow(self, step):
         self.finish(int(step))
 
-    def validate(self, batch):
-        return {"error": (self.predict(batch["x"]) - batch["y"]).square().mean()}
+    @torch.no_grad()
+    def validate(self):
+        return {"error": self.predict(torch.eye(8)).square().mean()}
 
 
 class Average:
@@ -124,7 +125,7 @@ class Teacher(Validated):
 
 
 class FadeIn(Validated):
-    """Each step overwrites the value, so only a measurement misses it."""
+    """Each step overwrites the value, so only a validation misses it."""
 
     alpha = 0.0
 
@@ -212,14 +213,6 @@ class LazyObject(WithAverage):
         return super().predict(x) if self.ema else self.G(x)
 
 
-def measure_live(trial):
-    """Returns the metrics of the training's own objects, as a plain loop would."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("divco._child.evaluation.pause.Pause.rewind", lambda *_: None)
-        patch.setattr("divco._child.training.state.found_state.install", lambda *_: None)
-        return trial.measure()
-
-
 def list_saved(checkpoint):
     """Returns the names of the trainer's saved attributes."""
     nodes = StoredValues.parse(checkpoint[1], checkpoint[1].get).nodes
@@ -231,21 +224,20 @@ def assert_saved(create, is_exact=True):
     audits = AUDITS[:2] if is_exact else ()
     whole = Trial(create, is_exact=is_exact).train(3, audits)
     checkpoint = whole.save()
-    earlier = whole.measure()
-    whole.train(6, audits=[4] if is_exact else [])
-    expected = whole.hash(), measure_live(whole)
-    assert whole.measure() == expected[1]
-    assert whole.measure(checkpoint) == earlier
+    earlier = whole.validate()
+    whole.train(7, audits=[4] if is_exact else [])
+    expected = whole.hash()
     assert whole.warning is None
 
     continued = Trial(create, is_exact=is_exact).load(3, checkpoint)
-    assert continued.measure() == earlier
-    assert (continued.train(6, audits=()).hash(), continued.measure()) == expected
+    assert continued.validate() == earlier
+    assert continued.train(7, audits=()).hash() == expected
+    assert continued.validations == whole.validations != {}
 
 
 class TestData:
     @pytest.mark.parametrize("kind", [WithAverage, LateAverage, LazyShadows, Teacher, FadeIn, Buffers])
-    def test_it_is_saved_measured_and_continued_without_an_audit(self, kind):
+    def test_it_is_saved_validated_and_continued_without_an_audit(self, kind):
         assert_saved(kind.main, is_exact=False)
 
     @pytest.mark.parametrize("kind", [LateAverage, Teacher, WithClock, HalfOfACache, WithVariable, AnnealedDropout])
@@ -257,13 +249,12 @@ class TestData:
 
     @pytest.mark.parametrize("kind", [WithAverage, LateAverage, LazyShadows])
     def test_rehearsals_leave_no_trace_in_a_huge_average(self, kind, monkeypatch):
-        expected = Trial(kind.main).train(5, audits=()).hash()
+        calm = Trial(kind.main).train(6, audits=())
         monkeypatch.setattr("divco._child.training.state.object_graph._MOST_COPIED_BYTES", 0)
         trial = Trial(kind.main)
-        first = trial.save()
-        results = trial.measure()
-        assert trial.train(5, AUDITS).hash() == expected
-        assert trial.measure(first) == results
+        trial.validate()
+        assert trial.train(6, AUDITS).hash() == calm.hash()
+        assert trial.validations == calm.validations
         assert trial.warning is None
 
     def test_only_what_has_changed_is_saved(self):
@@ -332,55 +323,9 @@ class TestShards:
 
 
 class TestOtherState:
-    @pytest.mark.parametrize("is_exact", [True, False])
-    def test_a_metric_that_reads_it_is_refused(self, is_exact):
-        trial = Trial(LazyObject.main, is_exact=is_exact).train(5, AUDITS if is_exact else ())
-        with pytest.raises(StepError) as raised:
-            trial.measure()
-        assert_mentions(raised.value, "self.ema", "rank", "create its objects")
-
-    def test_so_it_is_in_a_new_child_that_only_has_the_checkpoint(self):
-        source = Trial(LazyObject.main).train(5, AUDITS)
-        trial = Trial(LazyObject.main).load(5, source.save())
-        trial.lost = source.lost
-        with pytest.raises(StepError, match="self.ema"):
-            trial.measure()
-
-    @pytest.mark.parametrize("is_absent", [False, True])
-    def test_so_it_is_if_the_row_that_is_tried_does_not_show_it(self, is_absent):
-        class Step(Validated):
-            def setup(self):
-                if not is_absent:
-                    self.teachers = []
-
-            def finish(self, step):
-                if step == 0:
-                    self.teachers = [types.SimpleNamespace(network=copy.deepcopy(self.G))]
-
-            def predict(self, x):
-                return self.G(x) + 0 * len(getattr(self, "teachers", []))
-
-        with pytest.raises(StepError, match="self.teachers"):
-            Trial(Step.main).train(5, AUDITS).measure()
-
-    def test_so_it_is_for_a_huge_tensor(self, monkeypatch):
-        class Step(Validated):
-            def setup(self):
-                self.bank = torch.zeros(99)
-
-            def finish(self, step):
-                self.bank += 1
-
-            def predict(self, x):
-                return self.G(x) + self.bank.sum()
-
-        monkeypatch.setattr("divco._child.training.state.object_graph._MOST_COPIED_BYTES", 0)
-        with pytest.raises(StepError, match="self.bank"):
-            Trial(Step.main).train(2).measure()
-
-    def test_it_only_gets_a_warning_if_no_metric_reads_it(self):
-        trial = Trial(type("Step", (LazyObject,), {"predict": Validated.predict}).main).train(5, AUDITS)
-        assert trial.measure()
+    def test_an_object_that_only_the_validation_reads_gets_a_warning(self):
+        trial = Trial(LazyObject.main).train(6, AUDITS)
+        assert list(trial.validations) == [6]
         assert_mentions(trial.warning, "self.ema", "create its objects")
 
 
@@ -392,7 +337,7 @@ class Guarded(WithAverage):
     def setup(self):
         super().setup()
         self.library = os
-        self.function = measure_live
+        self.function = list_saved
         self.forwarding = type("Forwarding", (), {"__getattr__": pytest.fail, "__setattr__": pytest.fail})()
 
 

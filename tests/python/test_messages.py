@@ -33,7 +33,7 @@ def assert_needs(reply, needed):
 
 @pytest.mark.parametrize(
     ("name", "needed"),
-    [("name_row", "open"), ("train", "configure"), ("sample", "begin_sampling"), ("measure_rows", "open_metric")],
+    [("name_rows", "open"), ("train", "configure"), ("validate", "configure"), ("measure_rows", "open_metric")],
 )
 def test_a_new_child_names_the_message_that_creates_a_role(name, needed):
     assert_needs(ask(Worker(), name), needed)
@@ -47,25 +47,13 @@ def test_a_sign_of_progress_is_no_answer_and_waits_for_the_server():
         channel.report_progress(child)
         assert json.loads(replies.readline())["is_progress"]
         assert child.recv(1) == b""
-    assert not ask(Worker(), "name_row")["is_progress"]
+    assert not ask(Worker(), "name_rows")["is_progress"]
 
 
 def test_a_role_names_the_message_that_must_come_first():
     worker = Trial(ordinary_steps.Logs.main).worker
     assert_needs(ask(worker, "prove_route"), "open_route")
     assert_needs(ask(worker, "read_watched_state"), "watch_state")
-
-
-def test_nothing_trains_or_saves_the_weights_of_a_sampling():
-    worker = Trial(ordinary_steps.Logs.main).worker
-    before = ask(worker, "inspect_state")
-    files = {"weights_file": None, "optimizer_file": None, "entries": {"weights": [], "optimizer": []}}
-    ask(worker, "begin_sampling", **files, frozen={}, lost=[], step=0)
-    replies = [ask(worker, name) for name in ("train", "prove", "list_state")]
-    ask(worker, "end_sampling")
-    for reply in replies:
-        assert_needs(reply, "end_sampling")
-    assert ask(worker, "inspect_state") == before
 
 
 def test_files_reach_their_fields_by_name():

@@ -11,7 +11,7 @@ from torch import nn
 pytestmark = [pytest.mark.long, pytest.mark.needs("pandas")]
 
 SILENT = 5
-SETTINGS = {"steps": 24, "batch_size": 2, "report_every": 6, "checkpoint": {"every": 12}, "devices": "cpu:1"}
+SETTINGS = {"steps": 24, "batch_size": 2, "report_every": 6, "devices": "cpu:1"}
 
 
 def make_clips():
@@ -36,24 +36,23 @@ def main(gain=1.0):
         optimizer.zero_grad()
         return {"g": loss}
 
-    def sample(batch):
-        return {"clean": G(batch["noisy"])}
+    @torch.no_grad()
+    def validate():
+        clips = torch.utils.data.default_collate(make_clips())
+        return {"error": compare(G(clips["noisy"]), clips["clean"]).mean()}
 
-    def validate(batch, sample):
-        return {"error": compare(sample["clean"], batch["clean"])}
-
-    return divco.Loop(train_step, make_clips(), validate=validate, sample=sample)
+    return divco.Loop(train_step, make_clips(), validate=validate, validate_every=12)
 
 
 class TestNotFinite:
-    def test_a_search_shows_its_skips_its_divergence_and_the_row_of_a_bad_metric(self, capsys):
+    def test_a_search_shows_its_skips_its_divergence_and_a_bad_metric(self, capsys):
         parameters = {"arguments.gain": [1.0, 1e30]}
-        sweep = divco.run(main, goal={"train_g": "minimize"}, parameters=parameters, method="grid", **SETTINGS)
+        sweep = divco.run(main, goal={"g": "minimize"}, parameters=parameters, method="grid", **SETTINGS)
 
         table = sweep.trials()
         assert list(table["state"]) == ["succeeded", "failed"]
         assert table["metrics.skipped_updates"][0] == 3
-        assert math.isnan(table["metrics.error"][0])
+        assert not math.isfinite(table["metrics.error"][0])
         assert [name for name in table if "/" in name] == []
         assert sweep[1].diverged
 
@@ -61,16 +60,15 @@ class TestNotFinite:
         skips = trial.skips()
         assert [(step - 1) // 8 for step in skips["step"]] == [0, 1, 2]
         assert list(skips["bad_examples"]) == [["example 5 (take-5.wav)"]] * 3
-        assert {"grad_norm/G", "lr/G", "max/train_g"} <= set(trial.history())
+        assert {"grad_norm/G", "lr/G", "max/g"} <= set(trial.history())
 
         printed = capsys.readouterr().err
         assert printed.count(f"warning: {trial.id}: Step") == 1
         assert "has skipped 3 optimizer steps" in printed
-        assert "error isn't finite, first for example 5 (take-5.wav)" in printed
 
     def test_the_error_of_a_divergence_has_its_explanation_and_no_advice_to_repeat_the_call(self, capsys):
         with pytest.raises(RuntimeError) as raised:
-            divco.run(main, arguments={"gain": 1e30}, goal={"train_g": "minimize"}, **SETTINGS)
+            divco.run(main, arguments={"gain": 1e30}, goal={"g": "minimize"}, **SETTINGS)
 
         (folder,) = (name for name in os.listdir("results") if not name.startswith("."))
         reason = divco.Sweep(f"results/{folder}")[0].reason

@@ -1,22 +1,16 @@
 """Tests what happens when a loop fails, changes or hides state."""
 
 import hashlib
-import json
 import os
 import pathlib
 import re
-import signal
 from unittest import mock
 
 import divco
 import promised_steps
 import pytest
-import torch
-from divco._child.training.state.state import FROZEN_BYTES
 from divco._core.errors import StepError
 from stand_in import Trial
-from torch import nn
-from trials import list_trials
 
 
 def run(results="results", kind=promised_steps.Fit, **settings):
@@ -81,70 +75,3 @@ class TestInexact:
         sweep = run(kind=promised_steps.Counting, exact=False)
         assert sweep.best.step == 9
         assert sweep.best.inexact
-
-
-def drift(fault="none", teacher_size=1):
-    """Its untrained error is 1. Each step changes all that `sample` reads."""
-    G = nn.BatchNorm1d(1, eps=1e-20)
-    teacher = nn.Parameter(torch.zeros(teacher_size), requires_grad=False)
-    optimizer = torch.optim.Adam(G.parameters())
-    count = 1
-
-    def fail(place):
-        if fault.endswith(place) and promised_steps.is_first(fault):
-            if fault.startswith("kill"):
-                os.kill(os.getpid(), signal.SIGKILL)
-            raise OSError("Stale file handle")
-
-    def train_step(batch, step):
-        nonlocal count
-        fail(f"step {step}")
-        loss = (G(batch["x"] + torch.rand_like(batch["x"])) - 3).square().mean()
-        loss.backward()
-        optimizer.step()
-        optimizer.zero_grad()
-        teacher[0] += 1
-        count += 1
-        if step == 3:
-            pathlib.Path(f"trained-{os.getpid()}").touch()
-        return loss
-
-    def sample(batch):
-        if batch["step"] == 0 and os.path.exists(f"trained-{os.getpid()}"):
-            fail("sample")
-        return {"x": G(batch["x"]) + count + teacher[0]}
-
-    rows = [{"x": torch.zeros(1)}] * 8
-    return divco.Loop(
-        train_step, rows, validate=lambda batch, sample: {"error": sample["x"]}, validation_data=rows, sample=sample
-    )
-
-
-@pytest.mark.long
-class TestUntrainedState:
-    SETTINGS = {"steps": 7, "report_every": 5, "batch_size": 4, "goal": {"error": "minimize"}, "progress": False}
-
-    def read_start(self, trial):
-        """Returns the number of reports before that of the start, and its error."""
-        folder = pathlib.Path("results", trial.id.replace("/", "/trials/"))
-        assert trial.state == "succeeded"
-        assert (folder / "samples/step-000000.png").exists()
-        lines = map(json.loads, (folder / "metrics.jsonl").read_text().splitlines())
-        [start] = [(number, line["metrics"]["error"]) for number, line in enumerate(lines) if line["kind"] == "start"]
-        return start
-
-    def test_it_is_measured_after_the_first_report_and_no_failure_changes_it(self):
-        faults = ["kill in step 3", "raise in step 3", "kill in sample"]
-        for fault in faults:
-            pathlib.Path(fault).touch()
-        search = {"method": "grid", "parameters": {"arguments.fault": ["none", *faults]}}
-        trials = list_trials(divco.run(drift, **search, **self.SETTINGS))
-        assert not any(map(os.path.exists, faults))
-        starts = [self.read_start(trial) for trial in trials]
-        assert starts[0] == (1, 1)
-        assert [error for _, error in starts] == [1] * 4
-        assert len({trial.weights_sha256 for trial in trials}) == 1
-
-    def test_one_that_cannot_be_kept_is_measured_before_the_first_step(self):
-        sweep = divco.run(drift, arguments={"teacher_size": FROZEN_BYTES // 4 + 1}, **self.SETTINGS)
-        assert self.read_start(sweep[0]) == (0, 1)

@@ -106,17 +106,18 @@ def with_a_frozen_norm():
         minimize(loss, optimizer)
         return loss
 
-    def sample(batch):
-        inputs, _ = batch
-        return {"target": G(inputs)}
+    @torch.no_grad()
+    def validate():
+        G.eval()
+        images = G(torch.rand(2, 1, 8, 8))
+        G.train()
+        return images
 
-    return divco.Loop(train_step, load_pairs(), sample=sample)
+    return divco.Loop(train_step, load_pairs(), validate=validate, validate_every=1)
 
 
-def test_a_frozen_norm_stays_frozen_after_sampling():
-    trial = Trial(with_a_frozen_norm).train(1)
-    trial.measure()
-    trained = trial.train(3).worker.step.module.G
+def test_a_frozen_norm_stays_frozen_after_a_validation_that_calls_train():
+    trained = Trial(with_a_frozen_norm).train(3).worker.step.module.G
     assert_equal(trained[1].state_dict(), nn.BatchNorm2d(1).state_dict())
     assert trained[2].running_mean.any()
 

@@ -56,7 +56,7 @@ class TestQuantized:
     def test_audits_and_checkpoints_keep_the_bits_of_a_plain_loop(self, parts):
         whole = Trial(Lora.main, arguments=parts).train(3)
         checkpoint = whole.save()
-        whole.measure(checkpoint)
+        whole.validate()
         resumed = Trial(Lora.main, arguments=parts).load(3, checkpoint)
         assert resumed.train(5).hash() == whole.train(5).hash()
         assert_as_in_pytorch(whole, Lora, **parts)
@@ -68,7 +68,7 @@ class TestQuantized:
     def test_a_gpu_resumes_with_equal_bits(self, monkeypatch):
         monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)  # once per process
         whole = Trial(Lora.main, device="cuda").train(2)
-        whole.measure()
+        whole.validate()
         assert Trial(Lora.main, device="cuda").load(2, whole.save()).train(4).hash() == whole.train(4).hash()
         torch.testing.assert_close(whole.read_state()[0], Trial(Lora.main).train(4).read_state()[0])
 

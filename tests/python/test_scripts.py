@@ -108,16 +108,14 @@ def script(lr=0.1, n=2, is_distributed=False, create=divco.Loop):
             lines += 1
         return loss
 
-    def validate(batch):
-        x, y = batch
-        return {"updates": parameters, "weight": trainer.ema[0].weight.sum(), "error": (model(x) - y).abs().mean()}
-
-    def sample(batch):
-        x, _ = batch
-        return {"target": model(x)}
+    @torch.no_grad()
+    def validate():
+        x, y = HELD_OUT.tensors
+        error = (model.eval()(x) - y).abs().mean()
+        return {"updates": parameters, "weight": trainer.ema[0].weight.sum(), "error": error}
 
     if create is divco.Loop:
-        return divco.Loop(train, loader, validate=validate, validation_data=DataLoader(HELD_OUT, 4), sample=sample)
+        return divco.Loop(train, loader, validate=validate)
     create(train, loader)
     return [model[0].weight.detach(), trainer.ema[0].weight, offset.detach(), parameters, best, trainer.losses]
 
@@ -159,10 +157,10 @@ class TestState:
     def test_audits_and_validation_leave_no_trace(self):
         expected = train_plainly()
         trial = Trial(script, shards=1)
-        early = trial.train(2, audits=[0, 1]).save()
-        weight = trial.worker.step.module.trainer.ema[0].weight.sum().item()
-        measured = trial.train(4, audits=[2]).measure(early)
-        assert (measured["updates"], measured["weight"]) == (2, weight)
+        weight = trial.train(2, audits=[0, 1]).worker.step.module.trainer.ema[0].weight.sum().item()
+        metrics = trial.validate()
+        assert (metrics["updates"], metrics["weight"]) == (2, weight)
+        assert trial.train(4, audits=[2]).validations[3]["updates"] == 3
         assert trial.warning is None
         assert_equal(read(trial.train(STEPS).worker.step.module), expected)
 
@@ -220,21 +218,6 @@ class TestState:
             )
         assert known is None
         assert "self.cache" in changed
-
-    def test_validation_may_not_read_what_no_checkpoint_holds(self):
-        def main():
-            model = nn.Linear(4, 4)
-            ema = None
-
-            def train_step(batch):
-                nonlocal ema
-                ema = copy.deepcopy(model)
-                return model(batch[0]).mean()
-
-            return divco.Loop(train_step, POINTS, validate=lambda batch: {"error": (ema or model)(batch[0]).mean()})
-
-        with pytest.raises(StepError, match=r"self\.ema"):
-            Trial(main, shards=1).train(1).measure()
 
 
 class Progress:
@@ -332,17 +315,6 @@ def create_loop(loader, then=lambda: None):
 
 
 class TestLoaders:
-    def test_validation_gets_the_examples_of_validation_data(self):
-        def main():
-            def validate(batch):
-                return {"first": batch[0][0, 1]}
-
-            return divco.Loop(create_loop(POINTS).train_step, POINTS, validate=validate, validation_data=HELD_OUT)
-
-        trial = Trial(main)
-        assert trial.worker.dataset.rows.held_out_count == len(HELD_OUT)
-        assert trial.measure(is_held_out=True)["first"] == HELD_OUT[0][0][1].item()
-
     @pytest.mark.parametrize(("shards", "is_distributed"), [(1, False), (2, False), (2, True)])
     def test_a_length_that_is_not_the_steps_of_an_epoch_gets_a_warning(self, shards, is_distributed):
         def main():
@@ -385,18 +357,18 @@ class TestVariables:
         assert sorted(names) == ["model.0.weight", "offset", "teachers_all_0.weight", "trainer_ema.0.weight"]
 
     def test_a_variable_never_hides_an_attribute_of_a_step(self):
-        training, goal, sample, device, step = 1, 2, nn.Linear(1, 1), 4, 5
-        loop = divco.Loop(lambda batch: (training, goal, sample, device, step))
-        assert (loop.training_, loop.goal_, loop.sample_, loop.device, loop.step) == (1, 2, sample, 4, 5)
+        training, validate, validate_every, device, step = 1, nn.Linear(1, 1), 3, 4, 5
+        loop = divco.Loop(lambda batch: (training, validate, validate_every, device, step))
+        assert (loop.training_, loop.validate_, loop.validate_every_, loop.device, loop.step) == (1, validate, 3, 4, 5)
         assert loop.training is True
-        assert not hasattr(loop, "goal")
-        assert not hasattr(loop, "sample")
+        assert loop.validate_every is None
+        assert not hasattr(loop, "validate")
 
     def test_the_functions_see_an_assignment(self):
         strength = 1
-        loop = divco.Loop(lambda batch: None, sample=lambda batch: strength)
+        loop = divco.Loop(lambda batch: None, validate=lambda: strength)
         loop.strength = 2
-        assert loop.sample(None) == 2
+        assert loop.validate() == 2
 
     def test_a_method_brings_the_networks_of_its_trainer(self):
         class Trainer:
@@ -549,11 +521,7 @@ def main(args):
 
 
 @pytest.mark.long
-@pytest.mark.needs("onnx", "onnxruntime", "onnxscript")
-def test_a_killed_sweep_over_a_namespace_equals_ddp_and_all_its_results_take_pairs():
-    import onnxruntime
-    from divco import onnx
-
+def test_a_killed_sweep_over_a_namespace_equals_ddp():
     search = {"parameters": {"lr": [0.05], "n": [2, 3]}, "method": "grid", "limits": {"max_trials": 1}}
     settings = {"epochs": 2, "shards": {"data": 2}, "seed": 0, "checkpoint": {"every": 2}, "devices": "cpu:1"}
     pathlib.Path("kill").touch()
@@ -570,20 +538,9 @@ def test_a_killed_sweep_over_a_namespace_equals_ddp_and_all_its_results_take_pai
     expected, _ = forked_shards.run_with_gloo(2, lambda: train_plainly(lr=0.05, is_distributed=True))
     assert_equal(read(trained), expected)
 
-    x, y = HELD_OUT.tensors
-    sampled = trained.model(x).detach()
-    assert trial.metrics["error"] == pytest.approx((sampled - y).abs().mean().item(), rel=1e-5)
+    assert trial.metrics["error"] == pytest.approx(trained.validate()["error"].item(), rel=1e-5)
     loaders = [DataLoader(POINTS, 2, sampler=DistributedSampler(POINTS, 2, rank)) for rank in range(2)]
     assert_equal(trial.batch(1).shards, [next(iter(loader)) for loader in loaders])
-
-    trial.generate("generated")
-    first = numpy.load(min(pathlib.Path("generated").rglob("*.npy")))
-    torch.testing.assert_close(torch.tensor(first), sampled[0])
-
-    trial.export("exported")
-    [file] = onnx.export("exported", trained)
-    [converted] = onnxruntime.InferenceSession(file).run(None, {"input": x.numpy()})
-    torch.testing.assert_close(torch.tensor(converted), sampled)
 
     larger = sweep.extend(1)[1]
     assert (larger.state, larger.parameters["n"], larger.step) == ("succeeded", 3, 4)

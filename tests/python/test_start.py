@@ -59,10 +59,7 @@ def main(fault=None, width=1):
         optimizer.zero_grad()
         return loss
 
-    def sample(batch):
-        return {"y": G(batch["typo" if fault == "sample" else "x"])}
-
-    return divco.Loop(train_step, Points(fault), sample=sample)
+    return divco.Loop(train_step, Points(fault))
 
 
 def run(**settings):
@@ -107,10 +104,9 @@ def test_a_model_loads_once_although_its_check_fills_a_gpu():
     assert count("construction") == 1
 
 
-@pytest.mark.parametrize("function", ["train_step", "sample"])
-def test_a_typo_shows_before_the_survey_and_leaves_nothing(function):
+def test_a_typo_shows_before_the_survey_and_leaves_nothing():
     with pytest.raises(divco.InputError, match="typo"):
-        run(arguments={"fault": function}, results="new/results")
+        run(arguments={"fault": "train_step"}, results="new/results")
     assert count("row") < ROWS
     assert not os.path.exists("new")
     assert not list_servers()

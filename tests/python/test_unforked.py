@@ -241,10 +241,7 @@ def train_on_frames():
         optimizer.zero_grad()
         return loss
 
-    def sample(batch):
-        return net(batch["x"])
-
-    return divco.Loop(train_step, DataLoader(Frames(), 4, shuffle=True, num_workers=0), sample=sample)
+    return divco.Loop(train_step, DataLoader(Frames(), 4, shuffle=True, num_workers=0))
 
 
 @pytest.mark.long
@@ -252,7 +249,6 @@ class TestTheProgram:
     def test_a_decoder_with_a_thread_trains_and_a_breakpoint_stops_in_the_replay(self, capfd, monkeypatch):
         trial = divco.run(train_on_frames, steps=7, devices="cpu:1")[0]
         assert "trial.replay(3)" in capfd.readouterr().err
-        trial.generate()
 
         stops = []
         monkeypatch.setattr(sys, "breakpointhook", lambda: stops.append(sys._getframe(1).f_locals["step"]))

@@ -1,17 +1,13 @@
 """Explains where torch.compile costs more time or memory than in a plain loop."""
 
 import collections
-import contextlib
 import os
 import re
 import types
-from collections.abc import Iterator
-from unittest import mock
 
 import torch
 from torch._dynamo.exc import FailOnRecompileLimitHit
 from torch._dynamo.utils import guard_failures
-from torch.nn.attention import flex_attention
 
 from divco._child.process import user_warnings
 from divco._core.errors import StepError, format_traceback
@@ -54,26 +50,6 @@ def explain_limit(error: BaseException) -> StepError | None:
         f"torch.compile has reached its limit of compilations for {cause}. "
         f"To allow more, raise torch._dynamo.config.recompile_limit in main\n{format_traceback(error)}"
     )
-
-
-@contextlib.contextmanager
-def running_eagerly() -> Iterator[None]:
-    """Turns torch.compile off for samples. Their shapes and modes would change its choices for the training."""
-    warn = flex_attention._warn_once
-
-    def replace_advice(warning_id: str, message: str, category: type[Warning] = UserWarning) -> None:
-        if warning_id == "flex_attention_performance":
-            user_warnings.add(
-                "runs flex_attention uncompiled in sample or measure (in divco.Loop: validate), "
-                "so its memory grows with the square of the "
-                'length. torch.compile is off there; to turn it on, put @torch.compiler.set_stance("default") above '
-                "the method"
-            )
-        else:
-            warn(warning_id, message, category)
-
-    with torch.compiler.set_stance("force_eager"), mock.patch.object(flex_attention, "_warn_once", replace_advice):
-        yield
 
 
 def _explain(code: types.CodeType) -> str:

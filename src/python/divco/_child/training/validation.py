@@ -9,7 +9,6 @@ from unittest import mock
 
 import numpy
 import torch
-from torch.nn.modules.module import register_module_forward_pre_hook
 from torch.utils.data import dataloader
 
 from divco._child.process.backend_flags import Switches
@@ -26,6 +25,7 @@ WITHOUT_EPOCHS = 1000
 """The steps between two validations if the data have no length."""
 
 _FEW = 5
+_HOOK_KEY = -1
 _SECONDS_BETWEEN_REPORTS = 0.5
 
 
@@ -173,7 +173,8 @@ def _reporting_progress() -> Iterator[None]:
         return read_batch(iterator)
 
     with (
-        register_module_forward_pre_hook(report),
+        # A registered hook would get a new key each time, and torch.compile would then compile the networks again.
+        mock.patch.dict(torch.nn.modules.module._global_forward_pre_hooks, {_HOOK_KEY: report}),
         mock.patch.object(dataloader._BaseDataLoaderIter, "__next__", report_and_read),
         # PyTorch warns that such a hook also sees the wrapper of a compiled network. That's what this one needs.
         mock.patch.object(torch.nn.modules.module, "_has_any_global_hook", return_value=False),
