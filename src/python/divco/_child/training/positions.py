@@ -33,8 +33,12 @@ class Positions:
         """Returns the keywords for `validate` after `step` completed steps. Its epoch is that of the last step."""
         keywords = {"step": step} if "step" in self._wanted_by_validation else {}
         if "epoch" in self._wanted_by_validation:
-            keywords["epoch"] = self._count_epochs(step - 1)
+            keywords["epoch"] = self.find_last_epoch(step)
         return keywords
+
+    def find_last_epoch(self, step: int) -> int:
+        """Returns the epoch of the last of `step` completed steps."""
+        return self._count_epochs(step - 1)
 
     def ends_epoch(self, step: int) -> bool:
         """Returns True if the step after `step` completed steps is the last of its epoch."""

@@ -9,7 +9,7 @@ from unittest import mock
 
 import numpy
 import torch
-from torch.utils.data import dataloader
+from torch.utils.data import DistributedSampler, dataloader
 
 from divco._child.process.backend_flags import Switches
 from divco._child.training.positions import Positions
@@ -75,8 +75,10 @@ class Validation:
         """Validates after `step` completed steps. Only shard 0 returns metrics."""
         module = self._step.module
         position = self._positions.find_for_validation(step)
+        sampler_epochs = self._patch_sampler_epochs(step)
         self._seed()
         with (
+            sampler_epochs,
             self._step.split.settling("validate"),
             torch.enable_grad(),
             _restoring_modes(module),
@@ -116,6 +118,17 @@ class Validation:
         if module.validate_every is None and self._epoch_steps:
             return self._positions.ends_epoch(step - 1)
         return step % (module.validate_every or WITHOUT_EPOCHS) == 0
+
+    def _patch_sampler_epochs(self, step: int) -> contextlib.ExitStack:
+        """Brings the training's DistributedSampler to its epoch until the stack closes, in case `validate` reads it.
+
+        The training only moves copies of it. This calls no `set_epoch`, because nothing could undo that of a user.
+        """
+        patches = contextlib.ExitStack()
+        for part in vars(self._step.module).get(objects.LOADERS, []):
+            if isinstance(part, DistributedSampler):
+                patches.enter_context(mock.patch.object(part, "epoch", self._positions.find_last_epoch(step)))
+        return patches
 
     def _seed(self) -> None:
         """The global generators get a plain seed, so that a user can repeat a validation after `load()`."""
