@@ -111,11 +111,6 @@ internal static class ExtendCommand
         var spec = CheckpointSteps.Fill(asked, stored.Trial.Checkpoint?.Every).Clone();
         spec.Trial ??= new();
         spec.Trial.Loader ??= stored.Trial.Loader;
-        if (TrainingWay.Of(spec) == TrainingWay.Python && spec is { Goal.Count: 0 })
-        {
-            PythonStepGoals.Copy(stored, spec);
-        }
-
         return spec;
     }
 

@@ -102,7 +102,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var code = CheckCodeAsync(written);
         var hasImages =
             written.HasUsableDataset
-            && await DataCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true, stepCheck: code)
+            && await DataCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true, codeCheck: code)
                 is (ExitCode.Ok, _);
         var file = await code;
         return hasImages && file.Errors.Count == 0 ? file : throw new CommandException(ExitCode.Usage);

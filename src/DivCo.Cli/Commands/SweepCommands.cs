@@ -19,13 +19,9 @@ internal static class SweepCommands
     {
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var file = source.Resolve();
-        file = file.Errors.Count == 0 ? await PythonStepCheck.CheckDatasetAsync(file, terminal, cancel) : file;
+        file = file.Errors.Count == 0 ? await PythonStepCheck.ObserveAsync(file, terminal, cancel) : file;
         SpecInput.Read(file, terminal);
         using var connection = NearestServer.Connect(arguments, cancel);
-        if (file.DatasetSurvey is { } survey)
-        {
-            DataReport.Create(survey).Write(terminal);
-        }
 
         // The client chooses the id, not the server, so that a repeated call can't create a second sweep.
         var chosen = await new SweepFinder(source, connection, terminal, cancel).ChooseAsync(file);

@@ -2,7 +2,6 @@ using System.Text;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Data;
 using DivCo.Training.Python;
 using DivCo.Training.Settings;
 
@@ -23,17 +22,11 @@ internal sealed record SweepFile(
     /// <summary>The fields of the trial whose values divco chose, by path, such as <c>optimizer.lr</c>.</summary>
     public IReadOnlyDictionary<string, string> Suggestions { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>The spec before its step has added any goals. Null once a check has confirmed them.</summary>
-    public SweepSpec? WithoutStepGoals { get; init; }
-
     /// <summary>Lines that say how the sweep's step is trained. Empty until a child has opened it.</summary>
     public IReadOnlyList<string> StepSummary { get; init; } = [];
 
     /// <summary>True if a check has seen that the loop has a validation.</summary>
     public bool Validates { get; init; }
-
-    /// <summary>A sample of the own Dataset of the sweep's step. Null if it has none, and until a child has read it.</summary>
-    public DataSurvey? DatasetSurvey { get; init; }
 
     /// <summary>The facts by which the sweep's steps are compared with those of an earlier call. Null for a built-in task, and before the check.</summary>
     public StepObservations? Observations { get; init; }
@@ -126,8 +119,6 @@ internal sealed record SweepFile(
         var ambiguous = DatasetPaths.Resolve(spec, FindFolder);
         spec = LocateWeights(spec, FindFolder, reader);
         spec = UploadFields.ReplaceValues(spec, value => packedSteps.GetValueOrDefault(value, value));
-        var written = spec.Clone();
-        PythonStepGoals.Assume(spec);
         errors.AddRange(
             SweepSpecRules
                 .Check(spec)
@@ -138,7 +129,7 @@ internal sealed record SweepFile(
             errors.Count > 0
                 ? []
                 : SweepSpecRules.Warnings(spec).Concat(ambiguous).Select(warning => Locate(warning, reader.Places));
-        return new(path, spec, InOrder(errors), [.. warnings]) { Places = reader.Places, WithoutStepGoals = written };
+        return new(path, spec, InOrder(errors), [.. warnings]) { Places = reader.Places };
 
         string FindFolder(string field) =>
             reader.Places.GetValueOrDefault(field).Kind == PlaceKind.File

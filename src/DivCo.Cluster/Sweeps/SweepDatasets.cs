@@ -43,7 +43,7 @@ internal static class SweepDatasets
 
         return drawn
             .Select(values => SweepDefaults.Resolve(spec, values))
-            .Where(trial => !PythonStepFields.HasPythonData(trial))
+            .Where(trial => !trial.HasModule)
             .Select(trial => DatasetRequest.For(trial, Split.Train, dataRoot));
     }
 

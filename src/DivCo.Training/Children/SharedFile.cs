@@ -33,7 +33,7 @@ internal sealed partial class SharedFile : IShareable<SharedFile>
     /// <summary>Takes over a file that this class has created, perhaps in another process.</summary>
     public SharedFile(SafeFileHandle handle) => Handle = handle;
 
-    public SafeFileHandle Handle { get; private set; }
+    public SafeFileHandle Handle { get; }
 
     public bool IsDisposed => Handle.IsClosed;
 
@@ -70,13 +70,6 @@ internal sealed partial class SharedFile : IShareable<SharedFile>
 
     /// <inheritdoc/>
     public SharedFile Share() => new(Require(Control(Handle, Duplicate, 0)));
-
-    /// <summary>Makes this object another owner of a file's bytes. Call it before any other use.</summary>
-    public void ReplaceWith(SharedFile other)
-    {
-        Handle.Dispose();
-        Handle = other.Share().Handle;
-    }
 
     public void Write(long offset, ReadOnlySpan<byte> bytes) => RandomAccess.Write(Handle, bytes, offset);
 

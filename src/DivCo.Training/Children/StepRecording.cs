@@ -15,7 +15,6 @@ public sealed class StepRecording(string folder)
     private const int PieceBytes = 1 << 20;
 
     private readonly List<RecordedMessage> _messages = [];
-    private SafeFileHandle? _batches;
     private bool _hasBegun;
     private bool _hasEnded;
     private int _files;
@@ -33,8 +32,6 @@ public sealed class StepRecording(string folder)
 
     /// <summary>True if the step has begun, and hasn't ended.</summary>
     internal bool IsInStep => !_hasEnded && _hasBegun;
-
-    private string BatchesPath => Path.Combine(folder, "batches");
 
     private string CollectivesPath => Path.Combine(folder, "collectives");
 
@@ -58,9 +55,6 @@ public sealed class StepRecording(string folder)
                     BitConverter.GetBytes((int)RandomAccess.GetLength(join.WindowFile))
                 );
                 break;
-            case SetupRole.Configure configure:
-                _batches = configure.BatchesFile;
-                break;
             case TrainingRole.Train:
                 _hasBegun = true;
                 break;
@@ -70,14 +64,8 @@ public sealed class StepRecording(string folder)
         var paths = request.ListFiles().ToDictionary(file => file.Key, file => Keep(file.Value));
         _messages.Add(new(request.MessageName, fields, paths));
 
-        // The rows and the results of collectives arrive later.
-        string Keep(SafeFileHandle file) =>
-            request switch
-            {
-                SetupRole.Configure => BatchesPath,
-                SetupRole.Join => CollectivesPath,
-                _ => Copy(file),
-            };
+        // The results of collectives arrive later.
+        string Keep(SafeFileHandle file) => request is SetupRole.Join ? CollectivesPath : Copy(file);
     }
 
     /// <summary>Keeps the name and the result of a collective, each after its length. So any one shard can be replayed alone.</summary>
@@ -95,12 +83,11 @@ public sealed class StepRecording(string folder)
         file.Write(result);
     }
 
-    /// <summary>Ends the recording, before the next step's rows replace those of this one.</summary>
+    /// <summary>Ends the recording.</summary>
     /// <param name="result">The state after the step. Null if the step has raised an error.</param>
     internal void End(StateFiles? result)
     {
         _hasEnded = true;
-        File.Move(Copy(_batches!), BatchesPath);
         Result = result is null ? null : [Copy(result.Weights.File.Handle), Copy(result.Optimizer.File.Handle)];
     }
 

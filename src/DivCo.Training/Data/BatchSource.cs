@@ -1,12 +1,11 @@
 using System.Runtime.InteropServices;
-using DivCo.Protocol;
 using DivCo.Training.RandomNumbers;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 
 /// <summary>
-/// A data set as a user's step sees it: rows of named tensors. Each tensor belongs to a stream, and the rows of different streams are drawn
+/// A data set of the built-in tasks as rows of named tensors. Each tensor belongs to a stream, and the rows of different streams are drawn
 /// independently. Thread-safe.
 /// </summary>
 public abstract class BatchSource
@@ -38,28 +37,6 @@ public abstract class BatchSource
             _ => new Domains((ImageDomains)dataset),
         };
 
-    /// <summary>
-    /// Returns a pure function from a step and a shard to the bytes of each of the <see cref="Fields"/>, [rows, ...]. Each call
-    /// overwrites the result of the one before. An epoch is one pass over the longest stream. The rows of other streams are drawn with replacement.
-    /// </summary>
-    /// <exception cref="TrainingConfigException">The data set has fewer rows than one batch, or a shard's tensor is too large.</exception>
-    internal Func<int, int, byte[][]> CreateReader(TrainingConfig config)
-    {
-        var batches = CreateBatches(config);
-        var rows = config.ShardRows;
-        byte[][] buffers = [.. Fields.Select(field => new byte[rows * field.Bytes])];
-        return (step, shard) =>
-        {
-            var batch = batches(step);
-            for (var position = 0; position < rows; position++)
-            {
-                batch((shard * rows) + position, FindRow(buffers, position));
-            }
-
-            return buffers;
-        };
-    }
-
     /// <summary>Returns a row with the centre crop, not mirrored. A shorter stream starts again after its last row.</summary>
     /// <returns>The bytes of each of the <see cref="Fields"/>.</returns>
     /// <exception cref="DatasetException">The row is damaged.</exception>
@@ -69,13 +46,13 @@ public abstract class BatchSource
         byte[][] buffers = [.. Fields.Select(field => new byte[field.Bytes])];
         for (var stream = 0; stream < _counts.Length; stream++)
         {
-            Copy(stream, index % _counts[stream], draw: null, FindRow(buffers, position: 0));
+            Copy(stream, index % _counts[stream], draw: null, new(buffers));
         }
 
         return buffers;
     }
 
-    /// <summary>Returns the rows that <see cref="CreateReader"/> reads for all shards of a batch.</summary>
+    /// <summary>Returns the rows of a batch. An epoch is one pass over the longest stream; the rows of other streams are drawn with replacement.</summary>
     internal IEnumerable<DrawnRow> DrawRows(TrainingConfig config, int batch)
     {
         var find = ChooseRows(config)(batch);
@@ -90,7 +67,7 @@ public abstract class BatchSource
         byte[][] buffers = [.. Fields.Select(field => new byte[field.Bytes])];
         foreach (var (stream, index) in row.Indexes.Index())
         {
-            Copy(stream, index, new RowDraw(seed, row.Batch, row.Position, stream), FindRow(buffers, position: 0));
+            Copy(stream, index, new RowDraw(seed, row.Batch, row.Position, stream), new(buffers));
         }
 
         return buffers;
@@ -124,41 +101,6 @@ public abstract class BatchSource
             ? new AugmentationStream(seed).Draw(step, sample, stream)
             : Augmentation.None;
 
-    private BatchRow FindRow(byte[][] buffers, int position) =>
-        new(field => buffers[field].AsSpan(position * Fields[field].Bytes, Fields[field].Bytes));
-
-    /// <summary>Returns, for a step, the action that copies the row at a position of the whole batch.</summary>
-    private Func<int, Action<int, BatchRow>> CreateBatches(TrainingConfig config)
-    {
-        if (config.BatchSize > Count)
-        {
-            throw new TrainingConfigException(
-                $"trial.batch_size: {config.BatchSize} is more than the {CountText.Format(Count, "example")} of the data set; lower it."
-            );
-        }
-
-        var rows = config.ShardRows;
-        if (Fields.FirstOrDefault(field => (long)rows * field.Bytes > Array.MaxLength) is { } large)
-        {
-            throw new TrainingConfigException(
-                $"trial.batch_size: {rows} examples of {large.Name} at a time need 2 GiB or more; lower it, or raise trial.shards.data."
-            );
-        }
-
-        var choose = ChooseRows(config);
-        return step =>
-        {
-            var find = choose(step);
-            return (sample, row) =>
-            {
-                for (var stream = 0; stream < _counts.Length; stream++)
-                {
-                    Copy(stream, find(sample, stream), new RowDraw(config.Seed, step, sample, stream), row);
-                }
-            };
-        };
-    }
-
     /// <summary>Returns, for a step, the function from a position in the whole batch and a stream to the index of its row.</summary>
     private Func<int, Func<int, int, int>> ChooseRows(TrainingConfig config)
     {
@@ -182,11 +124,11 @@ public abstract class BatchSource
     /// <param name="Sample">Position in the whole batch, over all shards.</param>
     private protected readonly record struct RowDraw(ulong Seed, int Step, int Sample, int Stream);
 
-    /// <summary>One row in the tensors of a batch.</summary>
-    private protected readonly struct BatchRow(Func<int, Span<byte>> findBytes)
+    /// <summary>The bytes of each tensor of one row.</summary>
+    private protected readonly struct BatchRow(byte[][] fields)
     {
         public Span<T> Values<T>(int field)
-            where T : unmanaged => MemoryMarshal.Cast<byte, T>(findBytes(field));
+            where T : unmanaged => MemoryMarshal.Cast<byte, T>(fields[field].AsSpan());
     }
 
     private sealed class Labelled(LabelledImages images)

@@ -12,14 +12,10 @@ namespace DivCo.Training.Data;
 /// </summary>
 /// <param name="Name">The name that the user knows, such as <c>train.py:Step</c>.</param>
 /// <param name="Identity">A digest of the code and the variables in it, without places. That of a metric covers its weights and libraries.</param>
-/// <param name="Directions">The goal, minimize or maximize, of each metric that the step's attribute <c>goal</c> names.</param>
-/// <param name="Metric">The metric of a sweep that names none. Null for the usual default.</param>
 public sealed record CodeBundle(
     int Version,
     string Name,
-    string Identity,
-    IReadOnlyDictionary<string, string> Directions,
-    string? Metric
+    string Identity
 )
 {
     private const int CurrentVersion = 1;
@@ -37,14 +33,8 @@ public sealed record CodeBundle(
     /// <summary>The sources and the variables in the bundle.</summary>
     public IReadOnlyList<Observation> Observations { get; init; } = [];
 
-    /// <summary>False for a class or a function, whose call may still set other goals.</summary>
-    public bool IsConstructed { get; init; } = true;
-
     /// <summary>The names of the arguments that a step's class or function declares.</summary>
     public IReadOnlyList<string> Arguments { get; init; } = [];
-
-    [JsonIgnore]
-    public StepGoals Goals => new(Directions, Metric);
 
     /// <summary>Returns true if a file begins like a bundle.</summary>
     /// <exception cref="IOException">The file can't be read.</exception>
@@ -131,6 +121,6 @@ public sealed record CodeBundle(
             return $"it has format {Version}, but this release reads {CurrentVersion}; pack it with the same release";
         }
 
-        return Observations.All(one => one.IsValid()) ? Goals.FindError() : "one of its observations is impossible";
+        return Observations.All(one => one.IsValid()) ? null : "one of its observations is impossible";
     }
 }

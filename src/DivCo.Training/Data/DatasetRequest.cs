@@ -66,17 +66,11 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
 
     /// <summary>Creates the request for the data set of a trial.</summary>
     public static DatasetRequest For(TrainingConfig config, Split split, string? dataRoot) =>
-        Create(config.Task, config.Dataset, config.Model, split, dataRoot) with
-        {
-            HasStep = config.Step is not null,
-        };
+        Create(config.Task, config.Dataset, config.Model, split, dataRoot);
 
     /// <summary>Creates the request for the data set of a trial. The trial may still lack settings that have nothing to do with its images.</summary>
     public static DatasetRequest For(TrialSpec trial, Split split, string? dataRoot) =>
-        Create(trial.Task, DatasetConfig.Parse(trial), TrialSettings.Read<ModelConfig>(trial), split, dataRoot) with
-        {
-            HasStep = trial.HasModule,
-        };
+        Create(trial.Task, DatasetConfig.Parse(trial), TrialSettings.Read<ModelConfig>(trial), split, dataRoot);
 
     private static DatasetRequest Create(
         string task,

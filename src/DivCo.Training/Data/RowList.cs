@@ -4,7 +4,7 @@ namespace DivCo.Training.Data;
 /// <param name="Lines">A line for each of the first rows, which starts with its name.</param>
 public sealed record RowList(int Count, IReadOnlyList<string> Lines)
 {
-    internal const int MostLines = 1000;
+    private const int MostLines = 1000;
 
     internal static RowList Empty { get; } = new(0, []);
 
@@ -15,7 +15,7 @@ public sealed record RowList(int Count, IReadOnlyList<string> Lines)
     }
 
     /// <summary>Returns the first lines, and then one that counts the others.</summary>
-    public IEnumerable<string> List(int most = MostLines)
+    public IEnumerable<string> List(int most)
     {
         var shown = Lines.Take(most).ToList();
         return Count > shown.Count ? [.. shown, $"and {Count - shown.Count} more"] : shown;

@@ -13,32 +13,24 @@ namespace DivCo.Training.Offline;
 /// <param name="Shards">The tensors of each shard in the file. Null if the file comes from <c>torch.save</c>, with a list of the shards.</param>
 public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadOnlyList<TensorEntry>>? Shards)
 {
-    /// <summary>Writes rows of a folder. Needs neither Python nor libtorch.</summary>
+    /// <summary>Writes the rows of a built-in task, as one shard. Needs neither Python nor libtorch.</summary>
     /// <param name="step">Counted from 1.</param>
     /// <exception cref="DatasetException">A row is damaged.</exception>
     public static StepBatch Write(FileStream file, TrainingConfig config, Dataset dataset, int step)
     {
         var source = BatchSource.For(dataset);
-        var (rows, shards) = config.Step is null
-            ? (ChooseBuiltInRows(source, config, dataset, step - 1).ToList(), 1)
-            : (source.DrawRows(config, step - 1).ToList(), config.DataShards);
-        return new(
-            [.. rows.Select(row => string.Join(" + ", row.Indexes.Select((index, at) => dataset.NameRow(at, index))))],
-            [.. rows.Chunk(rows.Count / shards).Select(WriteShard)]
-        );
-
-        IReadOnlyList<TensorEntry> WriteShard(DrawnRow[] shard)
+        var rows = ChooseBuiltInRows(source, config, dataset, step - 1).ToList();
+        var values = rows.ConvertAll(row => source.ReadRow(config.Seed, row));
+        List<TensorEntry> entries = [];
+        foreach (var (position, field) in source.Fields.Index())
         {
-            var values = Array.ConvertAll(shard, row => source.ReadRow(config.Seed, row));
-            List<TensorEntry> entries = [];
-            foreach (var (position, field) in source.Fields.Index())
-            {
-                entries.Add(TensorEntry.For(field, shard.Length, file.Position));
-                Array.ForEach(values, row => file.Write(row[position]));
-            }
-
-            return entries;
+            entries.Add(TensorEntry.For(field, rows.Count, file.Position));
+            values.ForEach(row => file.Write(row[position]));
         }
+
+        return new(rows.ConvertAll(Name), [entries]);
+
+        string Name(DrawnRow row) => string.Join(" + ", row.Indexes.Select((index, at) => dataset.NameRow(at, index)));
     }
 
     /// <summary>Writes rows of a step's own Dataset, which a new child reads.</summary>
@@ -62,10 +54,10 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
             differs("its Dataset has other examples than in the training");
         }
 
-        using var batches = PythonStepBatches.Create(config, dataset: null, python);
+        var batches = PythonStepBatches.Create(config, python);
         var shards = Enumerable.Range(0, config.DataShards).Select(shard => batches.Get(step - 1, shard));
         var names = python.Child.Call(
-            new DatasetRole.WriteBatches(file.SafeFileHandle, [.. shards.Cast<DatasetBatch>()])
+            new DatasetRole.WriteBatches(file.SafeFileHandle, [.. shards])
         );
         return new(names, Shards: null);
     }

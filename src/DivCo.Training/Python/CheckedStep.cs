@@ -2,7 +2,6 @@ using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Children;
-using DivCo.Training.Data;
 using DivCo.Training.Settings;
 using Microsoft.Win32.SafeHandles;
 
@@ -13,11 +12,10 @@ namespace DivCo.Training.Python;
 /// model and the data load only once. Any other trial ends it, and starts a new child.
 /// </summary>
 /// <param name="Python">The step, which is configured and untrained. The caller of <see cref="Take"/> owns it.</param>
-/// <param name="Batches">The file that it keeps from <see cref="SetupRole.Configure"/>.</param>
-internal sealed record CheckedStep(PythonStep Python, SharedFile Batches, ProbeResult Probe) : IDisposable
+internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
 {
     /// <summary>Leaves the child of an untrained state to the first trial. The state must then be disposed.</summary>
-    public static void Keep(PythonState state, Dataset? dataset, ChildHost host)
+    public static void Keep(PythonState state, ChildHost host)
     {
         if (state.Python.Group.Seat is not null)
         {
@@ -33,17 +31,17 @@ internal sealed record CheckedStep(PythonStep Python, SharedFile Batches, ProbeR
         state.Python.Child.Release(
             (process, printed) =>
             {
-                var key = CreateKey(state.Config, dataset, host);
+                var key = CreateKey(state.Config, host);
                 var note = new Note(process.Id, key, state.Definition, state.Probe, printed);
                 using var file = new SharedFile();
                 file.Write(0, JsonSerializer.SerializeToUtf8Bytes(note, ChildRequest.Json));
-                ForkServer.Keep(host, [file.Handle, .. process.Files, state.Batches.File.Handle]);
+                ForkServer.Keep(host, [file.Handle, .. process.Files]);
             }
         );
     }
 
     /// <summary>Returns the waiting step if a new child of this trial would be the same. Otherwise null.</summary>
-    public static CheckedStep? Take(TrainingConfig config, Dataset? dataset, ChildHost host)
+    public static CheckedStep? Take(TrainingConfig config, ChildHost host)
     {
         Queue<int> numbers = new(ForkServer.Take(host));
         if (numbers.Count == 0)
@@ -53,22 +51,18 @@ internal sealed record CheckedStep(PythonStep Python, SharedFile Batches, ProbeR
 
         var note = ReadNote(numbers.Dequeue());
         var child = new PythonChild(host, new ForkedProcess(note.Process, numbers));
-        var batches = OpenFile(numbers.Dequeue());
         if (
-            CreateKey(config, dataset, host) != note.Key
+            CreateKey(config, host) != note.Key
             || TryOpen(child, note.Definition, config, host) is not { } python
         )
         {
             child.Dispose();
-            batches.Dispose();
             return null;
         }
 
         note.Printed.ToList().ForEach(host.Printed);
-        return new(python, batches, note.Probe);
+        return new(python, note.Probe);
     }
-
-    public void Dispose() => Batches.Dispose();
 
     /// <returns>Null if the child has ended, or has read other files than its sweep. A new child gets the sweep's, or reports the error.</returns>
     private static PythonStep? TryOpen(
@@ -90,21 +84,19 @@ internal sealed record CheckedStep(PythonStep Python, SharedFile Batches, ProbeR
     }
 
     /// <summary>Describes the settings on which a child depends. A new setting counts unless it's removed here.</summary>
-    private static string CreateKey(TrainingConfig config, Dataset? dataset, ChildHost host)
+    private static string CreateKey(TrainingConfig config, ChildHost host)
     {
         var trial = config.Spec.Clone();
         trial.Checkpoint = null;
         trial.Evaluation = null;
         trial.Loader = null;
         var settings = SweepDocument.Write(new SweepSpec { Trial = trial });
-        return $"{host.HardwareClass} {host.DataloaderWorkers} {host.MayFork} {dataset?.Sha256} {settings}";
+        return $"{host.HardwareClass} {host.DataloaderWorkers} {host.MayFork} {settings}";
     }
-
-    private static SharedFile OpenFile(int number) => new(new SafeFileHandle(number, ownsHandle: true));
 
     private static Note ReadNote(int number)
     {
-        using var file = OpenFile(number);
+        using var file = new SharedFile(new SafeFileHandle(number, ownsHandle: true));
         var json = new byte[file.Length];
         file.Read(0, json);
         return UntrustedJson.Parse<Note>(json, ChildRequest.Json);

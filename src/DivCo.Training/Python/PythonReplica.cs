@@ -27,21 +27,19 @@ public sealed class PythonReplica : Replica
     private bool _hasShards;
 
     /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses its first step.</summary>
-    /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="TrainingConfigException">The trial's settings don't fit the step or its data. The message has a line for each error.</exception>
     /// <exception cref="StoredFileException">The step's bundle is missing or damaged.</exception>
-    public PythonReplica(TrainingConfig config, Dataset? dataset, ChildHost host, CancellationToken cancel)
+    public PythonReplica(TrainingConfig config, ChildHost host, CancellationToken cancel)
         : base(config)
     {
-        Dataset = dataset;
         _host = host;
         _state = Start(cancel);
         _fingerprint = _state.Fingerprint;
         Config = _state.Config;
     }
 
-    public override Dataset? Dataset { get; }
+    public override Dataset? Dataset => null;
 
     public override string HardwareClass => _host.HardwareClass;
 
@@ -51,7 +49,7 @@ public sealed class PythonReplica : Replica
     public IReadOnlyList<string> Summary => [DescribeShards(), .. _state.Probe.Summary];
 
     /// <summary>Lines that say where the training may differ from what the step's author expects.</summary>
-    public IReadOnlyList<string> Warnings => [.. _state.DataWarnings, .. _state.Probe.Warnings];
+    public IReadOnlyList<string> Warnings => _state.Probe.Warnings;
 
     /// <summary>Names of the losses in the first step, as metrics. The main loss comes first.</summary>
     public IReadOnlyList<string> LossNames => [.. _state.LossNames];
@@ -62,7 +60,7 @@ public sealed class PythonReplica : Replica
     /// <summary>True if a <c>batch_sampler</c> chooses the rows, whatever <c>batch_size</c> says.</summary>
     public bool HasSampler => _state.Definition.Rows is { HasSampler: true, IsStream: false };
 
-    /// <inheritdoc cref="PythonStepData.Loader"/>
+    /// <inheritdoc cref="PythonStepLoader.Describe"/>
     public LoaderSpec? Loader => PythonStepLoader.Describe(Config.Spec, _state.Definition.Rows);
 
     /// <inheritdoc cref="PythonStepDefinition.Validates"/>
@@ -116,13 +114,8 @@ public sealed class PythonReplica : Replica
 
     public override string Sha256() => _state.Sha256();
 
-    /// <inheritdoc cref="PythonStepData.CheckRows"/>
-    /// <returns>Null if the server has the data.</returns>
-    public DataSurvey? CheckRows(SurveyLimit limit) =>
-        Dataset is null ? PythonStepData.CheckRows(Python, Config, limit) : null;
-
     /// <inheritdoc cref="CheckedStep.Keep"/>
-    public void KeepForFirstTrial() => CheckedStep.Keep(_state, Dataset, _host);
+    public void KeepForFirstTrial() => CheckedStep.Keep(_state, _host);
 
     internal override IStepRunner OpenSteps(TrainingRun run)
     {
@@ -178,14 +171,9 @@ public sealed class PythonReplica : Replica
 
     internal override IReadOnlyList<string> NameRows(int step, Deadline deadline)
     {
-        if (Dataset is not null)
-        {
-            return base.NameRows(step, deadline);
-        }
-
         using var loan = Python.Borrow(deadline.Abort);
         var shards = Enumerable.Range(0, Config.DataShards);
-        var batches = shards.Select(shard => _state.Batches.Get(step - 1, shard)).Cast<DatasetBatch>().ToList();
+        var batches = shards.Select(shard => _state.Batches.Get(step - 1, shard)).ToList();
         var request = new DatasetRole.NameRows(batches, deadline.Left.TotalSeconds);
         var names = Python.Child.Call(request);
         return [.. names.Take(batches.Sum(batch => batch.Indexes.Count)).Select(ChildFinding.Clean)];
@@ -354,7 +342,7 @@ public sealed class PythonReplica : Replica
     /// <summary>Creates the untrained state, without the other workers. Unless there are none, it only starts shard 0.</summary>
     private PythonState Start(CancellationToken cancel)
     {
-        var state = PythonStep.StartAlone(Config, seat => new PythonState(Config, Dataset, _host, seat, cancel));
+        var state = PythonStep.StartAlone(Config, seat => new PythonState(Config, _host, seat, cancel));
         _hasShards = state.IsSharded && _host.Shards != HostedShards.Assigned;
         if (!_hasShards || _host.Shards == HostedShards.First || state.Python.Group.Seat is not null)
         {
@@ -362,7 +350,7 @@ public sealed class PythonReplica : Replica
         }
 
         state.Dispose();
-        return new PythonState(Config, Dataset, _host, new(Config.DataShards, Communicator: null), cancel);
+        return new PythonState(Config, _host, new(Config.DataShards, Communicator: null), cancel);
     }
 
     /// <summary>Replaces the children with one for each of this rank's shards, and gives them the state. Their constructors may need all ranks.</summary>
@@ -376,7 +364,7 @@ public sealed class PythonReplica : Replica
         var seat = new ShardSeat(Config.DataShards, run.Communicator.Size > 1 ? run.Communicator : null);
 
         _state.EndChildren();
-        var shards = new PythonState(Config, Dataset, _host, seat, run.Halt?.Abort ?? CancellationToken.None);
+        var shards = new PythonState(Config, _host, seat, run.Halt?.Abort ?? CancellationToken.None);
         using var before = _state;
         _state = shards;
         _hasShards = true;

@@ -48,12 +48,10 @@ internal sealed class PythonState : IDisposable
     private byte[]? _picture;
 
     /// <summary>Creates the step in a new child, and rehearses its first step. A <see cref="CheckedStep"/> has done both already.</summary>
-    /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <param name="seat">The shards that get a child here. Null for a single child.</param>
     /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
     public PythonState(
         TrainingConfig config,
-        Dataset? dataset,
         ChildHost host,
         ShardSeat? seat,
         CancellationToken cancel
@@ -66,20 +64,15 @@ internal sealed class PythonState : IDisposable
         try
         {
             using var start = Copies.BeginStart();
-            using var ready = seat is null ? CheckedStep.Take(config, dataset, host) : null;
+            var ready = seat is null ? CheckedStep.Take(config, host) : null;
             Python = Own(ready?.Python ?? PythonStep.Open(config, host, seat, loadsData: true, cancel));
             using var onCancel = cancel.Register(Group.Kill);
             config = PythonStepLoader.Complete(config, Definition.Rows);
             Config = config;
-            DataWarnings = PythonStepData.CheckRanges(Python, dataset);
-            Batches = Own(PythonStepBatches.Create(config, dataset, Python));
+            Batches = PythonStepBatches.Create(config, Python);
             if (ready is null)
             {
-                Group.CallEach(new SetupRole.Configure(Batches.File.Handle, Batches.StepsPerEpoch));
-            }
-            else
-            {
-                Batches.File.ReplaceWith(ready.Batches);
+                Group.CallEach(new SetupRole.Configure(Batches.StepsPerEpoch));
             }
 
             var originals = _sharesCopies ? PrepareCopies(cancel) : 0;
@@ -101,9 +94,6 @@ internal sealed class PythonState : IDisposable
     public PythonStep Python { get; }
 
     public PythonStepDefinition Definition => Python.Definition;
-
-    /// <inheritdoc cref="PythonStepData.Warnings"/>
-    public IReadOnlyList<string> DataWarnings { get; }
 
     public PythonStepBatches Batches { get; }
 
@@ -419,7 +409,7 @@ internal sealed class PythonState : IDisposable
     }
 
     /// <summary>Returns the rows of the next step. After the last step, the data may be used up, so it returns that step's again.</summary>
-    private TrainingBatch GetRehearsedBatch(bool isLast, int shard) => Batches.Get(isLast ? Step - 1 : Step, shard);
+    private DatasetBatch GetRehearsedBatch(bool isLast, int shard) => Batches.Get(isLast ? Step - 1 : Step, shard);
 
     /// <summary>Returns the answer of each shard.</summary>
     private T[] Rehearse<T>(Func<int, ChildRequest<T>> requestOf)

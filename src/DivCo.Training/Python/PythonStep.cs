@@ -93,7 +93,7 @@ internal sealed class PythonStep : IDisposable
             var known = SweepReads.Read(config.Step.Sweep);
             group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
             group.Join();
-            int? loaders = loadsData && PythonStepFields.HasPythonData(config.Spec) ? host.DataloaderWorkers : null;
+            int? loaders = loadsData ? host.DataloaderWorkers : null;
             var request = CreateRequest(config, bundle.Handle, host.Device, loaders, host.MayFork);
             var definitions = group.CallAll(_ => request);
             var definition = definitions[0];

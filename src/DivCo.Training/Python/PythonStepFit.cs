@@ -65,7 +65,7 @@ internal sealed class PythonStepFit(PythonStepDefinition step)
 
         var hasLoader = step.Rows?.Loader is null or { BatchSize: > 0, EpochRows: null or > 0 };
         var hasLoaders = step.DataloaderWorkers is >= 0 and <= ChildHost.MostDataloaderWorkers;
-        if (!hasLoader || !hasLoaders || step.Rows is { Count: <= 0 } or { HeldOut: < 0 })
+        if (!hasLoader || !hasLoaders || step.Rows is { Count: <= 0 })
         {
             yield return "its description has impossible numbers";
         }

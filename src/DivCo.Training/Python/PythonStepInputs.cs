@@ -13,38 +13,28 @@ public static class PythonStepInputs
 {
     /// <summary>Observes the step of a replica that hasn't trained yet.</summary>
     /// <exception cref="ChildException">The child has failed.</exception>
-    public static (StepObservations Observations, StepGoals Goals) Observe(PythonReplica replica)
+    public static StepObservations Observe(PythonReplica replica)
     {
-        var (observed, goals) = Observe(replica.Python, replica.Config, replica.Inputs);
+        var observed = Observe(replica.Python, replica.Config, replica.Inputs);
         if (!replica.Config.Step!.IsExact)
         {
-            return (observed, goals);
+            return observed;
         }
 
         var proof = new Observation(ObservationKind.Proof, "the result of the first step", Hash(replica.FirstProof));
-        return (observed with { Items = [.. observed.Items, proof], HardwareClass = replica.HardwareClass }, goals);
+        return observed with { Items = [.. observed.Items, proof], HardwareClass = replica.HardwareClass };
     }
 
-    /// <summary>Checks a step's own Dataset and observes the step, in a new child that rehearses nothing.</summary>
-    /// <inheritdoc cref="PythonStepData.CheckRows" path="/exception"/>
-    public static (StepObservations Observations, StepGoals Goals) Observe(
-        TrainingConfig config,
-        ChildHost host,
-        SurveyLimit limit,
-        Action<PythonStepData> checkedData,
-        CancellationToken cancel
-    )
+    /// <summary>Observes a step in a new child that rehearses nothing.</summary>
+    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
+    public static UnrehearsedStep Observe(TrainingConfig config, ChildHost host, CancellationToken cancel)
     {
         using var step = PythonStep.Open(config, host, loadsData: true, cancel);
-        if (step.Definition.Rows is not null)
-        {
-            var survey = PythonStepData.CheckRows(step, config, limit);
-            var loader = PythonStepLoader.Describe(config.Spec, step.Definition.Rows);
-            var warnings = PythonStepData.CheckRanges(step, dataset: null);
-            checkedData(new(survey, warnings, loader) { Validates = step.Definition.Validates });
-        }
-
-        return Observe(step, config, ListOfTrial(step, withWeights: false));
+        return new(
+            Observe(step, config, ListOfTrial(step, withWeights: false)),
+            PythonStepLoader.Describe(config.Spec, step.Definition.Rows),
+            step.Definition.Validates
+        );
     }
 
     /// <summary>Returns the batch size of a trial's DataLoader, from a new child. Null if it has none.</summary>
@@ -141,7 +131,7 @@ public static class PythonStepInputs
         return inputs;
     }
 
-    private static (StepObservations, StepGoals) Observe(
+    private static StepObservations Observe(
         PythonStep step,
         TrainingConfig config,
         IEnumerable<Observation> inputs
@@ -150,23 +140,18 @@ public static class PythonStepInputs
         // A cluster will store these files, and they must still be trusted when its results come back.
         config.Step!.Trust.Add(SweepReads.ListStored(step.ListReads()));
         var observed = step.Child.Call(new SetupRole.Observe());
-        if (observed.Goals.FindError() is { } error)
-        {
-            throw new ChildException(ChildFault.Refused, error);
-        }
-
         try
         {
             var observations = new StepObservations(
                 [.. CodeBundle.Read(config.Step!.File).Observations, .. observed.Items, .. inputs],
                 SampledRows: observed.SampledRows,
-                Rows: step.Definition.Rows is { } rows ? (long)rows.Count + rows.HeldOut : 0,
+                Rows: step.Definition.Rows?.Count ?? 0,
                 HasDeclaredData: observed.HasDeclaredData
             )
             {
                 Libraries = step.Definition.Libraries,
             };
-            return (StepObservations.Parse(observations.Encode()), observed.Goals);
+            return StepObservations.Parse(observations.Encode());
         }
         catch (InvalidDataException e)
         {

@@ -7,7 +7,7 @@ namespace DivCo.Training.Python;
 /// <summary>The pure functions that fit a trial's steps and batch size to its step's own data. <see cref="EpochFields"/> has the formulas.</summary>
 internal static class PythonStepLoader
 {
-    /// <summary>Returns a trial's fields below <c>loader</c>. Null if it needs none, or if the server has its data.</summary>
+    /// <summary>Returns a trial's fields below <c>loader</c>. Null if it needs none.</summary>
     /// <exception cref="TrainingConfigException">The trial has epochs, but its data have no length.</exception>
     public static LoaderSpec? Describe(TrialSpec trial, RowsDefinition? rows)
     {

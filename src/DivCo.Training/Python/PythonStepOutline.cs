@@ -11,7 +11,7 @@ namespace DivCo.Training.Python;
 /// <param name="Frozen">The checksum of each tensor that the training hasn't changed. The checkpoint leaves the large ones out.</param>
 /// <param name="Keys">The keys that a tensor has in the module's state_dict. A tensor whose only key is its name isn't listed.</param>
 /// <param name="Versions">The versions of Python, PyTorch and the step's libraries.</param>
-/// <param name="Rows">The fingerprint of the step's own Dataset. Null if the server has the data.</param>
+/// <param name="Rows">The fingerprint of the step's Dataset.</param>
 /// <param name="Proof">
 /// Checksums of a rehearsal of the next step: its rows, and the state after it. Null if the trial isn't exact,
 /// or if the checkpoint was recomputed.

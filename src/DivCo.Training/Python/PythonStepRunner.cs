@@ -16,7 +16,6 @@ internal sealed class PythonStepRunner : IStepRunner
 
     /// <summary>Null with one shard, whose state is whole between any two steps.</summary>
     private readonly HaltGate? _halt;
-    private TimeSpan _loaderWait;
 
     public PythonStepRunner(PythonState state, TrainingRun run)
     {
@@ -26,7 +25,7 @@ internal sealed class PythonStepRunner : IStepRunner
         OpenRoute(run);
     }
 
-    public TimeSpan DataWait => _state.Batches.Waited + _loaderWait;
+    public TimeSpan DataWait { get; private set; }
 
     public TimeSpan HiddenExchange => TimeSpan.Zero;
 
@@ -116,7 +115,7 @@ internal sealed class PythonStepRunner : IStepRunner
         ));
         foreach (var shard in Group.OwnShards)
         {
-            _loaderWait += shards[shard].ReadDataWait();
+            DataWait += shards[shard].ReadDataWait();
         }
 
         var record = shards is [{ Record: null }] ? null : ChildRecord.Join([.. shards.Select(RequireRecord)]);

@@ -39,7 +39,6 @@ __all__ = [
     "WandbLogger",
     "int_log_uniform",
     "int_uniform",
-    "load_data",
     "load_export",
     "log_uniform",
     "manual_seed",
@@ -51,7 +50,6 @@ __all__ = [
 _SUBMODULES = {"data", "features", "losses", "metrics", "onnx"}
 _IMPORTED_LATER = {
     "Loop": "._script.loop",
-    "load_data": "._client.local_worker",
     "load_export": "._client.weights",
     "manual_seed": "._client.local_worker",
     "no_sync": "._core.gradient_sync",
@@ -63,7 +61,7 @@ if typing.TYPE_CHECKING:
     from divco import losses as losses
     from divco import metrics as metrics
     from divco import onnx as onnx
-    from divco._client.local_worker import load_data, manual_seed
+    from divco._client.local_worker import manual_seed
     from divco._client.weights import load_export
     from divco._core.gradient_sync import no_sync
     from divco._script.loop import Loop

@@ -12,10 +12,10 @@ __all__ = ["Data"]
 _WORKERS = 'divco.run(resources={"dataloader_workers": N})'
 
 
-@suggest(held_out="validation", loaders=_WORKERS, num_workers=_WORKERS, dataloader_workers=_WORKERS)
+@suggest(loaders=_WORKERS, num_workers=_WORKERS, dataloader_workers=_WORKERS)
 @dataclasses.dataclass(frozen=True)
 class Data:
-    """Training and validation data. Give it to `divco.Loop`, or to `divco.run`.
+    """The training data with their options. Give it to `divco.Loop`, or to `divco.run`.
 
     Loader processes read the examples during the training. Random transforms get new numbers in each epoch.
     docs/datasets.md is the guide.
@@ -24,11 +24,9 @@ class Data:
         train: A DataLoader, whose batch size counts for each shard. Or a Dataset: anything with `__len__` and
             `__getitem__`, which divco shuffles, and splits into steps of `batch_size` examples. Or an IterableDataset,
             alone or in a DataLoader: see docs/streams.md.
-        validation: A DataLoader, a Dataset or an IterableDataset, for pictures and metrics. By default, training
-            examples.
+        validation: Only for a LightningModule: its `val_dataloaders`. A loop's `validate` reads its own loader.
         collate_fn: Only for Datasets; as in a DataLoader. By default, the Dataset's attribute of this name, or else
-            PyTorch's `default_collate`. For checks and pictures of fewer examples than a batch, divco adds copies
-            of one.
+            PyTorch's `default_collate`. For checks of fewer examples than a batch, divco adds copies of one.
         batch_sampler: Only for a Dataset; as in a DataLoader.
         files: The files and folders from which the examples come. divco compares all their bytes with those of an
             earlier call. Without them, it only compares a sample of the examples.

@@ -11,7 +11,7 @@ For your own module, pass it too:
 
 For any other network, load the trained weights and give example inputs:
 
-    sweep.best.load_into(G)
+    divco.load_export("exported", G)
     divco.onnx.export_network(G, (latents, labels), "generator.onnx")
 """
 
@@ -141,7 +141,7 @@ class _Use:
 
 def _export_step(folder: pathlib.Path, step: nn.Module, trust_code: bool) -> list[pathlib.Path]:
     export = Export(folder, str(folder), trust_code)
-    with borrow(step), export.load([step], networks={}, searched={}):
+    with borrow(step), export.load([step], networks={}):
         with borrow(step):
             uses = _watch_sample(step.eval(), export.facts["row"], export.facts.get("form"))
         for name, use in uses.items():
@@ -153,7 +153,7 @@ def _export_step(folder: pathlib.Path, step: nn.Module, trust_code: bool) -> lis
 
 def _watch_sample(step: nn.Module, row: list[Json], form: messages.BatchForm | None) -> dict[str, _Use]:
     """Returns the first call from `sample` of each outermost module with weights, by the module's path."""
-    advice = "call divco.onnx.export_network(network, inputs, file) after load_into"
+    advice = "call divco.onnx.export_network(network, inputs, file) after divco.load_export"
     calls = {}
     running: list[str] = []
 
@@ -175,7 +175,7 @@ def _watch_sample(step: nn.Module, row: list[Json], form: messages.BatchForm | N
                 hooks.enter_context(module.register_forward_hook(leave))
         if (sample := getattr(step, "sample", None)) is not None:
             examples = {entry["name"]: _create_example(entry) for entry in row}
-            sample(create_batch({**examples, **read_form(form)}, 0))
+            sample(create_batch({**examples, **read_form(form)}))
     if not calls:
         raise ValueError(f"{type(step).__name__} has no method sample that calls a network; {advice}")
     return calls

@@ -17,7 +17,6 @@ internal static class DataCheck
     private static readonly string[] _fields =
     [
         "task",
-        PythonStepFields.Path,
         "dataset.name",
         "dataset.path",
         "dataset.load_size",
@@ -41,7 +40,7 @@ internal static class DataCheck
     /// True to also check that this machine has data sets such as fashion-mnist. False if the sweep is for another machine.
     /// </param>
     /// <param name="withDetails">True to also say how training changes the images.</param>
-    /// <param name="stepCheck">The check of the sweep's step, whose results come first. It has read the step's own Dataset. Null if there is none.</param>
+    /// <param name="codeCheck">The check of the sweep's own metrics, whose results come first. Null if there is none.</param>
     public static async Task<(ExitCode Code, JsonArray? Found)> RunAsync(
         SweepSpec spec,
         Terminal terminal,
@@ -49,14 +48,14 @@ internal static class DataCheck
         string? preview = null,
         bool withNamed = false,
         bool withDetails = false,
-        Task<SweepFile>? stepCheck = null
+        Task? codeCheck = null
     )
     {
         var found = new JsonArray();
         var code = ExitCode.Ok;
         var needsTest = spec.Goal.Any(metric => MetricNames.IsEvaluated(metric?.Name ?? ""));
         var trials = SelectTrials(SweepDefaults.Apply(spec))
-            .Where(trial => !PythonStepFields.HasPythonData(trial))
+            .Where(trial => !trial.HasModule)
             .Where(trial =>
                 trial.Dataset.Name == KnownDataset.ImageFolder || preview is not null || (withNamed && HasFiles(trial))
             )
@@ -79,9 +78,9 @@ internal static class DataCheck
             var picture = preview is null || number == 0 ? preview : Numbered(preview, number);
             picture = picture is null ? null : HideInside(picture, trial.Dataset.Path);
             var reading = Task.Run(() => DataReport.Create(trial, needsTest, picture, withDetails), cancel);
-            if (stepCheck is not null)
+            if (codeCheck is not null)
             {
-                await stepCheck;
+                await codeCheck;
             }
 
             DataReport? report;
@@ -106,13 +105,6 @@ internal static class DataCheck
             {
                 terminal.WriteInfo($"preview of the first training images: {Display.FormatPath(picture)}");
             }
-        }
-
-        if (stepCheck is not null && (await stepCheck).DatasetSurvey is { } survey)
-        {
-            var report = DataReport.Create(survey);
-            found.Add(report.Json);
-            report.Write(terminal);
         }
 
         return (code, found);

@@ -10,30 +10,11 @@ using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>
-/// The report on a trial's data: the numbers of rows, each tensor's type and values, the files that are left out, and warnings. It has the same form
-/// for a folder and a step's own Dataset.
-/// </summary>
+/// <summary>The report on a folder of images: the numbers of rows, each tensor's type and values, the files that are left out, and warnings.</summary>
 internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IReadOnlyList<string> Warnings)
 {
-    private const string NoneHeldOut = "no validation examples";
-
     /// <summary>The lines about files that aren't used. Even a brief output has them.</summary>
     private IReadOnlyList<string> LeftOut { get; init; } = [];
-
-    /// <summary>Returns the report on a step's own Dataset.</summary>
-    public static DataReport Create(DataSurvey survey)
-    {
-        string[] warnings = [.. survey.FindWarnings().Select(HiddenCharacters.Reveal)];
-        string?[] lines =
-        [
-            $"{CountText.Format(survey.Training.Count, "example")} to train on:",
-            .. survey.Training.Tensors.Select(tensor => HiddenCharacters.Reveal($"  {tensor}")),
-            DescribeHeldOut(survey),
-            survey.DescribeSample(),
-        ];
-        return new(JsonOutput.ToJson(new { survey, warnings }), [.. lines.OfType<string>()], warnings);
-    }
 
     /// <summary>Reads a trial's folder, in the same way as for training. Null for a data set with a name, because there is nothing to describe.</summary>
     /// <param name="needsTest">True if test images are required, because the metrics that compare trials need them.</param>
@@ -119,22 +100,8 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         }
     }
 
-    private static string DescribeHeldOut(DataSurvey survey) =>
-        survey.HeldOut is { } rows ? $"{CountText.Format(rows.Count, "example")} for validation" : NoneHeldOut;
-
     private static TestImages InspectTestImages(TrialSpec trial, FolderReport training, bool isNeeded)
     {
-        if (trial.HasModule)
-        {
-            if (training.HeldBack == 0)
-            {
-                return new(Rows: null, Report: null, NoneHeldOut);
-            }
-
-            var (rows, report) = FolderReport.Open(CreateRequest(trial, Split.Test));
-            return new(rows, report, Missing: null);
-        }
-
         if (trial.Evaluation is null)
         {
             return training.HeldBack > 0 ? InspectUnevaluated(trial, training.HeldBack) : new(null, null, null);
@@ -194,12 +161,8 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
     /// <summary>Checks that there are enough images for a step. Without this check, the trial would fail only after it has started.</summary>
     private static void CheckBatch(TrialSpec trial, FolderReport training)
     {
-        var way = TrainingWay.Of(trial);
-        var images =
-            trial.Task == Tasks.Unpaired
-                ? way.CountUnpairedRows(training.Folders.Select(folder => folder.Value))
-                : training.Count;
-        var batches = way.CountImagesPerCondition(trial);
+        var images = trial.Task == Tasks.Unpaired ? training.Folders.Min(folder => folder.Value) : training.Count;
+        var batches = TrainingWay.Of(trial).CountImagesPerCondition(trial);
         var needed = batches * trial.BatchSize;
         if (needed > images)
         {

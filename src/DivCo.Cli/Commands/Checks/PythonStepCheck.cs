@@ -23,11 +23,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
 {
     private const int ShownLines = 30;
 
-    /// <summary>The time for a child that only reads a sample of the Dataset. It must also construct the step.</summary>
+    /// <summary>The time for a child that only constructs the step, and reads a few examples.</summary>
     private static readonly TimeSpan _datasetDeadline = TimeSpan.FromMinutes(5);
 
     /// <summary>
-    /// True to read more rows, to check the metrics again, and to show what the child prints. Otherwise the output only appears after an error,
+    /// True to check the metrics again, and to show what the child prints. Otherwise the output only appears after an error,
     /// because the training will print it again.
     /// </summary>
     public bool IsThorough { get; init; }
@@ -41,8 +41,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <summary>True if a server of this command will train the sweep. Its first trial then continues in the check's child.</summary>
     public bool KeepsChild { get; init; }
 
-    private SurveyLimit Survey => IsThorough ? SurveyLimit.Thorough : SurveyLimit.Quick;
-
     private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
 
     /// <summary>Returns the settings of a trial whose code this user trusts.</summary>
@@ -52,7 +50,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <summary>Opens a trial's training rows. Null if they come from its step.</summary>
     /// <exception cref="DatasetException">This machine doesn't have them, or they are damaged.</exception>
     public static Dataset? OpenRows(TrainingConfig config, TrialSpec trial) =>
-        PythonStepFields.HasPythonData(trial) ? null : DatasetCatalog.Open(config, Split.Train, DataRoot);
+        trial.HasModule ? null : DatasetCatalog.Open(config, Split.Train, DataRoot);
 
     public static ChildHost CreateHost(Gpu? gpu, string? instructions, Resources? resources) =>
         new(ChildHardware.DescribeClass(gpu?.Hardware, instructions))
@@ -77,10 +75,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     }
 
     /// <summary>
-    /// Observes a sweep's steps, and checks only their own Datasets, because a cluster will run them. Anything else that fails here is a warning.
+    /// Observes a sweep's steps without a rehearsal, because a cluster will run them. Only wrong settings and bad examples are errors; any other failure here is a warning.
     /// </summary>
     /// <param name="file">A sweep without errors.</param>
-    public static async Task<SweepFile> CheckDatasetAsync(SweepFile file, Terminal terminal, CancellationToken cancel)
+    public static async Task<SweepFile> ObserveAsync(SweepFile file, Terminal terminal, CancellationToken cancel)
     {
         file = await CountImagesAsync(file, cancel);
         if (file.Errors.Count > 0 || TrainingWay.Of(file.Spec) != TrainingWay.Python)
@@ -146,14 +144,9 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         };
         try
         {
-            var (observations, goals) = PythonStepInputs.Observe(
-                Parse(trial),
-                host,
-                SurveyLimit.Quick,
-                AddData,
-                cancel
-            );
-            return AddObservations(file, observations, goals);
+            var step = PythonStepInputs.Observe(Parse(trial), host, cancel);
+            file = CheckLoader(file, trial, step.Loader, cancel);
+            return AddObservations(file, step.Observations) with { Validates = file.Validates || step.Validates };
         }
         catch (ChildException e) when (e.IsBadRow)
         {
@@ -163,19 +156,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             var bundle = CodeBundle.Read(BundleStore.LocateTrusted(trial.Module));
             var warning = $"its files and its Dataset weren't checked on this machine: {e.Message.Split('\n')[0]}";
-            return AddObservations(file, new(bundle.Observations), bundle.Goals).With([], [new(field, warning)]);
+            return AddObservations(file, new(bundle.Observations)).With([], [new(field, warning)]);
         }
         catch (TrainingConfigException e)
         {
             return file.With(SplitErrors(e, field), []);
-        }
-
-        void AddData(PythonStepData data)
-        {
-            file = CheckLoader(file, trial, data.Loader, cancel);
-            file = file with { DatasetSurvey = file.DatasetSurvey ?? data.Survey };
-            file = file with { Validates = file.Validates || data.Validates };
-            file = file.With([], data.Warnings.Select(warning => new Violation(field, warning)));
         }
     }
 
@@ -205,27 +190,14 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     private static void Warn(Terminal terminal, string alert) =>
         terminal.Write(new Message(MessageKind.Warning, $"the module {alert}"));
 
-    private static SweepFile AddObservations(SweepFile file, StepObservations observations, StepGoals goals) =>
-        PythonStepGoals.Confirm(file, goals) with
+    private static SweepFile AddObservations(SweepFile file, StepObservations observations) =>
+        file with
         {
             Observations = file.Observations?.Join(observations) ?? observations,
         };
 
     private static IEnumerable<Violation> SplitErrors(TrainingConfigException errors, string field) =>
         errors.Message.Split('\n').Select(line => CodePacker.SplitField(line.TrimEnd('.'), field));
-
-    /// <summary>Returns a line that says why a step misses a tensor of a folder's batch. Empty for other errors.</summary>
-    private static string ExplainMissingTensor(ChildException error, TrialSpec trial)
-    {
-        string[] ofFolders = ["image", "input", "target", "a", "b"];
-        var isMissing = ofFolders.Any(name =>
-            error.Message.StartsWith($"KeyError: '{name}'", StringComparison.Ordinal)
-        );
-        return isMissing && trial.Dataset.Name == KnownDataset.ImageFolder
-            ? $"\n{trial.Dataset.Path} was read for task {trial.Task}. For input and target, set task: paired; for a and b, task: unpaired; "
-                + "for image, task: class_conditional. Unless the folders are trainA and trainB, name the files with dataset.input and dataset.target"
-            : "";
-    }
 
     private async Task<SweepFile> CheckStepsAsync(SweepFile file)
     {
@@ -272,17 +244,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
     }
 
-    /// <summary>Gives a sweep without a metric the recent loss, if only a call of <c>sample</c> has shown that it returns no image.</summary>
-    /// <param name="isUnnamed">True if neither the sweep nor its step names a goal.</param>
-    private static SweepFile ChooseMetric(SweepFile file, Rehearsal rehearsal, bool isUnnamed)
+    /// <summary>Tells the user if trials are ranked by their recent loss.</summary>
+    private static SweepFile ExplainGoal(SweepFile file, Rehearsal rehearsal)
     {
-        var hasMetric = file.Spec.Goal.Count > 0;
-        if (!hasMetric)
-        {
-            file = file with { Spec = new(file.Spec) { Goal = { new Metric { Name = MetricNames.RecentLoss } } } };
-        }
-
-        if (file.Spec.Goal.FirstOrDefault()?.Name != MetricNames.RecentLoss)
+        if (SweepDefaults.Apply(file.Spec).Goal[0].Name != MetricNames.RecentLoss)
         {
             return file;
         }
@@ -291,7 +256,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         var advice = measured is [var first, ..]
             ? $"name one of its metrics ({string.Join(", ", measured)}) with its direction, minimize or maximize, as in goal={{\"{first}\": \"minimize\"}}"
             : "pass validate= to divco.Loop, and name one of its results as goal";
-        if (isUnnamed && measured.Count > 0 && file.Spec.EarlyTerminate is { HasPatience: true })
+        if (file.Spec.Goal.Count == 0 && measured.Count > 0 && file.Spec.EarlyTerminate is { HasPatience: true })
         {
             var error =
                 $"would watch the training's loss, because the sweep has no goal; for your validation, {advice}";
@@ -329,14 +294,12 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 rehearsal.Memory.ThrowIfAbove(HostMemory.JobBytes, workers);
             }
 
-            var isUnnamed = file.WithoutStepGoals is { Goal.Count: 0 } && rehearsal.Goals.Directions.Count == 0;
             file = CheckLoader(file, trial, rehearsal.Loader, cancel);
-            file = AddObservations(file, rehearsal.Observations, rehearsal.Goals);
+            file = AddObservations(file, rehearsal.Observations);
             var name = UploadName.Split(trial.Module).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
-            file = file with { DatasetSurvey = file.DatasetSurvey ?? rehearsal.Survey };
             file = file with { Validates = file.Validates || rehearsal.Validates };
-            file = ChooseMetric(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal, isUnnamed);
+            file = ExplainGoal(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
             return file.With(
                 (rehearsal.Validates ? [] : CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics)).Concat(
                     CheckSampler(file.Spec, rehearsal)
@@ -359,19 +322,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             // The message of a crash has the last lines already.
             printed.Where(_ => e.Fault != ChildFault.Crash).ToList().ForEach(terminal.WriteNotice);
-            var cause = e is { IsBadRow: true, Fault: not ChildFault.Refused }
-                ? NameBadRows(trial, file.Spec.Resources, deadline.Kill) ?? e
-                : e;
-            return file.With([CodePacker.SplitField(cause.Message + ExplainMissingTensor(e, trial), field)], []);
+            return file.With([CodePacker.SplitField(e.Message, field)], []);
         }
         catch (TrainingConfigException e)
         {
             return file.With(SplitErrors(e, field), []);
-        }
-        catch (DatasetException)
-        {
-            return CheckWithoutRehearsal(file, trial, terminal, cancel)
-                .With([], [new(field, "wasn't checked, because its data can't be read on this machine")]);
         }
 
         void Keep(string line)
@@ -381,30 +336,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
     }
 
-    /// <summary>Surveys the data after a rehearsal has failed at a row. Returns an error that names all such rows, or null if it finds none.</summary>
-    private ChildException? NameBadRows(TrialSpec trial, Resources? resources, CancellationToken kill)
-    {
-        try
-        {
-            var host = CreateHost(gpu: null, Instructions, resources) with { Kill = kill };
-            PythonStepInputs.Observe(Parse(trial), host, Survey, _ => { }, cancel);
-            return null;
-        }
-        catch (Exception e) when (e is ChildException or TrainingConfigException)
-        {
-            return e is ChildException { IsBadRow: true } badRows ? badRows : null;
-        }
-    }
-
     private Rehearsal Rehearse(TrialSpec trial, ChildHost host, bool keepsChild)
     {
-        var config = Parse(trial);
-        var rows = OpenRows(config, trial);
-        using var replica = new PythonReplica(config, rows, host, cancel);
-
-        // Reading rows takes seconds, so errors in the code come first.
-        var survey = replica.CheckRows(Survey);
-        var (observations, goals) = PythonStepInputs.Observe(replica);
+        using var replica = new PythonReplica(Parse(trial), host, cancel);
+        var observations = PythonStepInputs.Observe(replica);
         if (keepsChild)
         {
             replica.KeepForFirstTrial();
@@ -415,12 +350,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             replica.Summary,
             replica.Warnings,
             losses,
-            survey,
             replica.Validates,
             replica.HasSampler,
             replica.Loader,
             observations,
-            goals,
             replica.Memory
         );
     }
@@ -430,12 +363,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         IReadOnlyList<string> Summary,
         IReadOnlyList<string> Warnings,
         IReadOnlyList<string> Metrics,
-        DataSurvey? Survey,
         bool Validates,
         bool HasSampler,
         LoaderSpec? Loader,
         StepObservations Observations,
-        StepGoals Goals,
         StepMemory Memory
     );
 }

@@ -81,10 +81,16 @@ internal sealed record SweepSource(
         var changes = FieldChanges.Parse(ListChanges(arguments));
         var namesImages = NamesImages(arguments);
         var given = (namesImages ? SweepDraft.Empty : ReadDraft(source, arguments)).Change(changes);
-        var runtime = TrialRuntime.Libtorch;
         if (given.IsGiven(PythonStepFields.Path))
         {
-            runtime = TrialRuntime.Python;
+            if (namesImages)
+            {
+                throw new CommandException(
+                    ExitCode.Usage,
+                    $"only the built-in tasks read a folder such as {source}; {PythonStepFields.DataAdvice}"
+                );
+            }
+
             foundStep?.Invoke();
         }
 
@@ -95,11 +101,8 @@ internal sealed record SweepSource(
 
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(source));
         var choice = arguments.GetValue(Arguments.Devices) ?? arguments.GetValue(Arguments.OneDevice);
-        var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel, runtime);
-        var options = new ProposalOptions(ReadChange("task"), ImagePatterns.Create(ReadChange))
-        {
-            HasStep = runtime == TrialRuntime.Python,
-        };
+        var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel, TrialRuntime.Libtorch);
+        var options = new ProposalOptions(ReadChange("task"), ImagePatterns.Create(ReadChange));
         var proposal = await ImageProposal.CreateAsync(folder, devices.Gpus.Count > 0, options, cancel);
         var images = SweepDraft
             .Empty.Change(FieldChanges.Create("name", ImageProposal.ChooseName(folder)))
@@ -136,7 +139,7 @@ internal sealed record SweepSource(
         if (trainsHere && Proposal is { HasGpus: true } && file.Suggestions.ContainsKey("steps"))
         {
             var results = CommandLine.GetValue(Arguments.Results);
-            file = ResolveAgain(file, await Proposal.MeasureAsync(file.Spec, results, terminal, cancel));
+            file = ResolveAgain(await Proposal.MeasureAsync(file.Spec, results, terminal, cancel));
         }
 
         var spec = file.Spec;
@@ -168,7 +171,7 @@ internal sealed record SweepSource(
             && earlier.Trial.Steps > 0
         )
         {
-            spec = ResolveAgain(file, Proposal with { Size = Proposal.Size.WithSteps(earlier.Trial.Steps) }).Spec;
+            spec = ResolveAgain(Proposal with { Size = Proposal.Size.WithSteps(earlier.Trial.Steps) }).Spec;
         }
 
         if (CallObserver.HashSettings(file) == old.Call.Settings)
@@ -193,11 +196,5 @@ internal sealed record SweepSource(
             ? SweepDraft.Empty.Change(FieldChanges.ParseMapping(source))
             : SweepTrust.ReadFile(source, arguments);
 
-    /// <summary>Resolves the sweep with another proposal. It keeps the metric, which the check of a step may have chosen.</summary>
-    private SweepFile ResolveAgain(SweepFile before, ImageProposal proposal)
-    {
-        var file = (this with { Proposal = proposal }).Resolve();
-        PythonStepGoals.Copy(before.Spec, file.Spec);
-        return file;
-    }
+    private SweepFile ResolveAgain(ImageProposal proposal) => (this with { Proposal = proposal }).Resolve();
 }

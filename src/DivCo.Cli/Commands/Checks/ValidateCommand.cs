@@ -49,8 +49,7 @@ internal static class ValidateCommand
                 cancel,
                 preview,
                 withNamed: !SpecInput.NamesOtherMachine(arguments),
-                withDetails: true,
-                stepCheck: Task.FromResult(file)
+                withDetails: true
             )
             : (ExitCode.Usage, null);
         var code = file.Errors.Count == 0 ? imageCheckCode : ExitCode.Usage;

@@ -6,8 +6,4 @@ namespace DivCo.Cli.Commands;
 /// <param name="Task">The value of <c>task</c>. Null if the user hasn't named it.</param>
 /// <param name="Crop">The value of <c>dataset.crop</c>. Null to choose it by the images' sizes.</param>
 /// <param name="Hours">Time to train. Null for ten minutes.</param>
-internal sealed record ProposalOptions(string? Task, ImagePatterns Patterns, string? Crop = null, double? Hours = null)
-{
-    /// <summary>True if the user's own step trains.</summary>
-    public bool HasStep { get; init; }
-}
+internal sealed record ProposalOptions(string? Task, ImagePatterns Patterns, string? Crop = null, double? Hours = null);

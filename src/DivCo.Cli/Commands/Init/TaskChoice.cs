@@ -15,13 +15,6 @@ internal static class TaskChoice
     public static string Choose(string folder, ProposalOptions options)
     {
         var task = options.Task ?? options.Patterns.ImpliedTask;
-
-        // A step reads its tensors by name, so it fails at once if it needs those of another task.
-        if (task is null && options.HasStep)
-        {
-            task = FolderSurvey.HasSides(folder) ? Tasks.Paired : Tasks.ClassConditional;
-        }
-
         if (task is null)
         {
             throw new CommandException(ExitCode.Usage, Ask(folder));

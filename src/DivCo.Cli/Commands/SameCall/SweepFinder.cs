@@ -208,7 +208,7 @@ internal sealed class SweepFinder(
         }
 
         var names = call.ListDifferences(old.Call);
-        var hasPythonData = PythonStepFields.HasPythonData(SweepDefaults.Apply(file.Spec).Trial);
+        var hasPythonData = TrainingWay.Of(file.Spec) == TrainingWay.Python;
         if (names.Count == 0 && hasPythonData && call.Step is not { CanCompareData: true })
         {
             return ["the data, which divco can't compare (declare them with divco.Data(..., version=))"];
@@ -289,7 +289,7 @@ internal sealed class SweepFinder(
 
     private static string DescribeComparison(ChosenSweep chosen, RecordedSweep old)
     {
-        var unsampled = PythonStepFields.HasPythonData(chosen.Spec.Trial) ? "none of the data" : "all of the data";
+        var unsampled = TrainingWay.Of(chosen.Spec) == TrainingWay.Python ? "none of the data" : "all of the data";
         var moves = chosen
             .Call!.ListChangedInputs(old.Call)
             .Select(input => $"; it takes {input.Value} for the new place of {input.Name}");

@@ -215,7 +215,7 @@ internal sealed class OfflineTrial(
         Action<string> differs
     )
     {
-        if (PythonStepFields.HasPythonData(spec))
+        if (spec.HasModule)
         {
             return null;
         }

@@ -38,7 +38,7 @@ internal sealed class LocalPython : LocalRuntime
 
         Replica Create(
             TrainingConfig config,
-            Dataset? dataset,
+            Dataset? _,
             Resources resources,
             StepRecording? recording,
             CancellationToken cancel
@@ -53,7 +53,7 @@ internal sealed class LocalPython : LocalRuntime
                 Shards = shards,
                 Kill = cancel,
             };
-            return new PythonReplica(config, dataset, host, cancel);
+            return new PythonReplica(config, host, cancel);
         }
     }
 }

@@ -132,7 +132,7 @@ internal sealed class PythonTrial(
         };
         var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
         config = config with { Step = config.Step! with { Sweep = sweep, Trust = Options.Trust } };
-        var replica = new PythonReplica(config, dataset, host, _dismissed);
+        var replica = new PythonReplica(config, host, _dismissed);
         try
         {
             WarnOfLibraries(replica, sweep);
@@ -271,8 +271,17 @@ internal sealed class PythonTrial(
         }
     }
 
-    private static string Explain(Exception failure) =>
-        failure is ChildException { IsBadRow: true } badRow ? PythonStepData.DescribeBadRow(badRow) : failure.Message;
+    /// <summary>Returns the reason of a failure. After a bad row, its first line ends with the way to go on.</summary>
+    private static string Explain(Exception failure)
+    {
+        var lines = failure.Message.Split('\n');
+        if (failure is ChildException { IsBadRow: true })
+        {
+            lines[0] += "; fix the data, and the trial can go on from its last checkpoint";
+        }
+
+        return string.Join('\n', lines);
+    }
 
     /// <summary>Returns true for an exception in the trial's first step, or in the metrics of its start. That's most likely a mistake that the user waits for.</summary>
     private bool IsAtStart(ChildException failure)

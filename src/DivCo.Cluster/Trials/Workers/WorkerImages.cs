@@ -32,7 +32,7 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     {
         try
         {
-            if (PythonStepFields.HasPythonData(trial))
+            if (trial.HasModule)
             {
                 ReadEvaluation(trial, () => null);
                 return null;

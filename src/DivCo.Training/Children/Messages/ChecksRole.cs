@@ -19,16 +19,16 @@ internal static class ChecksRole
     public sealed record MeasureMemory : ChildRequest<ChildMemory>;
 
     /// <summary>Rehearses the first step, before the training.</summary>
-    public sealed record Probe(TrainingBatch Batch) : ChildRequest<ProbeResult>;
+    public sealed record Probe(DatasetBatch Batch) : ChildRequest<ProbeResult>;
 
     /// <summary>Rehearses a step on the child's shard.</summary>
     /// <param name="Step">Number of completed steps.</param>
     /// <param name="IsPastEnd">True after the trial's last step. The loop may then fail, because its schedule or its table is used up.</param>
-    public sealed record Prove(int Step, bool IsPastEnd, TrainingBatch Batch) : ChildRequest<StateProof>;
+    public sealed record Prove(int Step, bool IsPastEnd, DatasetBatch Batch) : ChildRequest<StateProof>;
 
     /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
     /// <param name="MayTrain">True if the child should keep the rehearsal as its next step, unless it finds something.</param>
-    public sealed record Audit(int Step, bool IsPastEnd, TrainingBatch Batch, bool MayTrain)
+    public sealed record Audit(int Step, bool IsPastEnd, DatasetBatch Batch, bool MayTrain)
         : ChildRequest<AuditResult>;
 
     /// <summary>Validates the current state although that isn't due, and undoes all that the validation changes. Shard 0 returns its metrics.</summary>
@@ -40,7 +40,7 @@ internal static class ChecksRole
     /// <param name="Redraw">Above 0, selects other random numbers than the step's.</param>
     /// <param name="Seconds">The time limit for finding their origin. Null to leave that out, and to use the training's own kernels.</param>
     /// <param name="NextStep">The number that the loop gets instead of <paramref name="Step"/>: that of the steps which its weights have had.</param>
-    public sealed record Examine(int Step, int Shard, TrainingBatch Batch, int Redraw, double? Seconds, int NextStep)
+    public sealed record Examine(int Step, int Shard, DatasetBatch Batch, int Redraw, double? Seconds, int NextStep)
         : ChildRequest<ExaminedShard>;
 
     /// <summary>Makes each later <see cref="TrainingRole.Train"/> look for the operator that spoils the state.</summary>

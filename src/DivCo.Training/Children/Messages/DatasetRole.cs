@@ -1,14 +1,10 @@
-using DivCo.Training.Data;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Children;
 
-/// <summary>The messages about a step's own Dataset. <c>divco/_child/handlers/dataset.py</c> answers them.</summary>
+/// <summary>The messages about a step's Dataset. <c>divco/_child/handlers/dataset.py</c> answers them.</summary>
 internal static class DatasetRole
 {
-    /// <summary>Describes a sample of the rows. It stops at the first of the two limits.</summary>
-    public sealed record SurveyRows(int Rows, double Seconds) : ChildRequest<DataSurvey>;
-
     /// <summary>Returns consecutive batches of the user's <c>batch_sampler</c>. They depend only on the trial's seed and their numbers.</summary>
     /// <param name="First">Counted from 0, through all epochs.</param>
     public sealed record ListBatches(long First, int Count) : ChildRequest<List<DatasetBatch>>;

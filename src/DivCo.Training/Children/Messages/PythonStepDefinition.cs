@@ -3,7 +3,7 @@ namespace DivCo.Training.Children;
 /// <summary>A child's description of the step that it has created.</summary>
 /// <param name="Body">Name of the function that trains one step, such as train_step.</param>
 /// <param name="Networks">Names of the networks that are trained.</param>
-/// <param name="Rows">The step's own Dataset. Null if the server has the data.</param>
+/// <param name="Rows">The step's Dataset. Null if the child has left it unopened.</param>
 /// <param name="Versions">The versions of Python, PyTorch and the libraries that the step uses, by name.</param>
 internal sealed record PythonStepDefinition(
     string Body,
@@ -18,10 +18,7 @@ internal sealed record PythonStepDefinition(
     /// </summary>
     public IReadOnlyDictionary<string, string> Libraries { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>The lowest and the highest value that the step expects in tensors of its data, by their names.</summary>
-    public IReadOnlyDictionary<string, double[]> Ranges { get; init; } = new Dictionary<string, double[]>();
-
-    /// <summary>Number of processes that read the step's own Dataset.</summary>
+    /// <summary>Number of processes that read the step's Dataset.</summary>
     public int DataloaderWorkers { get; init; }
 
     /// <summary>True if the loop has a function <c>validate</c>, or the LightningModule a validation.</summary>
@@ -38,15 +35,13 @@ internal sealed record PythonStepDefinition(
 }
 
 /// <param name="Count">Number of training rows.</param>
-/// <param name="HeldOut">Number of held-out rows.</param>
 /// <param name="HasSampler">True if a <c>batch_sampler</c> chooses the rows of each shard.</param>
 /// <param name="IsStream">True for an <c>IterableDataset</c>. Its batches come as a sampler's, and only its first rows have indexes.</param>
-/// <param name="Fingerprint">A checksum of these numbers, the sampler's first batches and a few fixed rows.</param>
-/// <param name="Drawn">A checksum of the indexes in the sampler's first batches for all ranks, and in the validation.</param>
+/// <param name="Fingerprint">A checksum of that number, the sampler's first batches and a few fixed rows.</param>
+/// <param name="Drawn">A checksum of the indexes in the sampler's first batches for all ranks.</param>
 /// <param name="Loader">Null unless the training rows come in a DataLoader.</param>
 internal sealed record RowsDefinition(
     int Count,
-    int HeldOut,
     bool HasSampler,
     bool IsStream,
     string Fingerprint,

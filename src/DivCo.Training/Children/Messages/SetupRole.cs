@@ -28,12 +28,12 @@ internal static class SetupRole
         : ChildRequest,
             IReplayed;
 
-    /// <summary>Creates a user's step. With its own Dataset, the child gets the <see cref="DatasetRole"/>.</summary>
+    /// <summary>Creates a user's step. If it opens the data, the child gets the <see cref="DatasetRole"/>.</summary>
     /// <param name="Arguments">The arguments of <c>main</c>, or of the LightningModule's class.</param>
     /// <param name="Steps">The trial's length, for Lightning's Trainer. Null if it has epochs, whose steps nobody may have counted yet.</param>
     /// <param name="Epochs">Null if the trial only has steps.</param>
     /// <param name="BatchRows">Number of rows in a shard's batch.</param>
-    /// <param name="DataloaderWorkers">Number of processes that read the step's own Dataset. Null to leave it unopened.</param>
+    /// <param name="DataloaderWorkers">Number of processes that read the step's Dataset. Null to leave it unopened.</param>
     /// <param name="MayFork">False to read that Dataset only in the child itself, also for checks. Null if a DataLoader's <c>num_workers</c> decides both.</param>
     public sealed record Open(
         SafeFileHandle BundleFile,
@@ -58,13 +58,12 @@ internal static class SetupRole
     /// <summary>Returns a checksum of all tensors of the step, also the frozen ones.</summary>
     public sealed record ChecksumTensors : ChildRequest<string>;
 
-    /// <summary>Describes the step's libraries, and reads a fixed sample of its own Dataset.</summary>
+    /// <summary>Describes the step's libraries, and reads a fixed sample of its Dataset.</summary>
     public sealed record Observe : ChildRequest<ObservedStep>;
 
     /// <summary>Gives a child with a step the <see cref="TrainingRole"/>, the <see cref="ChecksRole"/> and the <see cref="StateRole"/>.</summary>
-    /// <param name="BatchesFile">The file for the tensors of each later <see cref="ServedBatch"/>.</param>
     /// <param name="StepsPerEpoch">For parameters such as <c>epoch</c>. Null if a <c>batch_sampler</c> ends the epochs.</param>
-    public sealed record Configure(SafeFileHandle BatchesFile, int? StepsPerEpoch) : ChildRequest, IReplayed;
+    public sealed record Configure(int? StepsPerEpoch) : ChildRequest, IReplayed;
 
     /// <summary>Gives a child with a step the <see cref="SamplingRole"/>, and pauses its training until <see cref="EndSampling"/>.</summary>
     /// <param name="WeightsFile">A checkpoint's weights. Null for a check before the training.</param>
@@ -116,8 +115,7 @@ internal static class SetupRole
 internal sealed record ObservedStep(
     IReadOnlyList<Observation> Items,
     int SampledRows,
-    bool HasDeclaredData,
-    StepGoals Goals
+    bool HasDeclaredData
 );
 
 /// <summary>The device of a child, by its name in PyTorch. A child sees at most one GPU.</summary>

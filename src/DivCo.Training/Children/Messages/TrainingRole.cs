@@ -1,5 +1,3 @@
-using System.Text.Json.Serialization;
-
 namespace DivCo.Training.Children;
 
 /// <summary>The messages that train a step. <c>divco/_child/handlers/training.py</c> answers them.</summary>
@@ -11,7 +9,7 @@ internal static class TrainingRole
     /// <param name="Later">The shard's batches for the following steps, which its loaders read ahead.</param>
     public sealed record Train(
         int Step,
-        IReadOnlyDictionary<int, TrainingBatch> Batches,
+        IReadOnlyDictionary<int, DatasetBatch> Batches,
         IReadOnlyList<DatasetBatch> Later
     ) : ChildRequest<TrainedStep>, IReplayed;
 
@@ -29,19 +27,10 @@ internal static class TrainingRole
 }
 
 /// <summary>The rows of one shard in one step.</summary>
-[JsonDerivedType(typeof(ServedBatch))]
-[JsonDerivedType(typeof(DatasetBatch))]
-internal abstract record TrainingBatch;
-
-/// <summary>Rows that the server has read into <see cref="SetupRole.Configure.BatchesFile"/>.</summary>
-internal sealed record ServedBatch(IReadOnlyList<TensorEntry> Tensors) : TrainingBatch;
-
-/// <summary>Rows of the step's own Dataset.</summary>
 /// <param name="Indexes">The index of each row: a number, or any JSON value that a <c>batch_sampler</c> has given.</param>
 /// <param name="Draws">The number of each row's draw, which selects its random transforms.</param>
 /// <param name="Epoch">For the Dataset's <c>set_epoch</c>.</param>
-internal sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList<long> Draws, long Epoch)
-    : TrainingBatch;
+internal sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList<long> Draws, long Epoch);
 
 /// <param name="Record">Null if the numbers stay on a GPU until <see cref="TrainingRole.ReadRecords"/>.</param>
 /// <param name="DataSeconds">Time that the child has waited for rows.</param>

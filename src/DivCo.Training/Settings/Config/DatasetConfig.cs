@@ -8,7 +8,7 @@ public sealed record DatasetConfig
 {
     [Setting(
         "dataset.name",
-        "Data set to train on; image-folder means your own images, and python the Dataset of your own module.",
+        "Data set of a built-in task; image-folder means your own images. Your own loop has its own data, which are called python.",
         RuleFrom = nameof(NameRule),
         DefaultFrom = nameof(NameDefault),
         OtherNames = ["data", "dataset", "dataset_name"]
@@ -112,15 +112,15 @@ public sealed record DatasetConfig
     internal static FieldRule NameRule => new FieldRule.Names([.. KnownDataset.Names(_ => true)]);
 
     internal static FieldDefault NameDefault =>
-        new("fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots; tensors: python")
+        new("fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots; your own loop: python")
         {
             OfTrial = trial =>
                 trial.Task switch
                 {
+                    _ when trial.HasModule => KnownDataset.Python,
                     Tasks.Paired => "edges-to-fashion",
                     Tasks.Unpaired => "sneakers-to-boots",
                     Tasks.Tensors => KnownDataset.Python,
-                    "" when trial is { HasModule: true, Dataset: null or { HasPath: false } } => KnownDataset.Python,
                     _ => "fashion-mnist",
                 },
         };

@@ -14,7 +14,7 @@ public sealed record TrainingConfig
 
     [Setting(
         "task",
-        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. tensors: your own module, on the named tensors of its Dataset.",
+        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. Your own loop needs none; its task is called tensors.",
         Values = [Tasks.ClassConditional, Tasks.Paired, Tasks.Unpaired, Tasks.Tensors],
         DefaultFrom = nameof(TaskDefault)
     )]
@@ -302,15 +302,9 @@ public sealed record TrainingConfig
     internal int ShardRows => BatchSize / DataShards;
 
     internal static FieldDefault TaskDefault =>
-        new("class_conditional; with dataset.name: python, or a module and no dataset: tensors")
+        new("class_conditional; your own loop: tensors")
         {
-            OfTrial = trial =>
-                trial switch
-                {
-                    { Dataset.Name: KnownDataset.Python } => Tasks.Tensors,
-                    { HasModule: true, Dataset: null or { HasName: false, HasPath: false } } => Tasks.Tensors,
-                    _ => Tasks.ClassConditional,
-                },
+            OfTrial = trial => trial.HasModule ? Tasks.Tensors : Tasks.ClassConditional,
         };
 
     internal static FieldDefault BatchSizeDefault => EpochFields.BatchSizeDefault;

@@ -131,6 +131,5 @@ internal static class FieldConditions
 
     /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>
     public static bool IsTrainedInTurns(TrialSpec trial) =>
-        BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.Alternating
-        || (trial.Task == Tasks.Paired && trial.HasModule);
+        BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.Alternating;
 }

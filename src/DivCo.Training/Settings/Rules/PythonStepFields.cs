@@ -11,12 +11,14 @@ public static class PythonStepFields
     /// <summary>The most characters in the name of a function, a network, a curve or a metric.</summary>
     public const int MaxNameLength = 128;
 
+    /// <summary>The fix for a loop that was given a folder, or settings for one.</summary>
+    public const string DataAdvice = "give your loop a DataLoader, for example of torchvision.datasets.ImageFolder; see docs/datasets.md";
+
     /// <summary>The groups in which the user chooses the names.</summary>
     private static readonly string[] _namedGroups = [OptimizerFields.Named, ArgumentValue.Group];
 
     private static readonly string[] _groups =
     [
-        "dataset",
         "checkpoint",
         "evaluation",
         "metrics",
@@ -29,13 +31,9 @@ public static class PythonStepFields
         Path,
         "batch_size",
         "cudnn_workspace_mib",
+        "dataset.name",
         EpochFields.Path,
         "exact",
-        "validation_megapixels",
-        "validation_examples",
-        "model.channels",
-        "model.image_size",
-        "model.input_channels",
         "precision",
         "report_every",
         "seed",
@@ -53,9 +51,6 @@ public static class PythonStepFields
     public static IEnumerable<(string Field, string Value)> ListSteps(SweepSpec spec) =>
         UploadFields.ValuesIn(spec).Where(one => IsStepField(one.Field));
 
-    /// <summary>Returns true if a trial's rows come from its step's Python, so that no server reads any data for it.</summary>
-    public static bool HasPythonData(TrialSpec trial) => trial.Dataset?.Name == KnownDataset.Python;
-
     /// <summary>Returns true for a name of a function, a network, a curve or a metric.</summary>
     public static bool IsName(string name) => name.Length <= MaxNameLength && IsMetric(name);
 
@@ -72,22 +67,15 @@ public static class PythonStepFields
     /// <summary>Returns true if a field means the same with and without an own step.</summary>
     internal static bool IsShared(string path) => _fields.Contains(path) || _groups.Contains(path.Split('.')[0]);
 
-    /// <summary>Returns true if a field describes images, but the trial has a Dataset.</summary>
-    internal static bool IsSetByDataset(string path, TrialSpec trial) =>
-        trial.Task == Tasks.Tensors && path.Split('.') is ["model", _] or ["dataset", not ("name" or "path")];
-
-    /// <summary>Returns the error for a field that a trial's own step or its Dataset replaces.</summary>
+    /// <summary>Returns the error for a field that a trial's own step replaces.</summary>
     internal static string DescribeUnused(string path)
     {
-        if (IsShared(path))
-        {
-            return "isn't used with task: tensors; remove it, and give sizes, mirroring and ranges to your Dataset";
-        }
-
         var fix = path.Split('.') switch
         {
             ["start_from" or "origin"] =>
                 "to start from trained weights, call load_state_dict in main, as docs/continue.md shows",
+            ["dataset", _] or ["model", "image_size" or "channels" or "input_channels"] => DataAdvice,
+            ["validation_examples"] => "your validate decides which examples it reads",
             [.., "max_grad_norm"] => "call clip_grad_norm_ in your loop",
             [.., "ema_decay"] => "keep an average in your loop, such as torch.optim.swa_utils.AveragedModel",
             _ => $"to set or search a value of your own code, give main an argument, such as {path.Split('.')[^1]}",

@@ -24,6 +24,6 @@ public sealed record SpecField(string Path, FieldRule Rule, string Help)
 
     internal bool HasMeaningIn(TrialSpec trial) => !IsReplacedIn(trial) && (When is null || When.Holds(trial));
 
-    /// <summary>Returns true if the field is replaced by the trial's own step, or by its Dataset. The field then has no default.</summary>
-    internal bool IsReplacedIn(TrialSpec trial) => TrainingWay.Of(trial).Replaces(Path, trial);
+    /// <summary>Returns true if the field is replaced by the trial's own step. The field then has no default.</summary>
+    internal bool IsReplacedIn(TrialSpec trial) => TrainingWay.Of(trial).Replaces(Path);
 }

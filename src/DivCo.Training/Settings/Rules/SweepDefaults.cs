@@ -48,7 +48,8 @@ public static class SweepDefaults
     {
         if (spec.Goal.Count == 0)
         {
-            spec.Goal.Add(new Metric { Name = MetricNames.ImageDistance });
+            var isLoop = TrainingWay.Of(spec) == TrainingWay.Python;
+            spec.Goal.Add(new Metric { Name = isLoop ? MetricNames.RecentLoss : MetricNames.ImageDistance });
         }
 
         foreach (var metric in spec.Goal)

@@ -12,8 +12,6 @@ internal sealed class BuiltInWay : TrainingWay
     public override int CountImagesPerCondition(TrialSpec trial) =>
         BuiltInGan.FindNearest(trial)?.Scheme is GanScheme.BicycleGan or GanScheme.Drit ? 2 : 1;
 
-    public override int CountUnpairedRows(IEnumerable<int> domains) => domains.Min();
-
     public override bool IsMeasured(string metric) => false;
 
     public override string DescribeMetric(string metric) => KnownMetrics.Describe(metric);
@@ -48,7 +46,7 @@ internal sealed class BuiltInWay : TrainingWay
             GanScheme.Alternating or null => (trial.HasDiscriminatorUpdates ? trial.DiscriminatorUpdates : 1) + 1,
         };
 
-    internal override bool Replaces(string path, TrialSpec trial) => false;
+    internal override bool Replaces(string path) => false;
 
     internal override IEnumerable<Violation> Check(SweepSpec complete, FieldValues space) =>
         [

@@ -10,9 +10,6 @@ internal sealed class PythonWay : TrainingWay
 
     public override int CountImagesPerCondition(TrialSpec trial) => 1;
 
-    /// <remarks>The images of the smaller domain repeat.</remarks>
-    public override int CountUnpairedRows(IEnumerable<int> domains) => domains.Max();
-
     public override bool IsMeasured(string metric) =>
         !MetricNames.IsReserved(metric) && !KnownMetrics.All.Contains(metric);
 
@@ -70,11 +67,22 @@ internal sealed class PythonWay : TrainingWay
 
     internal override int CountUpdates(TrialSpec trial) => 1;
 
-    internal override bool Replaces(string path, TrialSpec trial) =>
-        !PythonStepFields.IsShared(path) || PythonStepFields.IsSetByDataset(path, trial);
+    internal override bool Replaces(string path) =>
+        !PythonStepFields.IsShared(path);
 
     internal override IEnumerable<Violation> Check(SweepSpec complete, FieldValues space)
     {
+        foreach (var (path, own) in new[] { ("task", Tasks.Tensors), ("dataset.name", KnownDataset.Python) })
+        {
+            if (space.Texts(path).FirstOrDefault(value => value != own) is { } other)
+            {
+                yield return new(
+                    space.FieldOf(path),
+                    $"{Violation.Shorten(other)} belongs to the built-in tasks, but your own loop has its own data. Remove it; {PythonStepFields.DataAdvice}"
+                );
+            }
+        }
+
         if (space.Corners.Any(trial => trial.Precision == "bf16"))
         {
             yield return new(

@@ -27,9 +27,6 @@ public abstract class TrainingWay
     /// <summary>Returns the number of real images that a step takes for each condition.</summary>
     public abstract int CountImagesPerCondition(TrialSpec trial);
 
-    /// <summary>Returns the number of rows that an epoch has, if the two domains have these numbers of images.</summary>
-    public abstract int CountUnpairedRows(IEnumerable<int> domains);
-
     /// <summary>Returns true for a metric of a step's method <c>measure</c>. Only the user knows whether higher values are better.</summary>
     public abstract bool IsMeasured(string metric);
 
@@ -50,7 +47,7 @@ public abstract class TrainingWay
     internal abstract int CountUpdates(TrialSpec trial);
 
     /// <summary>Returns true if the user's code takes the place of a field below <c>trial</c>. The field then has no default.</summary>
-    internal abstract bool Replaces(string path, TrialSpec trial);
+    internal abstract bool Replaces(string path);
 
     /// <summary>Returns the violations of the rules that only this way has.</summary>
     internal abstract IEnumerable<Violation> Check(SweepSpec complete, FieldValues space);

@@ -278,17 +278,6 @@ def to_observations(kind: messages.ObservationKind, parts: Mapping[str, str]) ->
     ]
 
 
-def describe_goals(step: Any, name: str) -> messages.StepGoals:
-    """Returns the goals of an instance. For a class or a function, returns those that are known without a call."""
-    directions = getattr(step, "goal", None) or {}
-    if not isinstance(step, nn.Module) and not (isinstance(step, type) and isinstance(directions, Mapping)):
-        return {"directions": {}, "metric": None}
-    if not isinstance(directions, Mapping) or not all(one in ("minimize", "maximize") for one in directions.values()):
-        raise StepError(f'{name}: its goal is {directions!r}; expected a dictionary such as {{"psnr": "maximize"}}')
-    metrics = [str(metric) for metric in directions]
-    if not callable(getattr(step, "sample", None)):
-        metrics.append("recent_loss")
-    return {"directions": dict(directions), "metric": metrics[0] if metrics else None}
 
 
 def import_target(module: str, attribute: str, name: str) -> Any:

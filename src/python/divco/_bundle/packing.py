@@ -131,8 +131,6 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "name": name,
         "identity": hash_value([name, observations, None if request.is_step else hash_libraries(libraries)]),
         "observations": observations,
-        **(bundle.describe_goals(target, name) if request.is_step else {"directions": {}, "metric": None}),
-        "is_constructed": isinstance(target, nn.Module),
         "arguments": bundle.list_arguments(target),
     }
     contents: Json = {

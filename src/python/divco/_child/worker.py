@@ -25,7 +25,7 @@ from divco._child.handlers.checks import Checks
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.handlers.state import StateFiles
 from divco._child.handlers.stream_dataset import StreamDataset
-from divco._child.handlers.training import Batches, Trainer
+from divco._child.handlers.training import Trainer
 from divco._child.process import compilations, forks, user_warnings
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device, limit_workspace
@@ -106,7 +106,6 @@ class Worker(messages.Child):
         self._known_reads: list[messages.StepRead] = []
         self._refusals: dict[str, str] = {}
         self._results: str | None = None
-        self._bad_row: RowError | None = None
         self._dataset: OwnDataset | None = None
         self._training: Trainer | None = None
         self._checks: Checks | None = None
@@ -209,7 +208,6 @@ class Worker(messages.Child):
             dataloader_workers, may_fork = data_loader.choose_workers(data, dataloader_workers, may_fork)
             copies = HostCopies(data) if self.device.is_gpu or redirection.is_needed else None
             with forks.leaving_out(construction.list_unused_weights(module, data) if self.device.is_gpu else []):
-                keeps_form = not getattr(module, "named_batches", False)
                 conditions = streams.Conditions(
                     shards,
                     batch_rows,
@@ -222,14 +220,14 @@ class Worker(messages.Child):
                 if layout:
                     dataloader_workers = min(dataloader_workers, 1)  # the stream has the workers of its DataLoader
                 rows, fingerprint = self._open_rows(
-                    indexed, dataloader_workers, may_fork, batch_rows, is_exact, copies, keeps_form
+                    indexed, dataloader_workers, may_fork, batch_rows, is_exact, copies
                 )
                 rows.hide_epochs_from(module)
                 self._length_calls.trained = rows.data.batch_sampler
                 rank_samplers.check_ranks(rows.data.batch_sampler, shards)
                 if layout:
                     batches = StreamBatches(layout, seed, self.collectives.shard)
-                    self._dataset = StreamDataset(rows, seed, self.device, batches, keeps_form)
+                    self._dataset = StreamDataset(rows, seed, self.device, batches)
                 else:
                     self._dataset = OwnDataset(rows, seed, self.device)
                 if is_exact and self.device.is_gpu:
@@ -272,7 +270,6 @@ class Worker(messages.Child):
             "body": step.body,
             "networks": step.networks,
             "rows": described_rows,
-            "ranges": construction.read_ranges(module),
             "dataloader_workers": dataloader_workers or 0,
             "validates": validates(module),
             "versions": versions,
@@ -287,19 +284,16 @@ class Worker(messages.Child):
 
     def observe(self) -> messages.ObservedStep:
         source = require(self._opened, after="open").source
-        rows, sampled = describe_rows(self._dataset.rows) if self._dataset else ({}, 0)
+        rows, sampled = describe_rows(self.dataset.rows)
         libraries = bundle.to_observations("library", source.describe_libraries())
         return {
             "items": libraries + bundle.to_observations("rows", rows),
             "sampled_rows": sampled,
-            "has_declared_data": bool(self._dataset and self._dataset.rows.declared),
-            "goals": bundle.describe_goals(self.step.module, source.name),
+            "has_declared_data": bool(self.dataset.rows.declared),
         }
 
-    def configure(self, *, batches_file: int, steps_per_epoch: int | None) -> None:
+    def configure(self, *, steps_per_epoch: int | None) -> None:
         opened = require(self._opened, after="open")
-        if self._bad_row:
-            raise self._bad_row
         step = opened.step
 
         def count_epochs(steps: int) -> int:
@@ -312,8 +306,7 @@ class Worker(messages.Child):
         seeded = list(training.generators.by_path.values())
         state = State(step, opened.optimizers, seeded)
         rehearsals = Rehearsals(training, Carried(state))
-        batches = Batches(os.dup(batches_file), self._dataset, self.device)
-        self._training = Trainer(training, batches, self.device)
+        self._training = Trainer(training, self.dataset, self.device)
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._length_calls)
         self._state = StateFiles(self._training, state, self.device, opened.whole)
 
@@ -382,7 +375,7 @@ class Worker(messages.Child):
 
     def _create_training(self, opened: _Opened, positions: Positions, epoch_steps: float | None) -> Runner:
         roots = _list_roots(opened.step, opened.optimizers)
-        sampler = self._dataset.rows.data.batch_sampler if self._dataset else None
+        sampler = self.dataset.rows.data.batch_sampler
         generators = Generators(roots, self.device.name, opened.equal_generators)
         return Runner(
             opened.step,
@@ -416,15 +409,10 @@ class Worker(messages.Child):
         batch_rows: int,
         is_exact: bool,
         copies: HostCopies | None,
-        keeps_form: bool,
     ) -> tuple[Rows, str]:
-        """Returns the rows of the step's own Dataset, and their fingerprint."""
-        rows = Rows(data, loaders, may_fork, copies=copies, batch_rows=batch_rows, keeps_form=keeps_form)
-        try:
-            return rows, rows.fingerprint(is_exact)
-        except RowError as error:
-            self._bad_row = error  # it waits for `configure`, so that a survey can name all such rows first
-            return rows, "unreadable"
+        """Returns the rows of the step's Dataset, and their fingerprint."""
+        rows = Rows(data, loaders, may_fork, copies=copies, batch_rows=batch_rows)
+        return rows, rows.fingerprint(is_exact)
 
 
 def _list_roots(step: Step, optimizers: Optimizers) -> dict[str, object]:
@@ -442,7 +430,6 @@ def _estimate_epoch_steps(rows: messages.RowsDefinition | None, shards: int) -> 
 def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
     return {
         "count": rows.count,
-        "held_out": rows.held_out_count,
         "has_sampler": rows.has_sampler,
         "is_stream": False,
         "fingerprint": fingerprint,

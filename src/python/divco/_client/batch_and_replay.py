@@ -87,5 +87,5 @@ def read_batch(step: int, written: Json) -> Batch:
             named = torch.load(file, "cpu", weights_only=False)  # the user's own Dataset has made these objects
         else:
             named = [{one["name"]: tensors.read(file.fileno(), one) for one in shard} for shard in entries]
-    shards = [create_batch(values, step - 1) for values in named]
+    shards = [create_batch(values) for values in named]
     return Batch(step, written["names"], shards, written["approximation"])

@@ -51,19 +51,6 @@ def compare_attributes(trial: str, modules: Mapping[str, nn.Module], facts: Json
     ]
 
 
-def explain_searched(trial: str, modules: Mapping[str, nn.Module], searched: Mapping[str, Any]) -> list[str]:
-    """Returns a warning for searched arguments, unless attributes of the same names show their values."""
-    found = _describe(modules)
-    unknown = []
-    for name, value in searched.items():
-        if any(found.get(path) != wanted for path, wanted in descriptions.describe({name: value}).items()):
-            unknown.append(f"{name}={value!r}")
-    if not unknown:
-        return []
-    return [
-        f"the search has given {trial} the arguments {', '.join(unknown)}, and divco can't know whether your module "
-        f"was built with them. {BUILD_ALIKE}"
-    ]
 
 
 def _describe(modules: Mapping[str, nn.Module]) -> dict[str, descriptions.Description]:

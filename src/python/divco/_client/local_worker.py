@@ -19,7 +19,7 @@ import torch._dynamo
 from divco._bundle import bundle, stored_files
 from divco._child.process.device import Device
 from divco._child.training.exchange import process_group
-from divco._child.training.seeds import Generators, seed_construction, seed_data
+from divco._child.training.seeds import Generators, seed_construction
 from divco._child.worker import Worker
 from divco._core import messages, placement, switches
 from divco._core.keywords import suggest
@@ -96,17 +96,6 @@ def manual_seed(
     Generators(roots, device).seed_step(int(seed), int(at_step), int(shard))
 
 
-def load_data(step: Any) -> Any:
-    """Returns the data of a loaded loop: what `main` has given `divco.Loop`.
-
-    Use it to compute a metric by hand: `divco.load_data(trial.load()).validation`.
-    Afterwards, your random generators are as before. Random transforms of single examples use those.
-    """
-    with placement.preserve_seeds(), contextlib.ExitStack() as stack:
-        for generator in Generators().by_path.values():
-            _preserve_generator(stack, generator)
-        seed_data()
-        return step.load_data()
 
 
 @contextlib.contextmanager

@@ -81,7 +81,7 @@ class Replayer(LocalWorker):
             names += [name for name in found | stored if found.get(name) != stored.get(name)]
         return names
 
-    def _train(self, step: int, batches: dict[str, messages.TrainingBatch], later: list[messages.DatasetBatch]) -> None:
+    def _train(self, step: int, batches: dict[str, messages.DatasetBatch], later: list[messages.DatasetBatch]) -> None:
         start = self.checks.rehearsals.save()
         trained = self.training.train(step=step, batches=batches, later=later)
         self.collectives.link = None
@@ -100,7 +100,7 @@ class Replayer(LocalWorker):
         finally:
             end.restore()
 
-    def _explain_skip(self, step: int, networks: str, batches: dict[str, messages.TrainingBatch]) -> str:
+    def _explain_skip(self, step: int, networks: str, batches: dict[str, messages.DatasetBatch]) -> str:
         """Computes the shards of the skipped step again under the tracer, until one of them shows the fault."""
         start = f"step {step + 1} skipped the optimizer step of {networks}"
         for shard, batch in batches.items():
@@ -125,20 +125,15 @@ class Replayer(LocalWorker):
         batch_rows: int,
         is_exact: bool,
         copies: HostCopies | None,
-        keeps_form: bool,
     ) -> tuple[Rows, str]:
         """The recording has compared the rows. Loaders and a fingerprint would fork the user's process."""
-        rows = Rows(
-            data, 0, may_fork=False, copies=copies, batch_rows=batch_rows, keeps_form=keeps_form, is_replay=True
-        )
-        return rows, ""
+        return Rows(data, 0, may_fork=False, copies=copies, batch_rows=batch_rows, is_replay=True), ""
 
     def _send(self, message: messages.RecordedMessage) -> None:
         with contextlib.ExitStack() as stack:
             files = {name: stack.enter_context(open(path, "r+b")).fileno() for name, path in message["files"].items()}
             channel.call(self, message["name"], message["fields"], files)
         if message["name"] == "configure":
-            self.cleanup.callback(os.close, self.training.batches.file)
             if isinstance(self._dataset, StreamDataset):
                 self.cleanup.callback(self._dataset.batches.close)
             self.checks.learn_wrappers()

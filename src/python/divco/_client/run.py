@@ -84,9 +84,9 @@ def run(
         module: The function `main` of your script, which returns a `divco.Loop`. See docs/loops.md.
             Or a LightningModule, its class, or a function that returns one. See docs/lightning.md.
             You may also name it, as in "train.py:main". None trains one of the built-in tasks.
-        data: A folder of images, which gets the settings of `divco init`. Without `module`, name its `task`,
+        data: For a built-in task, a folder of images, which gets the settings of `divco init`. Name its `task`,
             or its files with patterns in `dataset`.
-            With `module`, also a DataLoader, a Dataset or a `divco.Data`, unless the loop has its own.
+            For a loop that has no data of its own, a DataLoader, a Dataset or a `divco.Data`.
         spec: A sweep file, or a dictionary with its content.
         arguments: The keywords of `main`, or of the LightningModule's class: None, booleans, numbers and strings, also
             in lists, tuples and dictionaries. Search them in `parameters`, as "NAME" or "NAME.KEY".
@@ -101,8 +101,7 @@ def run(
         trials: The most trials to train.
         goal: The metric that decides which trial is the best, or several. Your own one needs a direction, as in
             {"edges": "minimize"}, unless its module has an attribute `direction`, "maximize" or "minimize".
-            Your module names its metrics in an attribute `goal`, as in {"psnr": "maximize"}.
-            The first of them is its default goal. Without any, and without sampled images, it's "recent_loss".
+            A loop without a goal is ranked by "recent_loss".
         name: The start of the sweep's id. By default, the name of the folder, or the one in the sweep file.
         id: Your own id for the sweep, and the name of its folder. It's an error if another training has it.
             By default, the call finds its sweep by the name, the settings, the code and the data.
@@ -150,7 +149,7 @@ def run(
     results = pathlib.Path(os.path.abspath(os.path.expanduser(results)))
     source = data if isinstance(data, (str, os.PathLike)) else spec
     python_data = None if source is data else data
-    described = _describe_python_data(module) if source is None else source
+    described = _describe_step(module) if source is None else source
     if arguments is not None and type(arguments) is not dict:
         module = bind_arguments(module, arguments, parameters or {})
         arguments = None
@@ -185,7 +184,12 @@ def _check_sources(module: object, data: object, spec: object) -> None:
     if not (module is None or is_name or callable(module)):
         raise TypeError(
             f'module: expected your function main, a LightningModule, or a name such as "train.py:main"; '
-            f"found {module!r:.60}. Give images or a DataLoader as data=, and a sweep file as spec="
+            f"found {module!r:.60}. Give a DataLoader as data=, and a sweep file as spec="
+        )
+    if module is not None and isinstance(data, (str, os.PathLike)):
+        raise TypeError(
+            f"data: only the built-in tasks read a folder, found {data}. Give your loop or your LightningModule a "
+            "DataLoader, for example of torchvision.datasets.ImageFolder; see docs/datasets.md"
         )
     if data is not None and spec is not None:
         raise TypeError("data= and spec= exclude each other; name the images in the sweep's field dataset")
@@ -215,10 +219,10 @@ def _read_switches() -> str:
     return json.dumps(switches.read())
 
 
-def _describe_python_data(step: Any) -> Json:
-    """Returns the start of a sweep whose rows come from Python. It's named after the step."""
+def _describe_step(step: Any) -> Json:
+    """Returns the start of a sweep that has no file. It's named after the step."""
     name = "-".join(re.findall("[a-z0-9]+", _name_step(step).lower()))[:_LONGEST_NAME].rstrip("-")
-    return {"name": name or "module", "dataset": {"name": "python"}}
+    return {"name": name or "module"}
 
 
 def _name_step(step: Any) -> str:

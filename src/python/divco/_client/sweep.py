@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from pandas import DataFrame
     from torch.nn import Module
 
-    _Networks: TypeAlias = Module | tuple[Module, Module]
 
 
 class Sweep:
@@ -378,33 +377,6 @@ class Trial:
             options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
             return load_step(self.id, self._sweep._call("load", self._address(at_step), *options), device)
 
-    def load_into(
-        self,
-        *modules: _Networks,
-        at_step: int | str | None = None,
-        inexact: bool = False,
-        trust_code: bool = False,
-        **networks: _Networks,
-    ) -> None:
-        """Loads the trained weights into modules that you have built. For the whole module, `load` is simpler.
-
-        For a loop, give the result of `main`, its only network, or networks by their names: `load_into(G=module)`.
-        For a built-in task, write `load_into(G)`; with `ema_decay`, it gets the averaged weights.
-        A module also gets its extra state and its small frozen tensors.
-        You get a warning if its other attributes or its large frozen tensors differ from those of the training, or if
-        it doesn't show whether it was built with the arguments that a search has chosen.
-
-        Raises ValueError if the trial has no such network, and RuntimeError if a module has other tensors.
-        Your modules then stay as they were.
-        """
-        from divco._client.weights import Export
-
-        if isinstance(networks.get("step"), (int, str)):
-            raise TypeError("load_into() has no argument step; did you mean at_step?")
-        with tempfile.TemporaryDirectory() as folder:
-            options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
-            self._sweep._call("export", self._address(at_step), *options)
-            Export(folder, self.id, trust_code).load(modules, networks, self._arguments)
 
     @suggest(step="at_step")
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:

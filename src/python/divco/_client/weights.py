@@ -39,12 +39,20 @@ _Value = TypeVar("_Value")
 
 
 def load_export(folder: AnyPath, /, *modules: Any, trust_code: bool = False, **networks: Any) -> None:
-    """Loads a folder from `Trial.export` into your modules, as `Trial.load_into` does. It imports nothing from there.
+    """Loads a folder from `Trial.export` into modules that you have built. It imports nothing from there.
+
+    For a loop, give the result of `main`, its only network, or networks by their names, as in `G=module`.
+    For a built-in task, give its generator; with `ema_decay`, it gets the averaged weights.
+    A module also gets its extra state and its small frozen tensors. You get a warning if its other attributes or its
+    large frozen tensors differ from those of the training.
 
     If somebody else has trained or exported it, the modules only get their tensors, and you get a warning about any
     other state. That state can change what your code calls, so it needs `trust_code=True`.
+
+    Raises ValueError if the trial has no such network, and RuntimeError if a module has other tensors.
+    Your modules then stay as they were.
     """
-    Export(folder, str(folder), trust_code).load(modules, networks, searched={})
+    Export(folder, str(folder), trust_code).load(modules, networks)
 
 
 class Export:
@@ -62,14 +70,8 @@ class Export:
         self._state = read_file(self._files.pop(_STATE)) if _STATE in self._files else {}
         self.facts: Json = next((read_facts(file) for file in paths if file.name == FACTS), {})
 
-    def load(
-        self, modules: Sequence[Any], networks: Mapping[str, Any], searched: Mapping[str, Any]
-    ) -> contextlib.ExitStack:
-        """See `Trial.load_into`. Closing the result undoes the loading, as any exception does.
-
-        Args:
-            searched: The arguments that a search has chosen for the trial.
-        """
+    def load(self, modules: Sequence[Any], networks: Mapping[str, Any]) -> contextlib.ExitStack:
+        """See `load_export`. Closing the result undoes the loading, as any exception does."""
         targets = self._match(modules, networks)
         notices = comparison.explain_carried(self._trial, self.facts)
         with contextlib.ExitStack() as undo:
@@ -82,8 +84,7 @@ class Export:
                     "to be yours; if you trust all who had it, add trust_code=True"
                 )
             if self.facts:
-                differences = comparison.compare_attributes(self._trial, targets, self.facts, comparison.BUILD_ALIKE)
-                notices += differences or comparison.explain_searched(self._trial, targets, searched)
+                notices += comparison.compare_attributes(self._trial, targets, self.facts, comparison.BUILD_ALIKE)
             for notice in notices:
                 warnings.warn(notice, stacklevel=3)
             return undo.pop_all()
@@ -105,7 +106,7 @@ class Export:
         if unknown := [name for name in named if name not in names]:
             raise ValueError(
                 f"{self._trial} has no {' and no '.join(unknown)}; its networks are {known}. "
-                "Give each network by its name, as in load_into(NAME=network), or give the divco.Loop that main returns"
+                "Give each network by its name, as in NAME=network, or give the divco.Loop that main returns"
             )
         return whole | {name: _join(name, given, self._files[name]) for name, given in named.items()}
 
@@ -120,7 +121,7 @@ class Export:
             elif name in self.facts["changed"]:
                 raise ValueError(
                     f"{type(step).__name__} has no {name}; "
-                    f"give the whole module, or a network by name: load_into({name}=...)"
+                    f"give the whole module, or a network by name: load_export(folder, {name}=...)"
                 )
         return stored
 

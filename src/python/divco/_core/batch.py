@@ -32,7 +32,7 @@ class Form:
 
     Attributes:
         shell: The class of a named tuple, or a copy of a mapping or an object without these values. None if that
-            isn't at hand, as in `divco generate`. A plain class of the same kind then takes its place.
+            can't leave a loader process. A plain class of the same kind then takes its place.
     """
 
     kind: Kind
@@ -58,45 +58,16 @@ class Form:
                 return _replace_attributes(types.SimpleNamespace() if self.shell is None else self.shell, values)
 
 
-class Batch(dict[str, Any]):
-    """A batch that is a dictionary. It answers `batch["step"]` without having that key, so `model(**batch)` works."""
-
-    number: Tensor | None = None
-
-    def __or__(self, other: Any) -> Any:
-        result = self.copy()
-        result.update(other)
-        return result
-
-    def copy(self) -> "Batch":
-        result = Batch(self)
-        result.number = self.number
-        return result
-
-    def __missing__(self, name: str) -> Any:
-        if name == "step" and self.number is not None:
-            return self.number
-        names = ", ".join(map(str, self))
-        raise KeyError(f"the batch has no {name!r}; it has {names}. For a folder, task= decides the names.")
 
 
-def create_batch(named: Mapping[str, Any], step: int) -> Any:
+def create_batch(named: Mapping[str, Any]) -> Any:
     """Returns the argument of a step's method: the named values, in the form in which the loader has given them."""
-    if FORM in named:
-        return named[FORM].fill(named)
-    batch = Batch(named)
-    batch.number = create_number(step)
-    return batch
-
-
-def create_number(step: int) -> Tensor:
-    """Returns a step's number. It stays on the host, so that a branch on it doesn't wait for a GPU."""
-    return torch.tensor(float(step), dtype=torch.float32, device="cpu")
+    return named[FORM].fill(named) if FORM in named else dict(named)
 
 
 def name_values(batch: Any) -> dict[str, Any]:
-    """Returns the values of a collated batch by the names that metrics and pictures use, and its `FORM`."""
-    if type(batch) in (*_DICTIONARIES, Batch):
+    """Returns the values of a collated batch by the names that messages and `Trial.batch` use, and its `FORM`."""
+    if type(batch) in _DICTIONARIES:
         return dict(batch)
     kind: Kind
     shell = None
@@ -123,7 +94,7 @@ def name_values(batch: Any) -> dict[str, Any]:
 
 
 def drop_form(named: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns only the values. `create_batch` makes a dictionary of those."""
+    """Returns only the values."""
     return {name: value for name, value in named.items() if name != FORM}
 
 

@@ -16,7 +16,6 @@ from torch import Tensor, distributed, nn
 from torch.utils.data import DataLoader, IterableDataset
 
 from divco._core import progress
-from divco._core.batch import Batch
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE, FixedData
 from divco._lightning import logs, refusals, streams
@@ -316,13 +315,12 @@ class LightningStep(nn.Module):
 
     def _convert_batch(self, batch: Any) -> Any:
         """The hooks around the transfer expect a batch on the host."""
-        plain = dict(batch) if isinstance(batch, Batch) else batch
         utilities = self._lightning.utilities
         owners = [owner for owner in (self.module, self.trainer.datamodule) if owner is not None]
         hooks = ("on_before_batch_transfer", "transfer_batch_to_device")
         if any(utilities.model_helpers.is_overridden(hook, owner) for hook in hooks for owner in owners):
-            return utilities.move_data_to_device(plain, "cpu")
-        return plain
+            return utilities.move_data_to_device(batch, "cpu")
+        return batch
 
     def _train_batch(self, fetcher: _Fetcher) -> None:
         """Trains, and then validates if that's due."""

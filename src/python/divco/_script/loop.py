@@ -31,6 +31,8 @@ _UNRESTORED = (
 
 _OWN_VALIDATION = "validate=, a function without a batch that reads its own loader and returns numbers and images"
 
+VALIDATION_DATA_ERROR = f"divco.Data(validation=) is only for a LightningModule; give divco.Loop {_OWN_VALIDATION}"
+
 _VALIDATION_PARAMETERS = ("step", "epoch")
 
 loaded_loops: weakref.WeakSet[nn.Module] = weakref.WeakSet()
@@ -90,7 +92,7 @@ class Loop(nn.Module):
             raise TypeError(f"train_step: expected a function that takes a batch, found {train_step!r:.60}")
         _check_validation(validate, validate_every)
         if isinstance(data, Data) and data.validation is not None:
-            raise TypeError(f"divco.Data(validation=) is only for a LightningModule; give divco.Loop {_OWN_VALIDATION}")
+            raise TypeError(VALIDATION_DATA_ERROR)
 
         self.per_shard = per_shard
         self.validate_every = validate_every

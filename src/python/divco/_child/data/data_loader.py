@@ -37,14 +37,12 @@ class LoaderOptions:
         collate_fn: None for PyTorch's own.
         batch_size: None if a `batch_sampler` of the user decides.
         worker_init_fn: None if the DataLoader wouldn't call it.
-        drawn: The rows of a validation loader. None if it draws all.
     """
 
     dataset: Any
     collate_fn: Callable[[list[Any]], Any] | None
     batch_size: int | None
     worker_init_fn: Callable[[int], object] | None
-    drawn: Sequence[int] | None = None
 
     def prepare_process(self) -> None:
         """Calls `worker_init_fn`. Any process may read any row, so each is the first and only worker."""
@@ -59,29 +57,20 @@ class LoaderOptions:
             raise RowError(f"worker_init_fn has failed with {summarize(error)}\n{format_traceback(error)}") from None
 
 
-def take_apart(source: Any) -> tuple[Data, LoaderOptions | None, LoaderOptions | None]:
-    """Returns data without DataLoaders, and the options of those for training and for validation.
-
-    Raises StepError for a DataLoader whose batches divco can't give.
-    """
+def take_apart(source: Any) -> tuple[Data, LoaderOptions | None]:
+    """Returns data without a DataLoader, and its options. Raises StepError if divco can't give its batches."""
     data = source if isinstance(source, Data) else Data(source)
-    training = validation = None
-    if isinstance(data.train, DataLoader):
-        for name in ("collate_fn", "batch_sampler"):
-            if getattr(data, name) is not None:
-                raise StepError(f"divco.Data has both a DataLoader and {name}=; give the {name} to the DataLoader")
-        loader = data.train
-        training = _read_options(loader, "train")
-        data = dataclasses.replace(
-            data, train=loader.dataset, collate_fn=training.collate_fn, batch_sampler=loader.batch_sampler
-        )
-    if isinstance(data.validation, DataLoader):
-        validation = _read_options(data.validation, "validation")
-        drawn, batch_size = _select_validation(data.validation)
-        validation = dataclasses.replace(validation, batch_size=batch_size, drawn=drawn)
-        rows = validation.dataset if drawn is None else Subset(validation.dataset, drawn)
-        data = dataclasses.replace(data, validation=rows)
-    return data, training, validation
+    loader = data.train
+    if not isinstance(loader, DataLoader):
+        return data, None
+    for name in ("collate_fn", "batch_sampler"):
+        if getattr(data, name) is not None:
+            raise StepError(f"divco.Data has both a DataLoader and {name}=; give the {name} to the DataLoader")
+    options = _read_options(loader)
+    data = dataclasses.replace(
+        data, train=loader.dataset, collate_fn=options.collate_fn, batch_sampler=loader.batch_sampler
+    )
+    return data, options
 
 
 def choose_workers(source: Any, count: int, may_fork: bool | None) -> tuple[int, bool]:
@@ -130,20 +119,20 @@ def _count_epoch_rows(batch_sampler: Any, batch_size: int) -> int | None:
         return None
 
 
-def _read_options(loader: DataLoader[Any], field: str) -> LoaderOptions:
+def _read_options(loader: DataLoader[Any]) -> LoaderOptions:
     kind = type(loader)
     is_prepared = f"{kind.__module__}.{kind.__name__}" == _PREPARED
     if kind.__iter__ is not DataLoader.__iter__ and not is_prepared:
         raise StepError(
-            f"{field}: {kind.__name__} has its own __iter__, but divco reads the batches by their indexes and wouldn't "
+            f"train: {kind.__name__} has its own __iter__, but divco reads the batches by their indexes and wouldn't "
             "call it; give a plain DataLoader, and move what it does to the batches into collate_fn or into the module"
         )
     if loader.batch_sampler is None:
         raise StepError(
-            f"{field}: the DataLoader has batch_size=None, but divco needs the examples of each batch; if an item "
+            "train: the DataLoader has batch_size=None, but divco needs the examples of each batch; if an item "
             "of your Dataset is a whole batch, use batch_size=1 and collate_fn=operator.itemgetter(0)"
         )
-    if is_prepared and field == "train":
+    if is_prepared:
         user_warnings.add(
             "has a DataLoader of Accelerate. It gets the same batches, but nothing iterates over it, so "
             "accelerator.accumulate doesn't notice the end of an epoch; use the parameter is_last_batch for that"
@@ -156,32 +145,5 @@ def _read_options(loader: DataLoader[Any], field: str) -> LoaderOptions:
     )
 
 
-def _select_validation(loader: DataLoader[Any]) -> tuple[Sequence[int] | None, int | None]:
-    """Returns the sorted rows that a validation loader draws in all its ranks, or None for all, and its batch size."""
-    dataset: Any = loader.dataset
-    batches: Any = getattr(loader.batch_sampler, "batch_sampler", loader.batch_sampler)  # Accelerate wraps it
-    if type(batches) is not BatchSampler:
-        raise StepError(
-            f"validation: the DataLoader has the batch_sampler {type(batches).__name__}, but divco chooses which "
-            "validation examples meet in a batch; give it a batch_size instead"
-        )
-
-    indexes = _list_drawn(batches.sampler, len(dataset))
-    if batches.drop_last:
-        indexes = indexes[: len(indexes) - len(indexes) % batches.batch_size]
-    return None if indexes == range(len(dataset)) else indexes, batches.batch_size
 
 
-def _list_drawn(sampler: Any, count: int) -> range | list[int]:
-    is_shuffled = isinstance(sampler, RandomSampler) and not sampler.replacement and len(sampler) == count
-    if is_shuffled or type(sampler) is SequentialSampler or count_ranks(sampler) > 1:
-        return range(count)
-    if type(sampler) is SubsetRandomSampler:
-        return sorted(map(int, sampler.indices))
-    indexes = sorted(map(int, sampler)) if hasattr(sampler, "__len__") else None
-    if indexes is None or indexes != sorted(map(int, sampler)):
-        raise StepError(
-            f"validation: {type(sampler).__name__} is endless or draws other examples each time, but all checkpoints "
-            "must be measured alike; remove that sampler, and choose the examples with a Subset"
-        )
-    return range(count) if indexes == list(range(count)) else indexes

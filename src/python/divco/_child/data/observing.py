@@ -12,37 +12,28 @@ from divco._child.data.rows import Request, Rows, checksum_batch
 from divco._child.process.device import Device
 from divco._core.errors import RowError
 
-_TRAINING_ROWS = 56
-_HELD_OUT_ROWS = 8
+_SAMPLED_ROWS = 56
 _TRIES = 2
 
 
 def describe_rows(rows: Rows) -> tuple[dict[str, str], int]:
     """Returns digests of the data by readable names, and the number of the rows that they cover: 0 if some vary."""
-    parts = {"the number of examples": str(rows.count), "the number of validation examples": str(rows.held_out_count)}
+    parts = {"the number of examples": str(rows.count)}
     parts |= rows.declared
-    if held := [*_list_held(rows.data.train), *_list_held(rows.data.validation)]:
+    if held := _list_held(rows.data.train):
         identity = Identity()
         identity.add_data(held)
         parts["the data in memory"] = digests.hash_value(identity.parts)
     if rows.has_sampler:
         parts["the batches of batch_sampler"] = checksum_batch(rows.first_batches)
-    samples = {
-        "the examples of the data": rows.create_requests(
-            _choose(rows.first_drawn or range(rows.count), _TRAINING_ROWS)
-        ),
-        "the validation examples": rows.create_requests(
-            _choose(range(rows.held_out_count), _HELD_OUT_ROWS), is_held_out=True
-        ),
-    }
-    for name, requests in samples.items():
-        found = [_read(rows, request) for request in requests]
+    requests = rows.create_requests(_choose(rows.first_drawn or range(rows.count), _SAMPLED_ROWS))
+    found = [_read(rows, request) for request in requests]
 
-        # With exact: false, rows may differ each time. Then only what the user has declared can be compared.
-        if all(_read(rows, request) == checksum for request, checksum in zip(requests[:4], found)):
-            parts[name] = digests.hash_value(found)
-    covered = sum(len(request.rows) for requests in samples.values() for request in requests)
-    return parts, covered if samples.keys() <= parts.keys() else 0
+    # With exact: false, rows may differ each time. Then only what the user has declared can be compared.
+    if any(_read(rows, request) != checksum for request, checksum in zip(requests[:4], found)):
+        return parts, 0
+    parts["the examples of the data"] = digests.hash_value(found)
+    return parts, sum(len(request.rows) for request in requests)
 
 
 def _list_held(dataset: object) -> list[object]:
@@ -64,7 +55,7 @@ def _choose(indexes: Sequence[int], most: int) -> Sequence[int]:
 
 
 def _read(rows: Rows, request: Request) -> str | None:
-    """Returns None for a row that can't be read. The report on the data, or the training, names it."""
+    """Returns None for a row that can't be read. The training names it."""
     for _ in range(_TRIES):
         try:
             with contextlib.suppress(RowError):

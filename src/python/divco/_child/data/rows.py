@@ -1,4 +1,4 @@
-"""The rows of a step that brings its own Dataset. The server or a sampler chooses them, and loaders read them."""
+"""The rows of a step's Dataset. The server or a sampler chooses them, and loaders read them."""
 
 import contextlib
 import dataclasses
@@ -31,7 +31,7 @@ from divco._child.process.device import Device
 from divco._child.training.seeds import Generators
 from divco._child.training.state import object_graph
 from divco._core import tensors
-from divco._core.batch import drop_form, name_values
+from divco._core.batch import name_values
 from divco._core.errors import (
     CollateError,
     MissingError,
@@ -61,14 +61,13 @@ class Request:
     Attributes:
         rows: Each row's index, and the number of its draw, such as the epoch. Together with the seed, they select the
             random numbers of its transforms. Only a `batch_sampler` can give other indexes than numbers.
-        epoch: For the Dataset's `set_epoch`. Pictures and metrics always get the rows of the first epoch.
-        is_trained: True for a batch of the training, which is whole at any size. Checks and pictures ask for fewer
-            rows than a `collate_fn` may expect, so it gets copies of them too.
+        epoch: For the Dataset's `set_epoch`.
+        is_trained: True for a batch of the training, which is whole at any size. Checks ask for fewer rows than
+            a `collate_fn` may expect, so it gets copies of them too.
     """
 
     rows: tuple[tuple[Any, int], ...]
     seed: int = 0
-    is_held_out: bool = False
     epoch: int = 0
     is_trained: bool = False
 
@@ -78,7 +77,7 @@ class Request:
         return [dataclasses.replace(self, rows=self.rows[start : start + size]) for start in starts]
 
     def __str__(self) -> str:
-        return f"the {'validation ' * self.is_held_out}examples {format_names(str(row) for row, _ in self.rows)}"
+        return f"the examples {format_names(str(row) for row, _ in self.rows)}"
 
 
 class Rows:
@@ -88,12 +87,11 @@ class Rows:
         may_fork: False to do everything in this process, also the checks.
         copies: None if the data can't have been written for a GPU.
         batch_rows: The rows of a shard's batch, unless a `batch_sampler` decides.
-        keeps_form: False if the step gets each batch as a dictionary.
         is_replay: True if a recording has the batches, and only one step is read. The sampler isn't copied then.
 
     Attributes:
-        loader, validation_loader: The options of the user's DataLoaders. None where the user gives a Dataset.
-        count, held_out_count: The numbers of rows.
+        loader: The options of the user's DataLoader. None if the user gives a Dataset.
+        count: The number of rows.
         first_drawn: The rows in the first batches of the `batch_sampler`, which may never draw the others. Empty if
             the training draws all rows.
     """
@@ -105,17 +103,13 @@ class Rows:
         may_fork: bool = True,
         copies: HostCopies | None = None,
         batch_rows: int = 1,
-        keeps_form: bool = True,
         is_replay: bool = False,
     ):
-        data, self.loader, self.validation_loader = data_loader.take_apart(source)
+        data, self.loader = data_loader.take_apart(source)
         self._data = data
-        _check_kind(data.train, "train")
-        if data.validation is not None:
-            _check_kind(data.validation, "validation")
+        _check_kind(data.train)
         self.may_fork = may_fork
         self._is_replay = is_replay
-        self._keeps_form = keeps_form
         self._on_host = copies.reading if copies else contextlib.nullcontext
         self._first_process = self._process = os.getpid()
         self._prepared_process: int | None = None
@@ -127,9 +121,7 @@ class Rows:
         self._visits = None if may_fork else unforked.EpochVisits(self._epochs)
         with self._on_host():
             self._epochs.advance(0)
-            epochs.Epochs(epochs.find_followers(data.validation, besides=data.train), self._generators).advance(0)
-            self.count = _count(data.train, "train")
-            self.held_out_count = 0 if data.validation is None else _count(data.validation, "validation")
+            self.count = _count(data.train)
 
         self.first_batches = self._list_first_batches() if self.has_sampler and not is_replay else []
         rank_samplers.refuse_equal_ranks(data.batch_sampler, self.first_batches)
@@ -154,21 +146,12 @@ class Rows:
     def has_sampler(self) -> bool:
         return self._data.batch_sampler is not None
 
-    @property
-    def stacks_any_rows(self) -> bool:
-        """True if any two training rows may meet in a batch, and no code of the user can make them fit."""
-        is_own = not self._draws_all or _reads_batches(self._data.train)
-        return not is_own and self.get_collate_fn(is_held_out=False) is None
 
     @property
     def batch_size(self) -> int:
         """The usual number of rows in a training batch of one shard."""
         return self._batch_rows
 
-    @property
-    def validation_batch_size(self) -> int:
-        """The batch size of the validation loader. Without one, that of the training."""
-        return (self.validation_loader and self.validation_loader.batch_size) or self._batch_rows
 
     def open_sampler(self, seed: int) -> SampledBatches | None:
         """Returns the batches of a trial. None if there is no `batch_sampler`."""
@@ -193,7 +176,7 @@ class Rows:
         return parts
 
     def fingerprint(self, is_exact: bool) -> str:
-        """Returns a checksum of the numbers of rows, the sampler's first batches, and a few fixed rows.
+        """Returns a checksum of the number of rows, the sampler's first batches, and a few fixed rows.
 
         Raises StepError if `is_exact`, and a row depends on what its process has read before.
         """
@@ -209,13 +192,12 @@ class Rows:
                 raise self._refuse_state(later)
         if is_exact and self.has_sampler:
             self._refuse_steering()
-        counts = f"{self.count} {self.held_out_count} {self.first_batches or ''}"
+        counts = f"{self.count} 0 {self.first_batches or ''}"  # any other text would refuse existing checkpoints
         return tensors.combine([counts, *found, *self.declared.values()])
 
     def checksum_drawn(self) -> str:
-        """Returns a checksum of the indexes in the first batches and in the validation. All shards need the same."""
-        validation = self.validation_loader.drawn if self.validation_loader else None
-        return tensors.combine([f"{self.first_batches} {validation}"])
+        """Returns a checksum of the indexes in the first batches. All shards need the same."""
+        return tensors.combine([str(self.first_batches)])
 
     def hide_epochs_from(self, step: object) -> None:
         """Keeps the Dataset in its first epoch between two batches if the step holds it, as it is with loaders."""
@@ -262,58 +244,43 @@ class Rows:
 
     def name(self, request: Request, may_read: bool) -> list[str]:
         """Returns a name for each row of a batch, such as "row 29 (cat/7.png)", or only "row 29"."""
-        names = self.find_names(request, may_read)
-        return [describe_row(index, name) for index, name in zip(self.list_indexes(request), names)]
+        names = self._find_names(request, may_read)
+        return [describe_row(index, name) for index, name in zip(self._list_indexes(request), names)]
 
-    def find_names(self, request: Request, may_read: bool) -> Sequence[str | None]:
+    def _find_names(self, request: Request, may_read: bool) -> Sequence[str | None]:
         """Returns the file or the id of each row of a batch. None for a row that has neither."""
-        indexes = self.list_indexes(request)
+        indexes = self._list_indexes(request)
         names: Sequence[str | None] = [None] * len(indexes)
         with contextlib.suppress(Exception):  # names aren't worth a failure of the user's code
-            dataset = self.get_dataset(request.is_held_out)
-            names = [find_listed_name(dataset, index) for index in indexes]
+            names = [find_listed_name(self._data.train, index) for index in indexes]
             if not any(names) and may_read and self._may_have_names:
                 found = find_batch_names(self.loaders.get(request, _HOST), len(indexes))
                 self.loaders.forget(request)
-                self._may_have_names = found is not None or request.is_held_out
+                self._may_have_names = found is not None
                 names = found or names
         return names
 
-    def get_dataset(self, is_held_out: bool) -> Any:
-        return self._data.validation if is_held_out else self._data.train
 
-    def get_collate_fn(self, is_held_out: bool) -> Callable[[list[Any]], Any] | None:
-        """Returns the user's own function. None if PyTorch's stacks the rows."""
-        if loader := self.validation_loader if is_held_out else self.loader:
-            return loader.collate_fn
-        return self._data.collate_fn or getattr(self.get_dataset(is_held_out), "collate_fn", None)
-
-    def count_collated(self, is_held_out: bool) -> int:
-        """Returns the number of rows that the user's `collate_fn` gets outside the training. 1 if there is none."""
-        if self.get_collate_fn(is_held_out) is None:
-            return 1
-        return self.validation_batch_size if is_held_out else self._batch_rows
-
-    def create_requests(self, indexes: Sequence[int], is_held_out: bool = False, draw: int = 0) -> list[Request]:
+    def create_requests(self, indexes: Sequence[int], draw: int = 0) -> list[Request]:
         """Returns requests for a check. Rows that could meet in the training share one, which saves copies."""
-        size = 1 if is_held_out or not self._draws_all else self.count_collated(is_held_out)
-        return Request(tuple((index, draw) for index in indexes), is_held_out=is_held_out).split(size)
+        size = self._count_collated() if self._draws_all else 1
+        return Request(tuple((index, draw) for index in indexes)).split(size)
 
-    def list_indexes(self, request: Request) -> list[Any]:
-        """The server counts rows for pictures and metrics. A Dataset that takes no numbers gets its sampler's keys."""
-        keys = [] if request.is_held_out else self._keys
+    def _list_indexes(self, request: Request) -> list[Any]:
+        """Checks ask for rows by their numbers. A Dataset that takes no numbers gets its sampler's keys."""
+        keys = self._keys
         return [keys[index % len(keys)] if keys and isinstance(index, int) else index for index, _ in request.rows]
 
-    def fetch(self, request: Request, begin_row: Callable[[int], None] = lambda _: None) -> Any:
-        """Returns the argument of `collate`, as a DataLoader reads it. Raises the Dataset's own exception.
+    def _fetch(self, request: Request, begin_row: Callable[[int], None]) -> Any:
+        """Returns the argument of `collate_fn`, as a DataLoader reads it. Raises the Dataset's own exception.
 
         Args:
             begin_row: Gets the place of each row in the request, unless the Dataset reads them together.
         """
-        self._enter_epoch(self._find_epoch(request))
+        self._enter_epoch(request.epoch)
         self._prepare_process()
-        dataset = self.get_dataset(request.is_held_out)
-        indexes = self.list_indexes(request)
+        dataset = self._data.train
+        indexes = self._list_indexes(request)
         fillers = self._count_fillers(request)
         if _reads_batches(dataset):
             self._generators.seed(request.seed, "rows", request.rows)
@@ -328,33 +295,36 @@ class Rows:
             rows.append(dataset[index])
         return rows + [copy_row(rows[-1]) for _ in range(fillers)]
 
-    def collate(self, request: Request, rows: Any) -> dict[str, Any]:
-        """Returns the named values of a request's batch, without the copies that `fetch` has added."""
+    def _join(self, request: Request, rows: Any) -> dict[str, Any]:
+        """Returns the named values of a request's batch, without the copies that `_fetch` has added."""
         self._generators.seed(request.seed, "collate", request.rows)
-        collate = self.get_collate_fn(request.is_held_out) or _collate
+        collate = self._find_collate_fn() or _collate
         batch = name_values(collate(rows))
         if fillers := self._count_fillers(request):
             batch = take_rows(batch, slice(len(request.rows)), len(request.rows) + fillers)
-        return batch if self._keeps_form else drop_form(batch)
+        return batch
+
+    def _find_collate_fn(self) -> Callable[[list[Any]], Any] | None:
+        """Returns the user's own function. None if PyTorch's stacks the rows."""
+        if self.loader:
+            return self.loader.collate_fn
+        return self._data.collate_fn or getattr(self._data.train, "collate_fn", None)
+
+    def _count_collated(self) -> int:
+        """Returns the number of rows that the user's `collate_fn` gets in a check. 1 if there is none."""
+        return 1 if self._find_collate_fn() is None else self._batch_rows
 
     def _count_fillers(self, request: Request) -> int:
-        return 0 if request.is_trained else max(0, self.count_collated(request.is_held_out) - len(request.rows))
+        return 0 if request.is_trained else max(0, self._count_collated() - len(request.rows))
 
     def _start_loaders(self, count: int) -> Loaders:
         if not self._epochs.followers:
             return Loaders(self._read, count, describe=self._describe)
-        return Loaders(self._read, count, self._find_epoch, describe=self._describe)
+        return Loaders(self._read, count, lambda request: request.epoch, describe=self._describe)
 
-    def _find_epoch(self, request: Request) -> int | None:
-        """Returns the epoch in which the training data must be for a request. None if any will do."""
-        return None if request.is_held_out and self._is_validation_apart else request.epoch
 
-    @functools.cached_property
-    def _is_validation_apart(self) -> bool:
-        training = set(map(id, epochs.list_parts(self._data.train)))
-        return training.isdisjoint(map(id, epochs.list_parts(self._data.validation)))
 
-    def _enter_epoch(self, epoch: int | None) -> None:
+    def _enter_epoch(self, epoch: int) -> None:
         """Prepares this process for the user's code."""
         if self._process != os.getpid():
             self._process = os.getpid()
@@ -362,8 +332,6 @@ class Rows:
             self._lifetime.enter_context(self._on_host())
             forks.renew_pools()
             gc.freeze()  # the collector would touch all inherited rows, and so copy their memory
-        if epoch is None:
-            return
         if self._visits:
             self._visits.enter(epoch)
         else:
@@ -375,18 +343,15 @@ class Rows:
             )
 
     def _prepare_process(self) -> None:
-        """Calls each `worker_init_fn` before the first row of this process."""
-        if self._prepared_process == os.getpid():
-            return
-        for loader in (self.loader, self.validation_loader):
-            if loader and loader.worker_init_fn:
-                self._generators.seed("worker_init_fn")
-                loader.prepare_process()
-                self._generators = self._find_generators()  # it may have created some
+        """Calls `worker_init_fn` before the first row of this process."""
+        if self._prepared_process != os.getpid() and self.loader and self.loader.worker_init_fn:
+            self._generators.seed("worker_init_fn")
+            self.loader.prepare_process()
+            self._generators = self._find_generators()  # it may have created some
         self._prepared_process = os.getpid()
 
     def _find_generators(self) -> Generators:
-        return Generators({"data": self._data, "loaders": [self.loader, self.validation_loader]})
+        return Generators({"data": self._data, "loaders": [self.loader]})
 
     def _create_pages(self, seed: int) -> Pages:
         data = self._data
@@ -481,7 +446,7 @@ class Rows:
 
     def _describe(self, request: Request, place: int | None) -> str:
         names = self.name(request, may_read=False)
-        return "validation " * request.is_held_out + ", ".join(names if place is None else names[place : place + 1])
+        return ", ".join(names if place is None else names[place : place + 1])
 
     def _read(self, request: Request) -> dict[str, Any]:
         with self._reading_here() if os.getpid() == self._first_process else contextlib.nullcontext():
@@ -494,13 +459,13 @@ class Rows:
             yield
 
     def _read_batch(self, request: Request) -> dict[str, Any]:
-        if _reads_batches(self.get_dataset(request.is_held_out)):
+        if _reads_batches(self._data.train):
             rows = self._fetch_together(request)
         else:
             rows = self._fetch_or_explain(request)
             note_row(None)
         try:
-            return self.collate(request, rows)
+            return self._join(request, rows)
         except StepError:
             raise
         except Exception as error:
@@ -526,13 +491,13 @@ class Rows:
             begun.append(place)
 
         try:
-            return self.fetch(request, begin_row)
+            return self._fetch(request, begin_row)
         except StepError:
             raise
         except Exception as error:
             failed = request.split()[begun[-1]] if begun else request
             names = format_names(self.name(failed, may_read=False))
-            start = f"{'validation ' * request.is_held_out}{names} of the Dataset can't be read"
+            start = f"{names} of the Dataset can't be read"
             if lack := explain_lack(error):
                 raise MissingRowError(f"{start}: {lack}") from None
             if "cuda" in str(error).lower() and (advice := suggest_fix(error)):
@@ -596,18 +561,18 @@ def checksum_batch(value: Any) -> str:
     return repr(value) if isinstance(value, (int, float, bytes)) else type(value).__name__
 
 
-def _check_kind(dataset: Any, field: str) -> None:
+def _check_kind(dataset: Any) -> None:
     name = type(dataset).__name__
     if not _is_indexed(dataset):
         raise StepError(
-            f"{field}: expected a Dataset or a DataLoader, found a {name}. Give it __len__ and __getitem__, or derive "
+            f"train: expected a Dataset or a DataLoader, found a {name}. Give it __len__ and __getitem__, or derive "
             "it from IterableDataset, with an __iter__ that starts anew each time"
         )
     if _has_several(dataset):
         raise StepError(
-            f"{field}: expected one Dataset or DataLoader, found a {name} of {len(dataset)}. To mix sources, join "
+            f"train: expected one Dataset or DataLoader, found a {name} of {len(dataset)}. To mix sources, join "
             "them in a ConcatDataset, and give its DataLoader a batch_sampler that takes each batch from one of them. "
-            "For splits, use divco.Data(train, validation=test). For tensors by name, use StackDataset(**tensors)"
+            "A validation set belongs in your function validate. For tensors by name, use StackDataset(**tensors)"
         )
 
 
@@ -625,14 +590,14 @@ def _has_several(dataset: Any) -> bool:
     return isinstance(first, (Dataset, DataLoader)) or _reads_batches(first)
 
 
-def _count(dataset: Any, field: str) -> int:
+def _count(dataset: Any) -> int:
     name = type(dataset).__name__
     count = int(dataset.__len__())  # len() would raise an error for a huge number
     if count <= 0:
-        raise MissingError(f"{field}: {name} has {count} examples; give at least one, or check the path of its files")
+        raise MissingError(f"train: {name} has {count} examples; give at least one, or check the path of its files")
     if count > _MOST_ROWS:
         raise StepError(
-            f"{field}: {name} has {count:,} examples, but divco can shuffle at most {_MOST_ROWS:,}. Return a smaller "
+            f"train: {name} has {count:,} examples, but divco can shuffle at most {_MOST_ROWS:,}. Return a smaller "
             "length, such as 100000, and let __getitem__ draw a random one of your examples; "
             "each epoch then draws others"
         )

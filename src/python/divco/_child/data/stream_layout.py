@@ -1,6 +1,6 @@
 """Reads the beginnings of a stream, to learn how its batches reach the shards, and to keep some of its examples.
 
-Checks, pictures and metrics ask for rows by their indexes. So the kept examples take the stream's place in `Rows`.
+Checks ask for rows by their indexes. So the kept examples take the stream's place in `Rows`.
 """
 
 import contextlib
@@ -26,10 +26,8 @@ from divco._core.batch import name_values
 from divco._core.errors import MissingError, RowError, StepError
 from divco.data import Data
 
-_TRAINING_ROWS = 256
-_TRAINING_BYTES = 256 << 20
-_VALIDATION_ROWS = 10_000
-_VALIDATION_BYTES = 1 << 30
+_KEPT_ROWS = 256
+_MOST_BYTES = 256 << 20
 _COMPARED_ROWS = 32
 _MOST_COUNTED_ROWS = 100_000
 _COMPARED_RESTARTS = 3
@@ -122,25 +120,18 @@ class _Beginning:
 
 
 def take_apart(source: Any, conditions: Conditions) -> tuple[Any, Layout | None]:
-    """Returns data with kept examples in place of streams, and the layout of the stream for the training, if any.
+    """Returns data with kept examples in place of a stream, and its layout. Other data stay as they are.
 
-    Data without streams stay as they are. Raises StepError for a stream that can't be trained.
+    Raises StepError for a stream that can't be trained.
     """
     data = source if isinstance(source, Data) else Data(source)
     _check_options(data)
-    if is_stream(data.validation):
-        source = data = dataclasses.replace(data, validation=_keep_validation(data, conditions))
     if not is_stream(data.train):
         return source, None
 
-    stream = Stream(data.train, "train", data.collate_fn or getattr(data.train, "collate_fn", None), conditions)
-    first = _read_first(stream, _TRAINING_ROWS, _TRAINING_BYTES)
+    stream = Stream(data.train, data.collate_fn or getattr(data.train, "collate_fn", None), conditions)
+    first = _read_first(stream)
     _refuse_equal_workers(stream, first)
-    if not first.has_ended:
-        user_warnings.add(
-            "reads a stream. Its report on the data, and pictures and metrics of training examples, only know the "
-            f"first {len(first.examples)}"
-        )
     checksum = checksum_batch(first.checksums) if first.is_repeatable else ""
     layout = Layout(stream, _count_batch_rows(stream, first), checksum, _count_ranks(stream))
     layout = _choose_restart(layout, data.restart, first)
@@ -160,15 +151,6 @@ def _check_options(data: Data) -> None:
         raise StepError(f"restart: expected a number of steps above 0, or None, found {data.restart!r}")
 
 
-def _keep_validation(data: Data, conditions: Conditions) -> Any:
-    stream = Stream(data.validation, "validation", None, conditions)
-    first = _read_first(stream, _VALIDATION_ROWS, _VALIDATION_BYTES)
-    if not first.has_ended:
-        user_warnings.add(
-            f"measures only the first {len(first.examples)} examples of its validation stream. To measure more, give "
-            "it a Dataset with __len__ and __getitem__"
-        )
-    return _keep(stream, data.validation, first)
 
 
 def _keep(stream: Stream, source: Any, first: _Beginning) -> Any:
@@ -184,12 +166,12 @@ def _count_batch_rows(stream: Stream, first: _Beginning) -> int:
     return given or max(map(len, first.batches))
 
 
-def _read_first(stream: Stream, rows: int, most_bytes: int) -> _Beginning:
+def _read_first(stream: Stream) -> _Beginning:
     """Reads as the only rank. Raises StepError for a stream that is empty, or that gives other examples each time."""
-    first = _read_beginning(stream, rows, most_bytes, least_batches=stream.workers + 1)
+    first = _read_beginning(stream, _KEPT_ROWS, least_batches=stream.workers + 1)
     if not first.batches:
         raise MissingError(
-            f"{stream.field}: {stream.name} gives no batch; check the path of its files, and lower the batch size"
+            f"train: {stream.name} gives no batch; check the path of its files, and lower the batch size"
         )
     first.is_repeatable = first.begins_like(_read_beginning(stream, _COMPARED_ROWS))
     if stream.conditions.is_exact and not first.is_repeatable:
@@ -204,14 +186,14 @@ def _warn_of_other_ranks(stream: Stream) -> None:
     for holder, count, _ in list_rank_holders(stream.loader):
         if (ranks := vars(holder)[count]) != shards:
             user_warnings.add(
-                f"has a {type(holder).__name__} with {count}={ranks} in its {stream.field} stream, but shards.data is "
+                f"has a {type(holder).__name__} with {count}={ranks} in its stream, but shards.data is "
                 f"{shards}. If that splits the examples, those of the other ranks never come; give both one value"
             )
 
 
 def refuse_unrepeatable(stream: Stream, batches: str) -> StepError:
     return StepError(
-        f"{stream.field}: a second start of {stream.name} gives other examples in {batches}, so the results would "
+        f"train: a second start of {stream.name} gives other examples in {batches}, so the results would "
         "depend on failures. Draw from a global generator, from one that the stream holds, or from one with a seed "
         "such as get_worker_info().seed. Don't use the clock, racing threads or global lists. Or set exact: false"
     )
@@ -307,7 +289,6 @@ def _find_length(layout: Layout) -> int | None:
 def _read_beginning(
     stream: Stream,
     rows: int,
-    most_bytes: int = _TRAINING_BYTES,
     least_batches: int = 1,
     rank: int = 0,
     ranks: int = 1,
@@ -322,7 +303,7 @@ def _read_beginning(
         batches: list[list[bytes]] = []
         count = size = 0
         for batch in passes.iterate(epoch):
-            if len(batches) >= least_batches and (count >= rows or size >= most_bytes):
+            if len(batches) >= least_batches and (count >= rows or size >= _MOST_BYTES):
                 return _Beginning(batches, has_ended=False)
             batches.append(batch if stream.gives_examples else _pickle_each(whole_batches.split(name_values(batch))))
             count += len(batches[-1])

@@ -59,7 +59,6 @@ class Stream:
     """An IterableDataset or its DataLoader, before anything has been read.
 
     Args:
-        field: Its name in `divco.Data`.
         collate_fn: Only for an IterableDataset without a DataLoader.
 
     Attributes:
@@ -68,14 +67,13 @@ class Stream:
         workers: The number of processes between which the stream may split its examples.
     """
 
-    def __init__(self, source: Any, field: str, collate_fn: Collate | None, conditions: Conditions):
-        self.field = field
+    def __init__(self, source: Any, collate_fn: Collate | None, conditions: Conditions):
         self.conditions = conditions
         self.is_bare = not isinstance(source, DataLoader) and not web_datasets.gives_batches(source)
         self.loader: DataLoader[Any]
         if self.is_bare:
             collate = functools.partial(_collate_outside_worker, collate_fn or default_collate)
-            self.loader = DataLoader(source, conditions.batch_rows, collate_fn=collate, drop_last=field == "train")
+            self.loader = DataLoader(source, conditions.batch_rows, collate_fn=collate, drop_last=True)
         elif isinstance(source, DataLoader):
             self.loader = getattr(source, "base_dataloader", source)  # Accelerate's wrappers call collectives
         else:
@@ -195,7 +193,7 @@ class Passes:
             raise
         except Exception as error:
             rank = f" for rank {self._rank}" if self._ranks > 1 else ""
-            start = f"{self._stream.field}: {self._stream.name} can't give {place}{rank}"
+            start = f"train: {self._stream.name} can't give {place}{rank}"
             if lack := explain_lack(error):
                 raise MissingRowError(f"{start}: {lack}") from None
             last_line = str(error).strip().rpartition("\n")[2]  # a worker's error begins with its traceback

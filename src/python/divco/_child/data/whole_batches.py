@@ -47,7 +47,7 @@ def join(rows: list[dict[str, Any]]) -> Any:
     if len(rows) > 1 and count_rows(rows[0]) is None:
         raise ValueError("the values in a batch of the stream have different lengths, so it has no examples")
     named = rows[0] if len(rows) == 1 else tree_map(_concatenate, *rows, is_leaf=_is_column)
-    return create_batch(named, step=0)
+    return create_batch(named)
 
 
 def _concatenate(first: Any, *others: Any) -> Any:

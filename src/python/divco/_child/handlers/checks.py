@@ -77,7 +77,7 @@ class Checks(messages.ChecksRole):
             "inherited": host_memory.measure_inherited(),
         }
 
-    def probe(self, *, batch: messages.TrainingBatch) -> messages.ProbeResult:
+    def probe(self, *, batch: messages.DatasetBatch) -> messages.ProbeResult:
         training = self.trainer.training
         row: list[messages.TensorForm] = []
         forms: list[messages.BatchForm | None] = [None]
@@ -89,7 +89,7 @@ class Checks(messages.ChecksRole):
         is_new_child = False
 
         def read() -> dict[str, Any]:
-            rows = self.trainer.batches.read(batch)
+            rows = self.trainer.dataset.read(batch)
             row[:] = row or _describe_row(rows)
             forms[0] = describe_form(rows)
             return rows
@@ -133,12 +133,12 @@ class Checks(messages.ChecksRole):
         for entry in made_up.list_idle():
             made_up.check_state(entry)
 
-    def prove(self, *, step: int, is_past_end: bool, batch: messages.TrainingBatch) -> messages.StateProof:
+    def prove(self, *, step: int, is_past_end: bool, batch: messages.DatasetBatch) -> messages.StateProof:
         with self.device.checking(), sparing_files():
             return self.rehearsals.rehearse(self._plan(step, is_past_end, batch))
 
     def audit(
-        self, *, step: int, is_past_end: bool, batch: messages.TrainingBatch, may_train: bool
+        self, *, step: int, is_past_end: bool, batch: messages.DatasetBatch, may_train: bool
     ) -> messages.AuditResult:
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
@@ -149,7 +149,7 @@ class Checks(messages.ChecksRole):
         collectives = self.trainer.collectives
         with collectives.rehearsing() as transcript:
             try:
-                self.trainer.batches.audit(batch)
+                self.trainer.dataset.audit(batch)
                 with self.device.checking():
                     return Audit(self.rehearsals, plan, self.device, collectives).run(may_train, expected)
             except StepError as error:
@@ -185,7 +185,7 @@ class Checks(messages.ChecksRole):
         *,
         step: int,
         shard: int,
-        batch: messages.TrainingBatch,
+        batch: messages.DatasetBatch,
         redraw: int,
         seconds: float | None,
         next_step: int,
@@ -195,7 +195,7 @@ class Checks(messages.ChecksRole):
         fault = blocker = None
 
         def compute(limit: float | None) -> messages.ChildFinding | None:
-            rows = trainer.batches.read(batch)
+            rows = trainer.dataset.read(batch)
             with redrawing(training, redraw):
                 return examine_step(training, self.rehearsals, step, next_step, shard, rows, limit)
 
@@ -211,7 +211,7 @@ class Checks(messages.ChecksRole):
                     raise
                 blocker = f"computing it again has raised {summarize(error)}"
             finally:
-                trainer.batches.forget(batch)
+                trainer.dataset.forget(batch)
                 self.device.release_host_memory()
         return {"fault": fault, "blocker": blocker, "finite_calls": transcript.finite_calls}
 
@@ -222,9 +222,9 @@ class Checks(messages.ChecksRole):
     def read_watched_state(self) -> messages.WatchedState:
         return require(self.trainer.watch, after="watch_state").found
 
-    def _plan(self, step: int, is_past_end: bool, batch: messages.TrainingBatch) -> Plan:
+    def _plan(self, step: int, is_past_end: bool, batch: messages.DatasetBatch) -> Plan:
         is_ending = self._is_ending if is_past_end else None
-        return Plan(step, lambda: self.trainer.batches.read(batch), is_ending=is_ending)
+        return Plan(step, lambda: self.trainer.dataset.read(batch), is_ending=is_ending)
 
     def _is_ending(self, error: Exception) -> bool:
         """After the last step, a loop's own schedule or table may be used up. That can raise any error."""

@@ -9,7 +9,6 @@ from typing import Any
 import torch
 
 from divco._child.data.batch_sampler import to_index
-from divco._child.data.dataset_report import survey
 from divco._child.data.rows import Request, Rows
 from divco._child.process.device import Device
 from divco._core import messages
@@ -27,8 +26,6 @@ class OwnDataset(messages.DatasetRole):
     def __post_init__(self) -> None:
         self.sampler = self.rows.open_sampler(self.seed)
 
-    def survey_rows(self, *, rows: int, seconds: float) -> messages.DataSurvey:
-        return survey(self.rows, rows, seconds)
 
     def list_batches(self, *, first: int, count: int) -> list[messages.DatasetBatch]:
         assert self.sampler is not None, "the data have no batch_sampler"

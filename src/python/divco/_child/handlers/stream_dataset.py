@@ -12,7 +12,6 @@ from divco._child.data.stream_batches import StreamBatches
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.process.device import Device
 from divco._core import messages
-from divco._core.batch import drop_form
 from divco._core.row_names import find_batch_names
 
 _MOST_SKIPPED = 1000
@@ -20,22 +19,18 @@ _MOST_SKIPPED = 1000
 
 
 class StreamDataset(OwnDataset):
-    """The batches of a stream. Pictures and metrics get the kept examples in `rows`.
+    """The batches of a stream. Checks get the kept examples in `rows`.
 
     Nobody knows a batch's size before it's read. So the server gets the usual number of indexes for each batch, and
     each index stands for the rows at its place, counted in a circle.
-
-    Args:
-        keeps_form: False if the step gets each batch as a dictionary.
     """
 
-    def __init__(self, rows: Rows, seed: int, device: Device, batches: StreamBatches, keeps_form: bool = True):
+    def __init__(self, rows: Rows, seed: int, device: Device, batches: StreamBatches):
         self.rows = rows
         self.seed = seed
         self.device = device
         self.sampler = None
         self.batches = batches
-        self._keeps_form = keeps_form
         self._size = batches.layout.batch_rows
 
     def list_batches(self, *, first: int, count: int) -> list[messages.DatasetBatch]:
@@ -60,7 +55,7 @@ class StreamDataset(OwnDataset):
         if not is_whole and (count := whole_batches.count_rows(named)):
             places = [place for index in batch["indexes"] for place in self._list_places(index, count)]
             named = whole_batches.select_rows(named, places)
-        return named if self._keeps_form else drop_form(named)
+        return named
 
     def plan(self, batches: Iterable[messages.DatasetBatch]) -> None:
         self.batches.plan(map(self._find_number, batches))

@@ -19,47 +19,6 @@ from divco._core import messages, tensors
 from divco._core.errors import require
 
 
-@dataclasses.dataclass
-class Batches:
-    """The batches of a training, which come from the server's file or from the step's own Dataset.
-
-    Attributes:
-        seconds: The time that `read` has taken so far.
-    """
-
-    file: int
-    dataset: OwnDataset | None
-    device: Device
-    seconds: float = 0.0
-
-    def read(self, batch: messages.TrainingBatch) -> dict[str, Any]:
-        """Returns new tensors on the device. Each has its own allocation, because alignment can choose kernels."""
-        start = time.perf_counter()
-        if "indexes" in batch:
-            found = require(self.dataset, after="open").read(batch)
-        else:
-            found = {entry["name"]: self._read_tensor(entry) for entry in batch["tensors"]}
-        self.seconds += time.perf_counter() - start
-        return found
-
-    def _read_tensor(self, entry: messages.TensorEntry) -> Tensor:
-        host = self.device.allocate_on_host(entry["shape"], tensors.TYPES[entry["dtype"]])
-        tensors.read_into(self.file, entry["offset"], host)
-        return self.device.upload(host)
-
-    def plan(self, batches: Iterable[messages.TrainingBatch]) -> None:
-        """Lets the Dataset's loaders read these batches in this order, and forget all others."""
-        if self.dataset:
-            self.dataset.plan([batch for batch in batches if "tensors" not in batch])
-
-    def audit(self, batch: messages.TrainingBatch) -> None:
-        """Raises StepError if another process reads other values for a batch of the Dataset."""
-        if self.dataset and "tensors" not in batch:
-            self.dataset.audit(batch)
-
-    def forget(self, batch: messages.TrainingBatch) -> None:
-        if self.dataset and "tensors" not in batch:
-            self.dataset.forget(batch)
 
 
 class Trainer(messages.TrainingRole):
@@ -71,10 +30,10 @@ class Trainer(messages.TrainingRole):
         watch: None unless the server looks for the step that spoils the state.
     """
 
-    def __init__(self, training: Runner, batches: Batches, device: Device):
+    def __init__(self, training: Runner, dataset: OwnDataset, device: Device):
         self.collectives = training.collectives
         self.training = training
-        self.batches = batches
+        self.dataset = dataset
         self.unread: list[Record] = []
         self.route: Route | None = None
         self.watch: StateWatch | None = None
@@ -82,15 +41,16 @@ class Trainer(messages.TrainingRole):
         self._device = device
 
     def train(
-        self, *, step: int, batches: dict[str, messages.TrainingBatch], later: list[messages.DatasetBatch]
+        self, *, step: int, batches: dict[str, messages.DatasetBatch], later: list[messages.DatasetBatch]
     ) -> messages.TrainedStep:
         self.training.optimizers.check_rates(step)  # not in rehearsals, which may lie beyond the last step
         breakpoints.note_step(step)
         batch = batches[str(self.collectives.shard)]
-        self.batches.plan([batch, *later])
-        seconds_before = self.batches.seconds
-        record = self._run(step, self.batches.read(batch))
-        seconds = self.batches.seconds - seconds_before
+        self.dataset.plan([batch, *later])
+        start = time.perf_counter()
+        rows = self.dataset.read(batch)
+        seconds = time.perf_counter() - start
+        record = self._run(step, rows)
         self._recompilations.check(step)
         self._device.check()
         has_validated = record.validation is not None

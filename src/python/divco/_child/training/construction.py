@@ -30,6 +30,8 @@ from divco._core.errors import (
 from divco._core.placement import Redirection
 from divco._lightning.step import Length, LightningStep, adapt
 from divco._script.calls import read_field
+from divco._script.loop import VALIDATION_DATA_ERROR
+from divco.data import Data
 
 
 @dataclasses.dataclass(frozen=True)
@@ -77,9 +79,11 @@ class Constructor:
         return module
 
     def load_data(self, module: nn.Module, needs_data: bool) -> Any:
-        """Returns the data that came with the step. Otherwise calls its method, if the trial needs that."""
-        is_complete = self.source.data is not None and not isinstance(module, LightningStep)
-        if not needs_data or is_complete:
+        """Returns the data that divco.run has got, or else the step's own. None unless the caller needs them."""
+        if not needs_data:
+            return None
+        if self.source.data is not None and not isinstance(module, LightningStep):
+            _check_given_data(module, self.source.data)
             return self.source.data
         with self.redirection.applying():
             return _load_data(module, self.source)
@@ -123,12 +127,22 @@ def _unwrap_step(module: nn.Module) -> nn.Module:
     return unwrap(module)
 
 
+def _check_given_data(loop: nn.Module, data: object) -> None:
+    if hasattr(loop, "load_data"):
+        raise StepError(
+            "both divco.Loop and divco.run have data, but a loop trains on only one; "
+            "remove data= from divco.run, or write divco.Loop(train_step)"
+        )
+    if isinstance(data, Data) and data.validation is not None:
+        raise StepError(VALIDATION_DATA_ERROR)
+
+
 def _load_data(module: nn.Module, source: bundle.Bundle) -> Any:
     load_data = getattr(module, "load_data", None)
     if load_data is None:
         raise StepError(
             "the loop has no data; write divco.Loop(train_step, loader), "
-            "or give divco.run a DataLoader, a Dataset or a folder of images as data="
+            "or give divco.run a DataLoader or a Dataset as data="
         )
 
     seed_data()
@@ -152,24 +166,6 @@ def list_unused_weights(module: nn.Module, data: object) -> list[Tensor]:
     return [weight for weight in plain if id(weight) not in used and not weight.is_inference()]
 
 
-def read_ranges(module: nn.Module) -> dict[str, list[float]]:
-    """Returns the attribute `ranges`: the lowest and the highest value that the step expects in tensors of its data."""
-    given = getattr(module, "ranges", None)
-    if not isinstance(given, Mapping):  # the module may use the name for something else
-        return {}
-    ranges = {}
-    for name, limits in given.items():
-        try:
-            low, high = map(float, limits)
-        except (TypeError, ValueError):
-            low = high = math.nan
-        if not -math.inf < low < high < math.inf:
-            raise StepError(
-                f"{type(module).__name__}.ranges has {limits!r:.60} for {name}; "
-                'expected two numbers, the lower one first, as in {"image": (-1, 1)}'
-            )
-        ranges[str(name)] = [low, high]
-    return ranges
 
 
 def list_versions(*roots: object) -> dict[str, str]:

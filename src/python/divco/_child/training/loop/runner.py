@@ -106,7 +106,7 @@ class Runner:
             self._broadcast.following_networks(),
             self._calls.intercepting(on_step),
         ):
-            result = getattr(self.step.module, self.step.body)(create_batch(rows, step), **position)
+            result = getattr(self.step.module, self.step.body)(create_batch(rows), **position)
         self.switches.check(self.step.body)
         self.step.check_parameters()
         self.step.keep_assigned_buffers()
