@@ -39,11 +39,6 @@ public readonly record struct ImageSize(int Height, int Width)
     /// <summary>Returns the size after halving it several times. Odd sides are rounded down, as by a convolution with stride 2.</summary>
     public ImageSize Halve(int times) => new(Height >> times, Width >> times);
 
-    public ImageSize Multiply(int factor) => new(Height * factor, Width * factor);
-
-    /// <summary>Divides both sides, and rounds them down.</summary>
-    public ImageSize Divide(int factor) => new(Height / factor, Width / factor);
-
     /// <summary>Returns true if neither side is shorter than that of the other size.</summary>
     public bool Covers(ImageSize other) => Height >= other.Height && Width >= other.Width;
 

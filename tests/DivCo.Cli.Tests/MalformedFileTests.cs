@@ -128,14 +128,14 @@ public sealed class MalformedFileTests : IDisposable
     public Task Pack_for_a_step()
     {
         var description = """
-            {"kind": "pairs", "names": [], "scales": {"a": 1, "b": 2}, "parts": [{"channels": 1, "type": "uint8"}, {"channels": 1, "type": "uint8"}]}
+            {"kind": "pairs", "names": [], "parts": [{"channels": 1, "type": "uint8"}, {"channels": 1, "type": "uint8"}]}
             """;
-        var samples = new byte[40];
-        var row = PackRow.For(samples.AsSpan(..20), 2);
-        var rows = MemoryMarshal.AsBytes<PackRow>([row, row with { Offset = 20 }]).ToArray();
+        var samples = new byte[16];
+        var row = PackRow.For(samples.AsSpan(..8), 2);
+        var rows = MemoryMarshal.AsBytes<PackRow>([row, row with { Offset = 8 }]).ToArray();
         var json = Encoding.UTF8.GetBytes(description);
         File.WriteAllBytes(At("intact.pack"), Seal(samples, rows, json));
-        var request = Request with { Kind = DatasetKind.ImagePairs, Channels = 1, HasStep = true };
+        var request = Request with { Kind = DatasetKind.ImagePairs, Channels = 1 };
         ReadAsUpload(At("intact.pack"), request);
         var mutations = FileMutations
             .OfJsonFile(json, 200)

@@ -7,8 +7,8 @@ namespace DivCo.Cli.Tests;
 internal static class StepBundles
 {
     public const string Description = """
-        {"version": 1, "name": "train.py:Step", "identity": "any", "directions": {"val/PSNR": "maximize", "error": "minimize"}, "metric": "val/PSNR",
-         "observations": [{"kind": "source", "name": "train.py", "value": "1"}], "is_constructed": false}
+        {"version": 1, "name": "train.py:Step", "identity": "any",
+         "observations": [{"kind": "source", "name": "train.py", "value": "1"}]}
         """;
 
     /// <summary>Creates a bundle that no other test has.</summary>

@@ -175,31 +175,12 @@ public sealed class StepTrustTests : IDisposable
                 .Message;
     }
 
-    [Theory]
-    [InlineData("seed: 0", "val/PSNR", "maximize")]
-    [InlineData("goal: error", "error", "minimize")]
-    [InlineData("goal: {error: maximize}", "error", "maximize")]
-    [InlineData("goal: [error, val/PSNR]", "error", "minimize")]
-    public void A_step_gives_its_sweep_the_goals_that_the_file_leaves_out(string field, string metric, string goal)
-    {
-        BundleStore.Import(_step, _sweep.Root);
-        var file = SweepFile.Parse("sweep.yaml", WriteSweep(_step, field));
-        Assert.Empty(file.Errors);
-        var complete = SweepDefaults.Apply(file.Spec);
-        Assert.Equal((metric, goal), (complete.Goal[0].Name, complete.Goal[0].Direction));
-    }
-
     [Fact]
-    public void Only_the_constructed_step_decides_whether_a_goal_is_missing()
+    public void A_metric_of_a_loop_needs_its_direction_in_the_goal()
     {
         BundleStore.Import(_step, _sweep.Root);
-        var file = SweepFile.Parse("sweep.yaml", WriteSweep(_step, "goal: late"));
-        Assert.Empty(file.Errors);
-
-        Dictionary<string, string> directions = [];
-        Assert.Equal("goal", PythonStepGoals.Confirm(file, new(directions, Metric: null)).Errors.Single().Field);
-        directions["late"] = "maximize";
-        Assert.Equal("maximize", PythonStepGoals.Confirm(file, new(directions, Metric: null)).Spec.Goal[0].Direction);
+        Assert.Equal("goal", SweepFile.Parse("sweep.yaml", WriteSweep(_step, "goal: late")).Errors.Single().Field);
+        Assert.Empty(SweepFile.Parse("sweep.yaml", WriteSweep(_step, "goal: {late: maximize}")).Errors);
     }
 
     [Fact]

@@ -144,7 +144,7 @@ public sealed class StoredFileTests : IDisposable
         Assert.Equal(["pack", "sha256", "crop", "skipped", "row_names"], entry.Select(member => member.Key));
 
         // Each other property, also a new one, must be in the key.
-        string[] irrelevant = ["Name", "DataRoot", "Path", "Cache", "Flip", "HasStep"]; // a step changes no pixels
+        string[] irrelevant = ["Name", "DataRoot", "Path", "Cache", "Flip"];
         Assert.All(typeof(DatasetRequest).GetProperties().ExceptBy(irrelevant, one => one.Name), property =>
         {
             var changed = full with { };

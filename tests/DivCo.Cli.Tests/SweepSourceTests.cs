@@ -266,15 +266,25 @@ public sealed class SweepSourceTests : IDisposable
     }
 
     [Theory]
-    [InlineData("dataset.flip=true", "Dataset")]
-    [InlineData("model.image_size=64", "Dataset")]
-    [InlineData("dataset.name=image-folder", "python")]
-    public async Task The_task_tensors_needs_a_step_and_has_no_settings_for_images(string change, string advice)
+    [InlineData("dataset.flip=true")]
+    [InlineData("dataset.name=modes")]
+    [InlineData("dataset.path=/photos")]
+    [InlineData("model.image_size=64")]
+    [InlineData("task=paired")]
+    public async Task A_loop_has_no_settings_for_images(string change)
     {
-        Assert.Mentions((await Divco.RunAsync("validate", "{task: tensors}")).Error, "trial.module", "tensors");
+        var file = await Resolve($"{{name: s, module: {new string('a', 64)}}}", change);
+        var error = Assert.Single(file.Errors);
+        Assert.Equal($"trial.{change.Split('=')[0]}", error.Field);
+        Assert.Mentions(error.Text, "built-in tasks", "ImageFolder");
+    }
 
-        var refused = await Divco.RunAsync("validate", "{task: tensors, module: train.py:Step}", "--set", change);
-        Assert.Mentions(refused.Error, change.Split('=')[0], advice);
+    [Fact]
+    public async Task A_loop_takes_no_folder_and_the_task_tensors_needs_a_loop()
+    {
+        var refused = await Divco.RunAsync("validate", Photos.Write(At("photos")), "--set", "module=train.py:main");
+        Assert.Mentions(refused.Error, "photos", "ImageFolder");
+        Assert.Mentions((await Divco.RunAsync("validate", "{task: tensors}")).Error, "trial.module", "tensors");
     }
 
     [Theory]
@@ -288,7 +298,7 @@ public sealed class SweepSourceTests : IDisposable
     }
 
     [Fact]
-    public async Task Pairs_of_two_sizes_get_a_size_that_their_factor_divides_and_need_a_step()
+    public async Task Pairs_of_two_sizes_are_refused()
     {
         foreach (var (folder, side) in new[] { ("pairs/A", 11), ("pairs/B", 33) })
         {
@@ -297,13 +307,10 @@ public sealed class SweepSourceTests : IDisposable
             File.WriteAllBytes(At($"{folder}/0.png"), png);
         }
 
-        var withStep = await Resolve(At("pairs"), $"module={new string('a', 64)}");
-        Assert.Empty(withStep.Errors);
-        Assert.Equal(30, withStep.Spec.Trial.Model.ImageSize.NumberValue);
         Assert.Mentions(
             (await Divco.RunAsync("validate", At("pairs"), "--set", "task=paired")).Error,
             "1 to 3",
-            "module=FILE"
+            "your own loop"
         );
     }
 

@@ -23,7 +23,7 @@ internal static class VerifyCommand
         file = file.RequireFolders();
         if (file.Errors.Count == 0 && EpochFields.LackRows(file.Spec))
         {
-            file = await PythonStepCheck.CheckDatasetAsync(file, terminal, cancel);
+            file = await PythonStepCheck.ObserveAsync(file, terminal, cancel);
         }
 
         var spec = SpecInput.Read(file, terminal);

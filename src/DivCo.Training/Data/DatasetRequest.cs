@@ -58,9 +58,6 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
     /// <summary><c>dataset.validation</c> of an image-folder: the share of its images that are test images.</summary>
     public double Validation { get; init; }
 
-    /// <summary>True if the trial has a <c>step</c>. Only then may the images of a pair have different scales.</summary>
-    public bool HasStep { get; init; }
-
     /// <summary>Cache folder for the data set's pack. Null for <see cref="CacheFolder.Root"/>.</summary>
     public string? Cache { get; init; }
 

@@ -9,16 +9,13 @@ public abstract class ImagePairs(string name, int channels, ImageSize imageSize,
     /// <summary>Channels of an input image.</summary>
     public abstract int InputChannels { get; }
 
-    /// <summary>Size of an input image. In a trial with a step, it may differ from the target's by a whole factor.</summary>
-    public virtual ImageSize InputSize => ImageSize;
-
     /// <summary>Number of values in one input image.</summary>
-    public int InputLength => InputChannels * InputSize.Pixels;
+    public int InputLength => InputChannels * ImageSize.Pixels;
 
     /// <inheritdoc/>
     public sealed override int Conditions => Count;
 
-    internal sealed override long[] ConditionShape => InputSize.Shape(InputChannels);
+    internal sealed override long[] ConditionShape => ImageSize.Shape(InputChannels);
 
     internal sealed override DatasetKind Kind => DatasetKind.ImagePairs;
 

@@ -70,13 +70,8 @@ public static class DatasetPicture
             _ => throw new ArgumentException($"data set {dataset.Name} has no images to show", nameof(dataset)),
         };
 
-    /// <summary>Copies the input of a pair at the size of its target.</summary>
-    private static void CopyInput(ImagePairs pairs, int index, Augmentation augmentation, float[] image)
-    {
-        var input = new float[pairs.InputLength];
-        pairs.CopyPair(index, augmentation, input, new float[pairs.ImageLength]);
-        AreaResize.Apply(input, pairs.InputSize, pairs.ImageSize).CopyTo(image, 0);
-    }
+    private static void CopyInput(ImagePairs pairs, int index, Augmentation augmentation, float[] image) =>
+        pairs.CopyPair(index, augmentation, image.AsSpan(0, pairs.InputLength), new float[pairs.ImageLength]);
 
     /// <param name="Copy">Copies an image of the row, given its position.</param>
     private sealed record Row(string Name, int Count, int Channels, Action<int, float[]> Copy);

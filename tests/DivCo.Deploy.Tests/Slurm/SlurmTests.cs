@@ -347,7 +347,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
             spec:
               resources: {workers: 2}
               trial:
-                dataset: {name: modes}
+                {{(_python is null ? "dataset: {name: modes}" : "")}}
                 {{(_python is null ? "model: {width: 4, latent_dim: 16, feature_dim: 16}" : "module: train.py:main")}}
                 {{(_python is null ? "negatives: 2" : "")}}
                 batch_size: 4

@@ -127,7 +127,6 @@ public sealed class DirectRouteTests : IAsyncDisposable
               trial:
                 module: {{Installation.Repository}}/tests/python/route_steps.py:Struck.main
                 arguments: { {{arguments}} }
-                dataset: {name: modes}
                 batch_size: {{2 * shards}}
                 shards: {data: {{shards}} }
                 steps: 6

@@ -123,7 +123,6 @@ public sealed class GpuRouteTests : IAsyncDisposable
                   trial:
                     module: {{Installation.Repository}}/tests/python/route_steps.py:{{Trainer}}.main
                     arguments: { {{Arguments}} }
-                    dataset: {name: modes}
                     batch_size: {{2 * Shards}}
                     shards: {data: {{Shards}} }
                     steps: {{Steps}}

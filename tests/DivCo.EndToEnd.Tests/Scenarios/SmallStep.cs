@@ -37,8 +37,11 @@ internal static class SmallStep
                 self.optimizer_g.step()
                 return {"g": g, "d": d}
 
+        def create_data():
+            return [{"image": image} for image in torch.rand(240, 1, 32, 32)]
+
         def main(scratch_mib=0, bf16=False):
-            return divco.Loop(Gan(scratch_mib, bf16).train_step)
+            return divco.Loop(Gan(scratch_mib, bf16).train_step, create_data())
         """;
 
     /// <summary>Writes the loop's file into a scenario's folder, and chooses the Python that runs it.</summary>
@@ -69,7 +72,6 @@ internal static class SmallStep
               parameters: {seed: {values: [{{string.Join(", ", Enumerable.Range(1, trials))}}]} }
               trial:
                 module: train.py:main
-                dataset: {name: modes}
                 batch_size: 6
                 shards: {data: {{shards}} }
                 steps: {{steps}}

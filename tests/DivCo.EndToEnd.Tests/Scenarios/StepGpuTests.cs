@@ -86,7 +86,7 @@ public sealed class StepGpuTests
                     return losses
 
             def main():
-                return divco.Loop(Greedy().train_step)
+                return divco.Loop(Greedy().train_step, train.create_data())
             """
         );
         var result = await scenario.Run("run", "sweep.yaml", "--set", "module=greedy.py:main", "-o", "json");

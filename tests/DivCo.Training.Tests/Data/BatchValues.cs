@@ -11,37 +11,23 @@ internal static class BatchValues
     public static List<Dictionary<string, double[]>> Draw(
         BatchSource source,
         int steps,
-        int shards = 1,
         bool balance = false
     )
     {
-        var config = PairedTrials.Config(shards);
-        var read = source.CreateReader(config with { Dataset = config.Dataset with { Balance = balance } });
+        var config = PairedTrials.Config(1);
+        config = config with { Dataset = config.Dataset with { Balance = balance } };
         return
         [
             .. from step in Enumerable.Range(0, steps)
-            from shard in Enumerable.Range(0, shards)
-            let batch = read(step, shard)
-            from row in Enumerable.Range(0, config.BatchSize / shards)
-            select ToValues(source, batch, row),
+            from row in source.DrawRows(config, step)
+            select source
+                .Fields.Zip(source.ReadRow(config.Seed, row))
+                .ToDictionary(one => one.First.Name, one => ToNumbers(one.First, one.Second)),
         ];
     }
-
-    public static Dictionary<string, double[]> ReadRow(BatchSource source, int index) =>
-        source
-            .Fields.Zip(source.ReadRow(index))
-            .ToDictionary(one => one.First.Name, one => ToNumbers(one.First, one.Second));
 
     private static double[] ToNumbers(TensorField field, ReadOnlySpan<byte> bytes) =>
         field.IsInteger
             ? Array.ConvertAll(MemoryMarshal.Cast<byte, long>(bytes).ToArray(), value => (double)value)
             : Array.ConvertAll(MemoryMarshal.Cast<byte, float>(bytes).ToArray(), value => (double)value);
-
-    private static Dictionary<string, double[]> ToValues(BatchSource source, byte[][] batch, int row) =>
-        source
-            .Fields.Zip(batch)
-            .ToDictionary(
-                one => one.First.Name,
-                one => ToNumbers(one.First, one.Second.AsSpan(row * one.First.Bytes, one.First.Bytes))
-            );
 }

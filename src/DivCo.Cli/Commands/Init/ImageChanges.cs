@@ -17,12 +17,6 @@ internal sealed class ImageChanges(DatasetRequest request, FolderReport report)
         var size = request.ImageSize;
         var isTraining = request.Split == Split.Train;
         var load = isTraining ? request.LoadSize ?? size : size;
-        if (report.Scales is var (input, target))
-        {
-            load = load.Divide(target).Multiply(target);
-            yield return $"the sizes of inputs and targets are {input} to {target}, so the module gets inputs of {Show(size.Divide(target).Multiply(input))}; the sizes below are the targets'";
-        }
-
         var place = isTraining ? "a random" : "the middle";
         yield return report switch
         {

@@ -101,17 +101,9 @@ internal sealed record ImageProposal(
         var task = TaskChoice.Choose(folder, options);
         var survey = FolderSurvey.Create(folder, DatasetKinds.NeededBy(task), options.Patterns);
         var values = survey.MeasureValues(folder);
-
-        // Resizing would remove the blur and the noise that a model should learn to undo.
-        var crop = options.Crop ?? (survey.Scales is null ? null : "random");
-        crop ??= values.All(part => part.HasOneSize) ? "none" : "center";
+        var crop = options.Crop ?? (values.All(part => part.HasOneSize) ? "none" : "center");
         var aspect = crop == "random" ? 1 : values[^1].Aspect;
         var size = TrainingSize.Choose(task, survey.Images, values[^1].ShortestSide, aspect, hours, hasGpus);
-        if (survey.Scales is { B: var scale })
-        {
-            size = size with { Image = size.Image.Divide(scale).Multiply(scale) };
-        }
-
         return new(folder, survey, size, ImageChoices.Propose(survey, values, crop, size.Image), hasGpus)
         {
             HasFewImages = TrainingRecipe.HasFewImages(size, survey.Images),

@@ -106,16 +106,6 @@ internal static class InitCommand
             );
         }
 
-        if (proposal.Survey.Scales is { } scales)
-        {
-            var fields = patterns.List().Select(one => $" --set {Display.QuoteForShell($"{one.Field}={one.Value}")}");
-            throw new CommandException(
-                ExitCode.Usage,
-                $"{folder} has pairs whose sizes are {scales}, which need your own module; run\n"
-                    + $"  {Display.Program} run {Display.QuoteForShell(Display.FormatPath(folder))}{string.Concat(fields)} --set module=FILE.py:CLASS"
-            );
-        }
-
         var task = DatasetKinds.TaskOf(proposal.Survey.Kind);
 
         proposal = proposal.SpreadOver(machine.Count);

@@ -37,9 +37,6 @@ public sealed record FolderReport(
     /// <summary>Number of images that are smaller than a patch, and are mirrored at their edges to fill it.</summary>
     public int Small { get; init; }
 
-    /// <inheritdoc cref="ImageForm.Scales"/>
-    public PairScales? Scales { get; init; }
-
     /// <summary>The values of each image of a sample, the input first. Empty in the report on test images.</summary>
     public IReadOnlyList<ValueSurvey> Values { get; init; } = [];
 
@@ -65,8 +62,8 @@ public sealed record FolderReport(
     {
         var source = ImageFolder.Find(request);
         var images = source.Open();
-        var small = request.HasPatches ? images.Index.Rows.Count(row => !row.Size.Covers(images.Form.Patch)) : 0;
-        var report = images.Facts.Report! with { Small = small, Scales = images.Form.Scales };
+        var small = request.HasPatches ? images.Index.Rows.Count(row => !row.Size.Covers(request.ImageSize)) : 0;
+        var report = images.Facts.Report! with { Small = small };
         if (request.Split == Split.Train && source is FolderSource folder)
         {
             report = folder.AddOtherFiles(report);

@@ -42,10 +42,14 @@ internal sealed class FolderSource : CachedSource
 
         var kind = request.Kind ?? DatasetKind.LabelledImages;
         var isPairs = kind == DatasetKind.ImagePairs;
-        var scales = isPairs && _files[0].Target is not null ? PairScales.Find(_training.Parts[0].Files) : null;
-        _form = ImageForm.For(request, crop: false, scales) with { IsSideBySide = isPairs && _files[0].Target is null };
+        if (isPairs && _files[0].Target is not null)
+        {
+            PairScales.RequireOne(root.Path, _training.Parts[0].Files);
+        }
+
+        _form = ImageForm.For(request, crop: false) with { IsSideBySide = isPairs && _files[0].Target is null };
         var names = _training.Parts.Select(part => part.Name).ToList();
-        Description = new(kind, isPairs ? [] : names, _form.Formats, scales);
+        Description = new(kind, isPairs ? [] : names, _form.Formats);
     }
 
     public override PackDescription Description { get; }
@@ -71,7 +75,7 @@ internal sealed class FolderSource : CachedSource
                 .InParallel("checking sizes", _files.Length, perCore: 64, number =>
                     ImageScan.ReadSize(_files[number].Path)
                 )
-                .Sum(own => Description.BytesOf(SizeOfPart(own).Divide(_form.ScaleOf(0))));
+                .Sum(own => Description.BytesOf(SizeOfPart(own)));
 
     private UInt128[] ReadStamps() => _stamps ??= Stamp(_layout);
 

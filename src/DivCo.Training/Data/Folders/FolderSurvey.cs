@@ -13,9 +13,6 @@ public sealed record FolderSurvey(DatasetKind Kind, ImagePatterns Patterns, int 
     /// <summary>True if each file holds both images of a pair.</summary>
     public bool IsSideBySide { get; private init; }
 
-    /// <inheritdoc cref="ImageForm.Scales"/>
-    public PairScales? Scales { get; private init; }
-
     /// <summary>Finds and counts the images.</summary>
     /// <param name="path">Absolute path of the folder.</param>
     /// <exception cref="DatasetException">The folder doesn't fit the kind or the patterns. The message says what it has.</exception>
@@ -30,7 +27,6 @@ public sealed record FolderSurvey(DatasetKind Kind, ImagePatterns Patterns, int 
         {
             Parts = counts,
             IsSideBySide = kind == DatasetKind.ImagePairs && parts[0].Files[0].Target is null,
-            Scales = PairScales.Find(parts[0].Files),
         };
     }
 
@@ -53,14 +49,7 @@ public sealed record FolderSurvey(DatasetKind Kind, ImagePatterns Patterns, int 
     /// <inheritdoc cref="Create"/>
     public IReadOnlyList<ValueSurvey> MeasureValues(string path)
     {
-        var source = new FolderSource(
-            FolderTree.Open(path),
-            CreateRequest(path, Kind, Patterns) with
-            {
-                ImageSize = Scales?.Factor ?? 1,
-                HasStep = true, // the trial isn't known yet
-            }
-        );
+        var source = new FolderSource(FolderTree.Open(path), CreateRequest(path, Kind, Patterns) with { ImageSize = 1 });
         var some = source.Survey();
         return some.Any(values => values.Labels is not null) ? source.Survey(isComplete: true) : some;
     }

@@ -7,35 +7,21 @@ namespace DivCo.Training.Data.Folders;
 
 /// <summary>Settings that turn the images of a folder into those from which training crops its windows.</summary>
 /// <param name="Formats">Format of each image of a sample: the input before the target.</param>
-/// <param name="Size">Size after resizing; of the smaller image, if a pair has two scales. Null if images keep their own.</param>
+/// <param name="Size">Size after resizing. Null if images keep their own.</param>
 /// <param name="Crop">True to resize the largest middle part that has the proportions of the size. False to resize all, which can distort it.</param>
 internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? Size, bool Crop)
 {
-    /// <summary>The limit of <c>dataset.load_size</c>, which also holds for an input that is larger than its target.</summary>
-    private const int MaxScaledSide = 2048;
-
     /// <summary>True if each file has the two images of a pair side by side.</summary>
     public bool IsSideBySide { get; init; }
 
     /// <summary>True if the input is the right half of such a file.</summary>
     public bool IsInputRight { get; private init; }
 
-    /// <summary>Null unless the sizes of a pair's images differ by a whole factor.</summary>
-    public PairScales? Scales { get; private init; }
-
-    /// <summary>Size of the window that the model gets; of the smaller image, if a pair has two scales.</summary>
-    public ImageSize Patch { get; private init; }
-
-    /// <exception cref="DatasetException">The settings contradict each other or the pack.</exception>
-    public static ImageForm For(DatasetRequest request, bool crop, PackDescription pack) =>
-        For(request, crop, pack.Scales, pack.Parts);
-
     /// <param name="packed">The formats in a pack. Null for image files, which are converted to what the trial needs.</param>
     /// <exception cref="DatasetException">The settings contradict each other or the pack.</exception>
     public static ImageForm For(
         DatasetRequest request,
         bool crop,
-        PairScales? scales,
         IReadOnlyList<PixelFormat>? packed = null
     )
     {
@@ -58,27 +44,16 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
         var scale = scales is null ? 1 : FindTargetScale(request, scales);
         return new(
             [.. parts.Select((part, i) => ChooseFormat(part.Prefix, part.Channels, part.Format, packed?[i]))],
-            request.HasPatches ? default(ImageSize?) : load.Divide(scale),
+            request.HasPatches ? default(ImageSize?) : load,
             crop
         )
         {
             IsInputRight = request.Patterns.InputHalf == ImagePatterns.Right,
-            Scales = scales,
-            Patch = size.Divide(scale),
         };
     }
 
     /// <summary>Returns 0 if an image of a pair is the left half of its file, and 1 if it's the right one.</summary>
     public int HalfOf(int part) => IsInputRight ? 1 - part : part;
-
-    public int ScaleOf(int part) => Scales?.OfPart(part) ?? 1;
-
-    /// <summary>Converts a window in the smaller image of a pair to the same window in one of its images.</summary>
-    public Rectangle Enlarge(Rectangle window, int part)
-    {
-        var scale = ScaleOf(part);
-        return new(window.X * scale, window.Y * scale, window.Width * scale, window.Height * scale);
-    }
 
     /// <summary>Returns the part of an image that is resized.</summary>
     public Rectangle FindWindow(ImageSize image)
@@ -117,9 +92,9 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
 
         var format = Formats[part];
         var width = IsSideBySide ? image.Width / 2 : image.Width;
-        var window = Enlarge(FindWindow(new ImageSize(image.Height, width).Divide(ScaleOf(part))), part);
+        var window = FindWindow(new(image.Height, width));
         window.Offset(HalfOf(part) * (image.Width - width), 0);
-        var size = Size?.Multiply(ScaleOf(part)) ?? new(window.Height, window.Width);
+        var size = Size ?? new(window.Height, window.Width);
         if (format.IsPhoto && image.Format.IsPhoto)
         {
             return BicubicResize.Apply(image.WithChannels(format.Channels), size, window);
@@ -132,28 +107,7 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
     public override string ToString() =>
         $"{string.Join(" and ", Formats)}, {DescribeSize()}{(Crop ? ", middle part" : "")}";
 
-    private string DescribeSize() =>
-        (Size?.ToString() ?? "original size") + (Scales is null ? "" : $", scales {Scales}");
-
-    /// <exception cref="DatasetException">The trial can't train on pairs with these scales.</exception>
-    private static int FindTargetScale(DatasetRequest request, PairScales scales)
-    {
-        var scale = scales.B;
-        var size = request.ImageSize;
-        var load = request.LoadSize ?? size;
-        var problem = request switch
-        {
-            { HasStep: false } =>
-                $"dataset.path: the sizes of the inputs and the targets in {request.Path} are {scales}, but the built-in tasks need pairs of one size; "
-                    + "train with your own module (--set module=FILE.py:CLASS), or resize the images",
-            _ when size.Divide(scale).Multiply(scale) != size =>
-                $"model.image_size is {size.Setting}, but the targets are {scale} times as large as the inputs; use a multiple of {scale}",
-            _ when load.Longer / scale * scales.Factor > MaxScaledSide =>
-                $"model.image_size: inputs that are {scales.Factor} times as large as {load.Setting} have more than {MaxScaledSide} pixels on a side; lower it and dataset.load_size",
-            _ => null,
-        };
-        return problem is null ? scale : throw new DatasetException($"{problem}.");
-    }
+    private string DescribeSize() => Size?.ToString() ?? "original size";
 
     /// <param name="prefix">Start of the names of this image's fields.</param>
     private static PixelFormat ChooseFormat(string prefix, int channels, PixelFormat? wanted, PixelFormat? packed)

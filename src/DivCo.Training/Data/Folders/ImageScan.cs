@@ -53,23 +53,22 @@ internal static class ImageScan
             var target = targetBytes is null ? null : ImageDecoder.Decode(targetBytes, form.Formats[1]);
             failing = file.Path;
             var input = ImageDecoder.Decode(bytes, form.Formats[0], ArrayPool<byte>.Shared);
-            var aligned = form.Scales?.Align(input, target!);
             failing = file.Target ?? file.Path;
-            var second = target is null ? null : form.Prepare(aligned?.B ?? target, part: 1);
+            var second = target is null ? null : form.Prepare(target, part: 1);
             failing = file.Path;
-            var first = form.Prepare(aligned?.A ?? input, part: 0);
+            var first = form.Prepare(input, part: 0);
             if (form.IsSideBySide)
             {
                 var areAlike = form.Formats.All(format => format.IsPhoto);
                 second = form.Prepare(areAlike ? input : ImageDecoder.Decode(bytes, form.Formats[1]), part: 1);
             }
 
-            var size = first.Size.Divide(form.ScaleOf(0));
+            var size = first.Size;
             byte[] levels =
-                second is null || second.Size == size.Multiply(form.ScaleOf(1))
+                second is null || second.Size == size
                     ? [.. first.Levels.AsSpan(), .. (second?.Levels ?? ArraySegment<byte>.Empty).AsSpan()]
                     : throw new InvalidDataException(
-                        $"has {first.Width} x {first.Height} pixels, but its partner has {second.Width} x {second.Height}; dataset.crop: random needs equal sizes, or one whole factor in all pairs"
+                        $"has {first.Width} x {first.Height} pixels, but its partner has {second.Width} x {second.Height}; dataset.crop: random needs equal sizes"
                     );
             if (form.Formats[0].IsPhoto)
             {

@@ -2,22 +2,19 @@ using DivCo.Protocol;
 
 namespace DivCo.Training.Data.Folders;
 
-/// <summary>
-/// The scales of pairs whose sizes differ by a whole factor. The smaller image has scale 1. Sizes and windows are computed in its pixels, and then
-/// multiplied, so that both images stay aligned.
-/// </summary>
-public sealed record PairScales(int A, int B)
+/// <summary>The scales of pairs whose sizes differ by a whole factor, as for super-resolution. The smaller image has scale 1.</summary>
+internal sealed record PairScales(int A, int B)
 {
-    internal const int MaxFactor = 16;
-
+    private const int MaxFactor = 16;
     private const int MostPairs = 15;
 
-    internal bool IsValid => Math.Min(A, B) == 1 && Factor is > 1 and <= MaxFactor;
+    private bool IsValid => Math.Min(A, B) == 1 && Factor is > 1 and <= MaxFactor;
 
-    internal int Factor => Math.Max(A, B);
+    private int Factor => Math.Max(A, B);
 
-    /// <summary>Reads the sizes of some pairs, and returns the scales that most of them have. Null if most don't differ by one whole factor.</summary>
-    internal static PairScales? Find(IReadOnlyList<ImageFile> pairs)
+    /// <summary>Reads the sizes of some pairs. Resizing pairs of two scales would hide that no built-in task can learn them.</summary>
+    /// <exception cref="DatasetException">Most of them differ by one whole factor.</exception>
+    public static void RequireOne(string folder, IReadOnlyList<ImageFile> pairs)
     {
         var count = Math.Min(pairs.Count, MostPairs);
         List<PairScales?> found =
@@ -30,26 +27,14 @@ public sealed record PairScales(int A, int B)
             where a != default
             select Between(a, b),
         ];
-        return found.Find(scales => 2 * found.Count(other => other == scales) > found.Count);
-    }
-
-    /// <param name="part">0 for A, 1 for B.</param>
-    internal int OfPart(int part) => part == 0 ? A : B;
-
-    /// <summary>Cuts off the right and lower edges that only one of the images has, because the smaller size was rounded.</summary>
-    /// <exception cref="InvalidDataException">The images have other scales. The message completes a sentence about the file of A.</exception>
-    internal (Pixels A, Pixels B) Align(Pixels a, Pixels b)
-    {
-        var height = Math.Min(a.Height / A, b.Height / B);
-        var width = Math.Min(a.Width / A, b.Width / B);
-        return Fits(a.Size, b.Size) && height > 0 && width > 0
-            ? (a.Window(new(0, 0, width * A, height * A)), b.Window(new(0, 0, width * B, height * B)))
-            : throw new InvalidDataException(
-                $"has {a.Width} x {a.Height} pixels and its partner {b.Width} x {b.Height}, but the sizes of the other pairs are {this}"
+        if (found.Find(scales => 2 * found.Count(other => other == scales) > found.Count) is var (input, target))
+        {
+            throw new DatasetException(
+                $"dataset.path: the sizes of the inputs and the targets in {folder} are {input} to {target}, but the built-in tasks need pairs of one size; "
+                    + "resize the images, or train your own loop on a Dataset (docs/datasets.md)."
             );
+        }
     }
-
-    public override string ToString() => $"{A} to {B}";
 
     private static PairScales? Between(ImageSize a, ImageSize b)
     {

@@ -7,12 +7,10 @@ namespace DivCo.Training.Data.Packs;
 /// <summary>The meaning of a pack's samples.</summary>
 /// <param name="Names">Names of the classes or domains. Empty for pairs.</param>
 /// <param name="Parts">The images of a sample: two for pairs, otherwise one.</param>
-/// <param name="Scales">Null unless the images of a pair differ in size. A row then has the smaller size.</param>
 internal sealed record PackDescription(
     DatasetKind Kind,
     IReadOnlyList<string> Names,
-    IReadOnlyList<PixelFormat> Parts,
-    PairScales? Scales = null
+    IReadOnlyList<PixelFormat> Parts
 )
 {
     /// <summary>Returns the description of images that aren't label maps.</summary>
@@ -23,24 +21,21 @@ internal sealed record PackDescription(
 
     /// <summary>Returns the bytes of one image of a sample.</summary>
     public long BytesOf(ImageSize size, int part) =>
-        (long)size.Pixels * ScaleOf(part) * ScaleOf(part) * Parts[part].Channels;
+        (long)size.Pixels * Parts[part].Channels;
 
     public long BytesOf(PackRow row) => BytesOf(row.Size);
-
-    public int ScaleOf(int part) => Scales?.OfPart(part) ?? 1;
 
     /// <summary>Returns one image of a sample, whose bytes it shares.</summary>
     public Pixels Slice(byte[] sample, PackRow row, int part)
     {
         var offset = part == 0 ? 0 : BytesOf(row.Size, part: 0);
-        var size = row.Size.Multiply(ScaleOf(part));
-        return new(size.Width, size.Height, Parts[part], new(sample, (int)offset, (int)BytesOf(row.Size, part)));
+        return new(row.Size.Width, row.Size.Height, Parts[part], new(sample, (int)offset, (int)BytesOf(row.Size, part)));
     }
 
     /// <summary>Returns true if a row has a valid size and label.</summary>
     public bool Allows(PackRow row) =>
         row.Size.Shorter > 0
-        && row.Size.Longer <= ImageLimits.MaxSide / (Scales?.Factor ?? 1)
+        && row.Size.Longer <= ImageLimits.MaxSide
         && BytesOf(row) <= ImageLimits.MaxSampleBytes
         && (uint)row.Label < Math.Max(1, Names.Count);
 
@@ -49,8 +44,6 @@ internal sealed record PackDescription(
         this switch
         {
             _ when Parts.Count != CountParts(Kind) => $"has {Parts.Count} parts, but its kind needs {CountParts(Kind)}",
-            { Scales.IsValid: false } or { Scales: not null, Kind: not DatasetKind.ImagePairs } =>
-                $"has the scales {Scales}; they need kind pairs, a 1, and a factor from 2 to {PairScales.MaxFactor}",
             _ when Parts.FirstOrDefault(part => !part.IsValid) is { } part =>
                 $"has a part that no image file can have: {part}",
             { Kind: DatasetKind.LabelledImages, Names.Count: 0 }

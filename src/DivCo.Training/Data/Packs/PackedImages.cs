@@ -41,7 +41,7 @@ internal sealed class PackedImages(
         get
         {
             var formats = Form.Formats.Select(format => format.IsPhoto ? null : format).ToList();
-            var height = (Form.Size?.Multiply(Form.ScaleOf(1)) ?? request.ImageSize).Height;
+            var height = (Form.Size ?? request.ImageSize).Height;
             return facts.Report is not null
                 ? new(height, Form.Crop, formats[^1], formats.Count == 2 ? formats[0] : null)
                 : null;
@@ -111,11 +111,9 @@ internal sealed class PackedImages(
         {
             var image = Slice(buffer, number, part);
             var values = part == 0 ? first : second;
-            var scale = Form.ScaleOf(part);
-            var size = Form.Patch.Multiply(scale);
+            var size = request.ImageSize;
             image = (Form.Size ?? row.Size) == row.Size ? image.Extend(size) : Form.Prepare(image, part);
-            var window = augmentation.Window(image.Size.Divide(scale), Form.Patch);
-            image.CopyTo(values, Form.Enlarge(window, part));
+            image.CopyTo(values, augmentation.Window(image.Size, size));
             Augmentation.Mirror(request.Flip && augmentation.Flip ? values : [], size.Width);
         }
 
@@ -131,7 +129,7 @@ internal sealed class PackedImages(
 
         WholeTensor Describe(string name, int part)
         {
-            var shape = row.Size.Multiply(Form.ScaleOf(part)).Shape(Form.Formats[part].ModelChannels);
+            var shape = row.Size.Shape(Form.Formats[part].ModelChannels);
             return new(new(name, shape, IsInteger: false), () => ReadPart(part));
         }
 
@@ -204,8 +202,6 @@ internal sealed class PackedImages(
         public override int Count => images.Index.Rows.Length;
 
         public override int InputChannels => images.Request.InputChannels;
-
-        public override ImageSize InputSize => images.Form.Patch.Multiply(images.Form.ScaleOf(0));
 
         private protected override PackedImages Packed => images;
 

@@ -24,8 +24,6 @@ internal static class CombinationRules
             CheckKeptCheckpoints(spec, space),
         }
             .OfType<Violation>()
-            .Concat(DatasetRules.Check(space))
-            .Concat(TaskRules.CheckImageValues(space))
             .Concat(EvaluationRules.Check(spec, space));
 
     public static IEnumerable<Violation> Warn(SweepSpec spec)

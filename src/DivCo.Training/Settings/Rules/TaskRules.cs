@@ -28,7 +28,7 @@ internal static class TaskRules
         Func<TrialSpec, ImageSize, string?> findError
     ) =>
         from trial in space.Corners
-        where !trial.HasModule && trial.Task != Tasks.Tensors
+        where trial.Task != Tasks.Tensors
         from value in space.Integers(Size).Select(side => Value.ForNumber(side)).Append(trial.Model.ImageSize)
         where TrialRules.FindError(Size, value) is null
         let error = findError(trial, ImageSize.Of(value))

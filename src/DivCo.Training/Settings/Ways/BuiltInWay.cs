@@ -50,6 +50,8 @@ internal sealed class BuiltInWay : TrainingWay
 
     internal override IEnumerable<Violation> Check(SweepSpec complete, FieldValues space) =>
         [
+            .. DatasetRules.Check(space),
+            .. TaskRules.CheckImageValues(space),
             .. GoalRules.CheckReported(complete, space),
             .. CheckData(space),
             .. OptimizerFields.Check(space),
