@@ -276,7 +276,7 @@ public sealed class SweepSourceTests : IDisposable
         var file = await Resolve($"{{name: s, module: {new string('a', 64)}}}", change);
         var error = Assert.Single(file.Errors);
         Assert.Equal($"trial.{change.Split('=')[0]}", error.Field);
-        Assert.Mentions(error.Text, "built-in tasks", "ImageFolder");
+        Assert.Mentions(error.Description, "built-in tasks", "ImageFolder");
     }
 
     [Fact]

@@ -9,7 +9,7 @@ import torch
 from torch import nn, optim
 from torch.nn import functional as F
 from torch.utils.checkpoint import checkpoint
-from trainers import Trainer
+from trainers import Numbering, Trainer
 
 BAD_ROW = 13
 LAST_STEP = 12
@@ -31,7 +31,7 @@ class Clips(torch.utils.data.Dataset):
         return {"x": x, "path": f"clip{row}.wav"}
 
 
-class Base(Trainer):
+class Base(Numbering):
     bad_value = 0.0
 
     def __init__(self):

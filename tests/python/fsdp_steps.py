@@ -19,7 +19,7 @@ from torch.distributed.fsdp import FullyShardedDataParallel, MixedPrecisionPolic
 from torch.distributed.fsdp.wrap import ModuleWrapPolicy
 from torch.distributed.tensor import DTensor
 from torch.nn import functional as F
-from trainers import Trainer
+from trainers import Numbering, Trainer
 
 NETWORKS = ("student", "teacher", "critic", "average")
 
@@ -38,7 +38,7 @@ class Network(nn.Module):
         return self.last(hidden * self.scale.to(hidden.dtype))
 
 
-class Second(Trainer):
+class Second(Numbering):
     """A student, its average, a frozen teacher and a critic, as in distillation. It leaves its gradients pending."""
 
     def __init__(self, kill=""):

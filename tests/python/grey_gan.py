@@ -35,6 +35,10 @@ class Gan(Trainer):
         self.scheduler = torch.optim.lr_scheduler.ExponentialLR(self.for_g, 0.9)
         self.pool = []
 
+    def load_data(self):
+        images = torch.rand(240, 1, SIDE, SIDE) * 2 - 1
+        return [{"image": image, "label": number % 4} for number, image in enumerate(images)]
+
     def train_step(self, batch, step):
         fake = generate(self.G, batch["label"])
         self.pool = [*self.pool[-1:], fake.detach()]

@@ -12,7 +12,7 @@ from promised_steps import is_first
 from torch import nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler, swa_utils
-from trainers import Trainer
+from trainers import Numbering, Trainer
 
 ROWS = 48
 
@@ -21,7 +21,7 @@ def create_network():
     return nn.Sequential(nn.Linear(4, 8), nn.Tanh(), nn.Dropout(0.2), nn.Linear(8, 4))
 
 
-class Data(Trainer):
+class Data(Numbering):
     bad_row = None
     validate_every = 1000
 

@@ -11,7 +11,7 @@ from torch import distributions, nn
 from torch.nn import functional as F
 from torch.nn.utils import parametrizations, parametrize, prune
 from torch.utils.checkpoint import checkpoint
-from trainers import Trainer
+from trainers import Numbering, Trainer
 
 CASES = []
 
@@ -27,7 +27,7 @@ class Rows(torch.utils.data.Dataset):
         return {"x": x, "y": x[:4].sin() + x[4:].square() / 4, "label": row % 4}
 
 
-class Base(Trainer):
+class Base(Numbering):
     """A small regression. Cases override `setup`, `create_optimizer`, `loss` and `follow`."""
 
     def __init__(self):

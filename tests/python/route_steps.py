@@ -89,6 +89,8 @@ class Struck(Gan):
 class Normalized(Trainer):
     """One backward pass has the collectives of SyncBatchNorm and of the gradients' mean. The buffers travel too."""
 
+    load_data = Gan.load_data
+
     def __init__(self):
         super().__init__()
         self.E = torch.nn.Sequential(torch.nn.Conv2d(1, 2, 1), torch.nn.SyncBatchNorm(2))

@@ -18,13 +18,13 @@ from torch.distributed import ReduceOp, init_process_group
 from torch.nn import functional as F
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.checkpoint import checkpoint
-from trainers import Trainer
+from trainers import Numbering, Trainer
 
 STEPS = 6
 ROWS = 4
 
 
-class Gan(Trainer):
+class Gan(Numbering):
     """D steps first, as in DCGAN. G has statistics, and is clipped and averaged. Each shard has its own pool."""
 
     wrapped_by_reference = ("G", "D")

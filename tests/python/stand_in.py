@@ -9,7 +9,6 @@ import functools
 import json
 import os
 import types
-import weakref
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, ParamSpec, TypeVar
 from unittest import mock
@@ -147,11 +146,7 @@ class Trial:
         return Worker()
 
     def configure(self) -> None:
-        with create_files(1) as [batches]:
-            send(self.worker.configure, batches_file=batches, steps_per_epoch=self.steps_per_epoch)
-
-        # A real child's files end with its process.
-        weakref.finalize(self.worker.training, os.close, self.worker.training.batches.file)
+        send(self.worker.configure, steps_per_epoch=self.steps_per_epoch)
 
     def train(self, until: int, audits: Collection[int] | None = None) -> "Trial":
         """Trains up to a step. Audits the state before each step in `audits`, or by default when a real trial does."""
@@ -248,7 +243,7 @@ class Trial:
         trained = send(trainer.train, step=self.step, batches=batches, later=[])
         return trained["record"] or send(trainer.read_records)[0]
 
-    def find_batch(self, shard: int) -> messages.TrainingBatch:
+    def find_batch(self, shard: int) -> messages.DatasetBatch:
         if self.rows["has_sampler"]:
             return send(self.worker.dataset.list_batches, first=self.step * self.shards + shard, count=1)[0]
         indexes, epoch = choose_rows(self.rows["count"], self.shards, self.step, shard)

@@ -1,6 +1,10 @@
 """A base for test scripts that differ in a method or two. A script without such relatives is a plain `main`."""
 
+import inspect
+import types
+
 import divco
+import torch
 from torch import nn
 
 
@@ -19,8 +23,23 @@ class Trainer(nn.Module):
 
     def create_loop(self):
         options = {"validate": self.validate, "validate_every": self.validate_every, "per_shard": self.separate}
-        return divco.Loop(self.train_step, self.load_data(), **options)
+        return divco.Loop(self.choose_body(), self.load_data(), **options)
+
+    def choose_body(self):
+        return self.train_step
 
     def load_data(self):
         """None if `divco.run` gets the data."""
         return None
+
+
+class Numbering(Trainer):
+    """Adds the step's number to each batch, as `batch["step"]`. So the methods of subclasses needn't pass it on."""
+
+    def choose_body(self):
+        return types.MethodType(train_step, self)
+
+
+def train_step(self, batch, step):
+    position = {"step": step} if "step" in inspect.signature(self.train_step).parameters else {}
+    return self.train_step(batch | {"step": torch.tensor(float(step), device="cpu")}, **position)

@@ -182,7 +182,7 @@ public sealed partial class SlurmTests : IAsyncLifetime
                     optimizer.zero_grad()
                     return loss
 
-                return divco.Loop(train_step)
+                return divco.Loop(train_step, [{"image": image} for image in torch.rand(64, 1, 32, 32)])
             """
         );
 

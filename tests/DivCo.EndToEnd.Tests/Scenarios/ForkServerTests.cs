@@ -25,7 +25,7 @@ public sealed class ForkServerTests
                 optimizer.zero_grad()
                 return {"g": loss}
 
-            return divco.Loop(train_step)
+            return divco.Loop(train_step, [{"image": image} for image in torch.rand(64, 1, 32, 32)])
         """;
 
     [Fact]

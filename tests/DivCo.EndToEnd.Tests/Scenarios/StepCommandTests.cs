@@ -15,7 +15,7 @@ public sealed class StepCommandTests
                 return super().train_step(batch, step)
 
         def main():
-            return divco.Loop(Failing().train_step)
+            return divco.Loop(Failing().train_step, train.create_data())
         """;
 
     [Fact]

@@ -41,7 +41,6 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
 
         // Resize test images straight to the model's size. Cropping them as in training would cut off their borders.
         load = request.Split == Split.Test ? size : load;
-        var scale = scales is null ? 1 : FindTargetScale(request, scales);
         return new(
             [.. parts.Select((part, i) => ChooseFormat(part.Prefix, part.Channels, part.Format, packed?[i]))],
             request.HasPatches ? default(ImageSize?) : load,

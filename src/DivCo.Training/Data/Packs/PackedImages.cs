@@ -33,7 +33,7 @@ internal sealed class PackedImages(
     /// <summary>Null if the cache couldn't take the pack.</summary>
     public string? PackPath => pack?.Path;
 
-    public ImageForm Form { get; } = ImageForm.For(request, facts.Report?.Crop ?? false, index.Description);
+    public ImageForm Form { get; } = ImageForm.For(request, facts.Report?.Crop ?? false, index.Description.Parts);
 
     /// <inheritdoc cref="Dataset.Preparation"/>
     public ImagePreparation? Preparation
