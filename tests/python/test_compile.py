@@ -23,7 +23,7 @@ from stand_in import Trial
 from torch import nn
 from torch.nn import functional as F
 from torch.nn.attention.flex_attention import flex_attention
-from trainers import Trainer
+from trainers import Numbering, Trainer
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
 
@@ -38,7 +38,7 @@ def new_compiler():
     torch.compiler.reset()
 
 
-class Base(Trainer):
+class Base(Numbering):
     """Subclasses create `optimizer`, and define `compute_loss`."""
 
     def load_data(self):

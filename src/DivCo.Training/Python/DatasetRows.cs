@@ -28,7 +28,7 @@ internal static class DatasetRows
     )
     {
         var rows = getStep().Definition.Rows;
-        var count = areHeldOut ? rows?.HeldOut : rows?.Count;
+        var count = areHeldOut ? 0 : rows?.Count;
         return count > 0 ? new(count.Value, areHeldOut, Read, AskName, InferGrid) : null;
 
         RowGrid? InferGrid()

@@ -36,7 +36,7 @@ def main():
         optimizer.zero_grad()
         return loss
 
-    return divco.Loop(train_step, [{"image": image} for image in torch.rand(64, 1, 32, 32)])
+    return divco.Loop(train_step)
 
 
 if __name__ == "__main__":
