@@ -25,7 +25,6 @@ Name = Literal[
     "name_row",
     "name_rows",
     "read_rows",
-    "survey_rows",
     "write_batches",
     "compute_features",
     "measure_rows",
@@ -111,26 +110,10 @@ class RecordedMessage(TypedDict):
     files: dict[str, str]
 
 
-class TensorEntry(TypedDict):
-    offset: int
-    name: str
-    dtype: str
-    shape: list[int]
-
-
-@final
-class ServedBatch(TypedDict):
-    tensors: list[TensorEntry]
-
-
-@final
 class DatasetBatch(TypedDict):
     indexes: list[Any]
     draws: list[int]
     epoch: int
-
-
-TrainingBatch = ServedBatch | DatasetBatch
 
 
 class StateProof(TypedDict):
@@ -189,6 +172,13 @@ class ExaminedShard(TypedDict):
     finite_calls: int
 
 
+class TensorEntry(TypedDict):
+    offset: int
+    name: str
+    dtype: str
+    shape: list[int]
+
+
 class TensorForm(TypedDict):
     name: str
     dtype: str
@@ -229,14 +219,14 @@ class WatchedState(TypedDict):
 
 
 class ChecksRole(Protocol):
-    def audit(self, *, step: int, is_past_end: bool, batch: TrainingBatch, may_train: bool) -> AuditResult: ...
+    def audit(self, *, step: int, is_past_end: bool, batch: DatasetBatch, may_train: bool) -> AuditResult: ...
 
     def examine(
         self,
         *,
         step: int,
         shard: int,
-        batch: TrainingBatch,
+        batch: DatasetBatch,
         redraw: int,
         seconds: float | None,
         next_step: int,
@@ -248,9 +238,9 @@ class ChecksRole(Protocol):
 
     def measure_memory(self) -> ChildMemory: ...
 
-    def probe(self, *, batch: TrainingBatch) -> ProbeResult: ...
+    def probe(self, *, batch: DatasetBatch) -> ProbeResult: ...
 
-    def prove(self, *, step: int, is_past_end: bool, batch: TrainingBatch) -> StateProof: ...
+    def prove(self, *, step: int, is_past_end: bool, batch: DatasetBatch) -> StateProof: ...
 
     def read_watched_state(self) -> WatchedState: ...
 
@@ -270,35 +260,6 @@ class WrittenRow(TypedDict):
     strings: list[RowString]
 
 
-class TensorSurvey(TypedDict):
-    name: str
-    type: str
-    shape: list[int] | None
-    min: float
-    max: float
-
-
-class SplitSurvey(TypedDict):
-    count: int
-    read: int
-    tensors: list[TensorSurvey]
-
-
-class RowList(TypedDict):
-    count: int
-    lines: list[str]
-
-
-class DataSurvey(TypedDict):
-    training: SplitSurvey
-    held_out: SplitSurvey | None
-    repeated: RowList
-    unreadable: RowList
-    unstackable: RowList
-    not_finite: RowList
-    traceback: str | None
-
-
 class DatasetRole(Protocol):
     def list_batches(self, *, first: int, count: int) -> list[DatasetBatch]: ...
 
@@ -314,8 +275,6 @@ class DatasetRole(Protocol):
         is_held_out: bool,
         names: list[str] | None,
     ) -> list[WrittenRow]: ...
-
-    def survey_rows(self, *, rows: int, seconds: float) -> DataSurvey: ...
 
     def write_batches(self, *, file: File, batches: list[DatasetBatch]) -> list[str]: ...
 
@@ -488,16 +447,10 @@ class Observation(TypedDict):
     value: str
 
 
-class StepGoals(TypedDict):
-    directions: dict[str, str]
-    metric: str | None
-
-
 class ObservedStep(TypedDict):
     items: list[Observation]
     sampled_rows: int
     has_declared_data: bool
-    goals: StepGoals
 
 
 Precision = Literal["tf32", "float32", "bf16"]
@@ -515,7 +468,6 @@ class LoaderDefinition(TypedDict):
 
 class RowsDefinition(TypedDict):
     count: int
-    held_out: int
     has_sampler: bool
     is_stream: bool
     fingerprint: str
@@ -529,7 +481,6 @@ class PythonStepDefinition(TypedDict):
     rows: RowsDefinition | None
     versions: dict[str, str]
     libraries: dict[str, str]
-    ranges: dict[str, list[float]]
     dataloader_workers: int
     validates: bool
 
@@ -549,7 +500,7 @@ class SetupRole(Protocol):
 
     def checksum_tensors(self) -> str: ...
 
-    def configure(self, *, batches_file: File, steps_per_epoch: int | None) -> None: ...
+    def configure(self, *, steps_per_epoch: int | None) -> None: ...
 
     def describe_python(self, *, gpus: int) -> StepPython: ...
 
@@ -677,7 +628,7 @@ class TrainingRole(Protocol):
 
     def read_records(self) -> list[ChildRecord]: ...
 
-    def train(self, *, step: int, batches: dict[str, TrainingBatch], later: list[DatasetBatch]) -> TrainedStep: ...
+    def train(self, *, step: int, batches: dict[str, DatasetBatch], later: list[DatasetBatch]) -> TrainedStep: ...
 
 
 class Child(SetupRole, Protocol):
@@ -721,7 +672,6 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "name_row": lambda child: child.dataset.name_row,
     "name_rows": lambda child: child.dataset.name_rows,
     "read_rows": lambda child: child.dataset.read_rows,
-    "survey_rows": lambda child: child.dataset.survey_rows,
     "write_batches": lambda child: child.dataset.write_batches,
     "compute_features": lambda child: child.features.compute_features,
     "measure_rows": lambda child: child.metric.measure_rows,

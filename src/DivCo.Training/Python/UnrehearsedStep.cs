@@ -1,0 +1,8 @@
+using DivCo.Protocol.V1;
+
+namespace DivCo.Training.Python;
+
+/// <summary>The facts about a step that a child has only constructed.</summary>
+/// <param name="Loader">The trial's fields below <c>loader</c>. Null if it needs none.</param>
+/// <param name="Validates">True if the step has a validation.</param>
+public sealed record UnrehearsedStep(StepObservations Observations, LoaderSpec? Loader, bool Validates);
