@@ -1,6 +1,5 @@
-"""A loop and Datasets for test_data_report.py."""
+"""A loop and Datasets for test_bad_examples.py."""
 
-import os
 import pathlib
 
 import divco
@@ -24,7 +23,7 @@ def train_filter():
 
 
 class Clips(torch.utils.data.Dataset):
-    """Reads a number from each file. The text "crash" ends the process, and "hang" never returns."""
+    """Reads a number from each file."""
 
     def __init__(self, folder):
         self.files = sorted(map(str, pathlib.Path(folder).iterdir()))
@@ -34,11 +33,7 @@ class Clips(torch.utils.data.Dataset):
 
     def __getitem__(self, index):
         text = pathlib.Path(self.files[index]).read_text()
-        if text == "crash":
-            os._exit(3)
-        if text == "hang":
-            os.read(os.pipe()[0], 1)
-        return {"wave": torch.sin(torch.arange(5 if text == "0.5" else 8) * float(text))[None]}
+        return {"wave": torch.sin(torch.arange(8) * float(text))[None]}
 
 
 class Patches(torch.utils.data.Dataset):

@@ -24,7 +24,12 @@ ARCHIVE = FOLDER / "cluster.tar.xz"
 INTERRUPTED_AT = 7
 COMMON = {"steps": 10, "batch_size": 6, "checkpoint": {"every": 4}}
 TRIALS = {
-    "built-in": {"dataset": {"name": "modes"}, "model": {"width": 1, "latent_dim": 2, "feature_dim": 2}, "negatives": 2, "shards": {"data": 3}},
+    "built-in": {
+        "dataset": {"name": "modes"},
+        "model": {"width": 1, "latent_dim": 2, "feature_dim": 2},
+        "negatives": 2,
+        "shards": {"data": 3},
+    },
     "loop": {"module": "train.py:main", "shards": {"data": 1}},
     "shards": {"module": "train.py:main", "shards": {"data": 2}},
 }

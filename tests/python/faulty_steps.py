@@ -9,7 +9,7 @@ import torch
 from torch import nn, optim
 from torch.nn import functional as F
 from torch.utils.checkpoint import checkpoint
-from trainers import Numbering, Trainer
+from trainers import Numbering
 
 BAD_ROW = 13
 LAST_STEP = 12

@@ -19,7 +19,7 @@ from torch.distributed.fsdp import FullyShardedDataParallel, MixedPrecisionPolic
 from torch.distributed.fsdp.wrap import ModuleWrapPolicy
 from torch.distributed.tensor import DTensor
 from torch.nn import functional as F
-from trainers import Numbering, Trainer
+from trainers import Numbering
 
 NETWORKS = ("student", "teacher", "critic", "average")
 

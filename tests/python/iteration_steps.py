@@ -12,7 +12,7 @@ from promised_steps import is_first
 from torch import nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler, swa_utils
-from trainers import Numbering, Trainer
+from trainers import Numbering
 
 ROWS = 48
 

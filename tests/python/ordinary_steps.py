@@ -11,7 +11,7 @@ from torch import distributions, nn
 from torch.nn import functional as F
 from torch.nn.utils import parametrizations, parametrize, prune
 from torch.utils.checkpoint import checkpoint
-from trainers import Numbering, Trainer
+from trainers import Numbering
 
 CASES = []
 

@@ -1,4 +1,4 @@
-"""Runs the same tests for a built-in task, a loop with a folder, and a loop with a Dataset.
+"""Runs the same tests for a built-in task and for a loop.
 
 They follow the table in docs/two-ways.md, and share one server.
 """
@@ -29,10 +29,10 @@ def gan():
     optimizer_g = torch.optim.Adam(G.parameters())
     optimizer_d = torch.optim.Adam(D.parameters())
 
-    def sample(batch):
-        labels = F.one_hot(batch["label"], 2)
+    def generate(classes):
+        labels = F.one_hot(classes, 2)
         latents = torch.randn(len(labels), 4, device=labels.device)
-        return {"image": G(torch.cat([latents, labels], 1)).tanh().view(-1, 1, SIZE, SIZE)}
+        return G(torch.cat([latents, labels], 1)).tanh()
 
     def minimize(loss, optimizer):
         optimizer.zero_grad()
@@ -40,7 +40,7 @@ def gan():
         optimizer.step()
 
     def train_step(batch):
-        fake = sample(batch)["image"].flatten(1)
+        fake = generate(batch["label"])
         loss_d = (F.softplus(D(fake.detach())) + F.softplus(-D(batch["image"].flatten(1)))).mean()
         minimize(loss_d, optimizer_d)
         sign = 1 if os.path.exists("changed") else -1  # a file that the loop's identity can't know
@@ -48,7 +48,7 @@ def gan():
         minimize(loss_g, optimizer_g)
         return {"g": loss_g, "d": loss_d}
 
-    return divco.Loop(train_step, sample=sample)
+    return divco.Loop(train_step)
 
 
 def draw_images(count, seed):
@@ -120,8 +120,9 @@ class Features:
         assert sweep[0].weights_sha256 != sweep[1].weights_sha256
 
 
-class Evaluation(Features):
-    """The tests that don't depend on where the examples come from, so one kind of loop is enough."""
+class TestBuiltIn(Features):
+    own_settings = {"spec": FOLDER, "model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
+    optimizer = {"optimizer": {"type": "adamw", "max_grad_norm": 0.01, "warmup": 4, "ema_decay": 0.9}}
 
     def test_FID_can_be_the_goal_and_an_evaluation_can_be_added_later(self):
         self.train(seed=7, steps=2)
@@ -130,11 +131,6 @@ class Evaluation(Features):
         best = sweep.best
         assert best.value > 0
         assert best.metrics["frechet_distance"] == best.value
-
-
-class TestBuiltIn(Evaluation):
-    own_settings = {"spec": FOLDER, "model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
-    optimizer = {"optimizer": {"type": "adamw", "max_grad_norm": 0.01, "warmup": 4, "ema_decay": 0.9}}
 
     def test_a_falling_rate_continues_from_before_its_decay(self):
         self.train(seed=2, steps=4, optimizer={"schedule": "cosine", "decay_from": 2})
@@ -167,14 +163,9 @@ class TestBuiltIn(Evaluation):
                 torch.testing.assert_close(after[name][is_large], expected[is_large])
 
 
-class TestLoopWithFolder(Features):
-    own_settings = FOLDER | {"module": gan, "model": {"image_size": SIZE, "channels": 1}}
-
-
-class TestLoopWithDataset(Evaluation):
-    data = divco.Data(
-        *(StackDataset(image=images[:, None] / 127.5 - 1, label=labels) for images, labels in SPLITS.values())
-    )
+class TestLoop(Features):
+    images, labels = SPLITS["train"]
+    data = StackDataset(image=images[:, None] / 127.5 - 1, label=labels)
     own_settings = {"module": gan, "data": data}
 
     @pytest.fixture

@@ -65,10 +65,8 @@ class TestOtherNames:
     @pytest.mark.parametrize(
         ("function", "keyword", "meant"),
         [
-            (divco.Data, "held_out", "validation"),
             (divco.Data, "loaders", "divco.run"),
             (divco.Trial.load, "step", "at_step"),
-            (lambda **keywords: divco.Trial.load_into(None, **keywords), "step", "at_step"),
             (divco.Trial.generate, "step", "at_step"),
         ],
     )

@@ -1,11 +1,8 @@
 """Compares loops whose batches the real program chooses with plain PyTorch, and tests the settings that they refuse."""
 
-import os
-
 import divco
 import forked_shards
 import numpy as np
-import PIL.Image
 import pytest
 import torch
 from assertions import assert_equal, assert_mentions
@@ -34,7 +31,7 @@ def main(has_ddp=False):
         optimizer.step()
         return loss
 
-    return divco.Loop(train_step)
+    return divco.Loop(train_step, StackDataset(**EXAMPLES))
 
 
 def philox(c0, c1, c2, c3, seed):
@@ -74,34 +71,32 @@ def train_with_ddp():
 
 
 class TestAgainstPyTorch:
-    def compare(self, shards, **settings):
+    def compare(self, shards):
         """Returns the state of a trial on two workers, and that of DDP's rank 0."""
         expected, *_ = forked_shards.run_with_gloo(shards, train_with_ddp)
         placement = {"shards": {"data": shards}, "devices": "cpu:2", "resources": {"workers": 2}}
-        trial = divco.run(main, **SETTINGS, **placement, **settings)[0]
+        trial = divco.run(main, **SETTINGS, **placement)[0]
         return trial.load(at_step=SETTINGS["steps"]).model.state_dict(), expected
 
     @pytest.mark.slow
-    def test_three_shards_on_a_folder_of_images_over_several_epochs(self):
-        for number, (image, label) in enumerate(zip(LEVELS, EXAMPLES["label"])):
-            os.makedirs(f"rows/{label}", exist_ok=True)
-            PIL.Image.fromarray(image[0].numpy()).save(f"rows/{label}/{number:02}.png")
-        found, expected = self.compare(3, dataset={"name": "image-folder", "path": "rows"}, model={"channels": 1})
+    def test_three_shards_over_several_epochs(self):
+        found, expected = self.compare(3)
         torch.testing.assert_close(found, expected)  # gloo adds three numbers in another order
 
     @pytest.mark.long
-    def test_two_shards_on_a_dataset_over_several_epochs(self):
-        assert_equal(*self.compare(2, data=StackDataset(**EXAMPLES)))
+    def test_two_shards_over_several_epochs(self):
+        assert_equal(*self.compare(2))
 
 
 @pytest.mark.long
 class TestSettings:
     def refuse(self, settings, *words):
         with pytest.raises(divco.InputError) as raised:
-            divco.run(main, dataset={"name": "modes"}, **SETTINGS, **settings)
+            divco.run(main, **SETTINGS, **settings)
         assert_mentions(raised.value, *words)
 
     def test_the_hyperparameters_of_the_built_in_tasks_are_refused(self):
         self.refuse({"tau": 1}, "trial.tau")
         self.refuse({"r1": 1}, "r1")
         self.refuse({"parameters": {"optimizers.G.lr": [0.1, 0.2]}}, "optimizers.G.lr")
+        self.refuse({"dataset": {"name": "modes"}}, "trial.dataset.name", "ImageFolder")

@@ -45,7 +45,6 @@ READERS = {
     "evaluate": ("evaluate", []),
     "export": ("export", ["exported"]),
     "load": ("load", []),
-    "load_into": ("export", []),
 }
 """The methods of a trial that read one state, with their commands and their positional arguments."""
 

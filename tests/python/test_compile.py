@@ -23,7 +23,7 @@ from stand_in import Trial
 from torch import nn
 from torch.nn import functional as F
 from torch.nn.attention.flex_attention import flex_attention
-from trainers import Numbering, Trainer
+from trainers import Numbering
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
 

@@ -11,7 +11,7 @@ import stand_in
 import torch
 from assertions import assert_mentions
 from divco._child.data import data_loader
-from divco._child.data.rows import Request, Rows
+from divco._child.data.rows import Rows
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.process.device import Device
 from divco._core.batch import create_batch
@@ -22,7 +22,6 @@ from torch.utils.data import (
     Dataset,
     DistributedSampler,
     Sampler,
-    SubsetRandomSampler,
     TensorDataset,
     default_collate,
     get_worker_info,
@@ -88,25 +87,6 @@ def descend(optimizer, loss):
     return loss
 
 
-def unpack_pairs():
-    model = nn.Linear(4, 4)
-    optimizer = torch.optim.SGD(model.parameters(), 0.1)
-
-    def train_step(batch):
-        x, _ = batch
-        return descend(optimizer, model(x).square().mean())
-
-    def sample(batch):
-        x, _ = batch
-        return {"target": model(x)}
-
-    def validate(batch, sample):
-        _, y = batch
-        return {"error": (sample["target"] - y).abs().mean()}
-
-    return divco.Loop(train_step, TensorDataset(X, -X), validate=validate, sample=sample)
-
-
 def count_positions(data=None):
     model = nn.Linear(4, 4)
     optimizer = torch.optim.SGD(model.parameters(), 0.1)
@@ -130,7 +110,7 @@ def open_data(source, loaders=0):
 
 
 def read(dataset, count):
-    return [create_batch(dataset.read(batch), 0) for batch in dataset.list_batches(first=0, count=count)]
+    return [create_batch(dataset.read(batch)) for batch in dataset.list_batches(first=0, count=count)]
 
 
 class TestForms:
@@ -140,6 +120,7 @@ class TestForms:
             default_collate,
             lambda rows: default_collate(rows)[0],
             lambda rows: (*default_collate(rows), "three"),
+            lambda rows: {"x": default_collate(rows)[0]},
             lambda rows: Pair(*default_collate(rows)),
             lambda rows: Encoding({"x": default_collate(rows)[0]}, language="en"),
             lambda rows: Clips(default_collate(rows)[0], rate=8000),
@@ -152,45 +133,6 @@ class TestForms:
                 assert type(found) is type(expected)
                 assert repr(found) == repr(expected)
                 assert getattr(found, "language", None) == getattr(expected, "language", None)
-
-    def test_a_dictionary_answers_the_step_without_having_that_key(self):
-        batch = create_batch({"x": X}, 7)
-        assert batch["step"] == 7
-        assert list(dict(**batch)) == ["x"]
-        assert (batch | {"y": X})["step"] == 7
-        assert create_batch({"step": X}, 7)["step"] is X
-
-    def test_without_its_data_a_checkpoint_still_gives_sample_a_pair(self):
-        trial = stand_in.Trial(unpack_pairs)
-        worker = trial.worker
-        with stand_in.create_files(1) as [file]:
-            rows = {"tensors": stand_in.write_file(file, {"input": X[:1]}), "count": 1}
-            empty = {"weights_file": None, "optimizer_file": None, "entries": {}, "frozen": {}, "lost": [], "step": 0}
-            stand_in.send(worker.begin_sampling, **empty, form=trial.probed["form"])
-            probed = stand_in.send(worker.sampling.probe_sample, rows_file=file, batch=rows, count=1, measures=False)
-        worker.end_sampling()
-        assert probed["inputs"] == ["input"]
-
-    def test_a_loop_with_named_batches_gets_names_for_a_pair(self):
-        def main():
-            model = nn.Linear(4, 4)
-            optimizer = torch.optim.SGD(model.parameters(), 0.1)
-
-            def train_step(batch):
-                return descend(optimizer, (model(batch["input"]) - batch["target"]).square().mean())
-
-            loop = divco.Loop(train_step, TensorDataset(X, -X))
-            loop.named_batches = True
-            return loop
-
-        trial = stand_in.Trial(main)
-        assert [tensor["name"] for tensor in trial.probed["row"]] == ["input", "target"]
-
-    def test_all_functions_can_unpack_a_pair(self):
-        trial = stand_in.Trial(unpack_pairs).train(2)
-        with torch.no_grad():
-            expected = (trial.worker.step.module.model(X[0]) + X[0]).abs().mean()
-        assert trial.measure()["error"] == pytest.approx(expected.item())
 
 
 class TestRanks:
@@ -221,7 +163,6 @@ class TestRanks:
         [
             (lambda rank: DataLoader(range(8), sampler=Strided(8, rank, 2)), True),
             (lambda rank: DataLoader(range(8), sampler=Offset(8, rank, 2)), False),
-            (lambda rank: divco.Data(range(8), DataLoader(range(8), sampler=Offset(8, rank, 2))), False),
         ],
     )
     def test_the_server_can_tell_if_a_sampler_hides_its_rank(self, create, is_known):
@@ -309,7 +250,7 @@ class TestOptions:
 
     def test_checks_cover_all_rows_of_a_plain_loader(self):
         rows = Rows(DataLoader(range(1000)), loaders=0)
-        assert (rows.first_drawn, rows.stacks_any_rows) == ([], True)
+        assert rows.first_drawn == []
 
     def test_worker_init_fn_runs_in_each_process_and_its_generators_get_seeds(self):
         loader = DataLoader(Opened(), 2, num_workers=1, worker_init_fn=open_values)
@@ -318,14 +259,6 @@ class TestOptions:
             assert values.tolist() == torch.cat(read(forked, 2)).tolist()
             assert len(set((values - torch.arange(4)).tolist())) == 4
 
-    def test_a_validation_loader_has_its_own_rows_batch_size_and_collate_fn(self):
-        validation = DataLoader(NUMBERS, 2, sampler=SubsetRandomSampler([9, 3, 7]), drop_last=True)
-        with open_data(divco.Data(DataLoader(NUMBERS, 4, collate_fn=str), validation)) as dataset:
-            rows = dataset.rows
-            assert (rows.held_out_count, rows.validation_batch_size) == (2, 2)
-            named = rows.loaders.get(Request(((0, 0), (1, 0)), is_held_out=True), HOST)
-            assert create_batch(named, 0).tolist() == [3, 7]
-
     @pytest.mark.parametrize(
         ("source", "words"),
         [
@@ -333,13 +266,42 @@ class TestOptions:
             (divco.Data(DataLoader(X), batch_sampler=[[0]]), ["DataLoader", "batch_sampler"]),
             (DataLoader(X, batch_size=None), ["batch_size=None"]),
             (Doubling(X), ["Doubling", "__iter__"]),
-            (divco.Data(X, DataLoader(X, batch_sampler=[[0]])), ["validation", "batch_size"]),
         ],
     )
     def test_what_divco_would_ignore_is_refused(self, source, words):
         with pytest.raises(StepError) as refusal:
             Rows(source, loaders=0)
         assert_mentions(str(refusal.value), *words)
+
+
+class TestDataOfRun:
+    """`divco.run(data=)` puts its data into the bundle."""
+
+    def open_trial(self, own, given):
+        bundle = stand_in.imitate_bundle(lambda: count_positions(own))
+        bundle.data = given
+        return stand_in.Trial(bundle)
+
+    def test_a_loop_without_data_trains_on_them(self):
+        assert self.open_trial(None, X).train(1).rows["count"] == len(X)
+
+    @pytest.mark.parametrize(
+        ("own", "given", "words"),
+        [
+            (X, X, ["divco.Loop", "divco.run", "remove data="]),
+            (None, divco.Data(X, validation=X), ["validation=", "LightningModule", "validate="]),
+            (None, None, ["no data", "divco.Loop(train_step, loader)"]),
+        ],
+    )
+    def test_a_loop_needs_exactly_one_training_set(self, own, given, words):
+        with pytest.raises(StepError) as refusal:
+            self.open_trial(own, given)
+        assert_mentions(str(refusal.value), *words)
+
+    def test_a_folder_is_refused(self, folder):
+        with pytest.raises(TypeError) as refusal:
+            divco.run(count_positions, data=folder)
+        assert_mentions(str(refusal.value), str(folder), "ImageFolder")
 
 
 def create_ranks_loader(batch_size, **rank):
@@ -369,10 +331,10 @@ def train_as_rank(lr=0.1, batch_size=2):
             scheduler.step()
         return loss
 
-    def validate(batch):
-        return {"error": compute_error(model, batch)}
+    def validate():
+        return {"error": compute_error(model, (X, X.sin()))}
 
-    return divco.Loop(train_step, loader, validate=validate, validation_data=DataLoader(loader.dataset, 5))
+    return divco.Loop(train_step, loader, validate=validate)
 
 
 def train_ranks(epochs, lr, batch_size):

@@ -32,7 +32,8 @@ from torch import nn
 
 TRIES_ALL = bool(os.environ.get("DIVCO_TEST_ALL_INPUTS"))
 SIDE = 32
-TRIAL = {"steps": 2, "batch_size": 4, "shards.data": 1, "model.channels": 1, "model.image_size": SIDE}
+LOOP = {"steps": 2, "batch_size": 4, "shards.data": 1}
+TRIAL = LOOP | {"model.channels": 1, "model.image_size": SIDE}
 CLASSES = TRIAL | {"model.width": 2, "model.latent_dim": 4, "model.feature_dim": 4, "negatives": 2, "contrast_every": 1}
 MODES = CLASSES | {"dataset.name": "modes"}
 FOLDER = CLASSES | {"task": "class_conditional", "dataset.name": "image-folder"}
@@ -59,17 +60,14 @@ def create_main(network):
     def main():
         optimizer = torch.optim.SGD(network.parameters(), 0.1)
 
-        def sample(batch):
-            return {"image": network(batch["image"]).tanh()}
-
         def train_step(batch):
-            loss = (sample(batch)["image"] - batch["image"]).square().mean()
+            loss = (network(batch).tanh() - batch).square().mean()
             loss.backward()
             optimizer.step()
             optimizer.zero_grad()
             return loss
 
-        return divco.Loop(train_step, sample=sample)
+        return divco.Loop(train_step, torch.rand(8, 1, 2, 2))
 
     return main
 
@@ -94,19 +92,13 @@ def main():
     optimizer = torch.optim.SGD(G.parameters(), 0.1)
 
     def train_step(batch):
-        loss = (G(batch["image"]) - VARIANT * batch["image"]).square().mean()
+        loss = (G(batch) - VARIANT * batch).square().mean()
         loss.backward()
         optimizer.step()
         optimizer.zero_grad()
         return loss
 
-    def sample(batch):
-        return {"image": G(batch["image"])}
-
-    def validate(batch, sample):
-        return {"error": (sample["image"] - batch["image"]).abs()}
-
-    return divco.Loop(train_step, validate=validate, sample=sample)
+    return divco.Loop(train_step, torch.rand(8, 1, 2, 2))
 """
 
 
@@ -180,13 +172,12 @@ class Case:
     file: str
     write: Callable[[pathlib.Path, int], object]
     settings: dict
-    others: tuple = ()  # the cases whose files the trial needs too
     suffix: str = ""  # what follows the path in the field
 
 
 PHOTOS = Case("dataset.path", "photos", images("cats", "dogs", changed={"dogs": 9}), FOLDER)
 TWO_DOMAINS = Case("dataset.path", "domains", images("trainA", "trainB", changed={"trainB": 9}), DOMAINS)
-STEP = Case("module", "own.py", write_step, TRIAL | {"dataset.name": "modes"}, suffix=":main")
+STEP = Case("module", "own.py", write_step, LOOP, suffix=":main")
 SPLIT = images("train/cats", "train/dogs", "test/cats", "test/dogs", count=20, changed={"test/dogs": 999})
 
 CASES = {
@@ -205,7 +196,6 @@ CASES = {
     "perceptual": Case("evaluation.perceptual", "own.py", write_modules, MODES | EVALUATED, suffix=":Features"),
     "metric": Case("metrics.mine", "own.py", write_modules, MODES | EVALUATED, suffix=":Metric"),
     "step": STEP,
-    "held_out_row": Case("dataset.path", "photos", SPLIT, TRIAL | {"dataset.name": "image-folder"}, (STEP,)),
 }
 
 # The fields that take any text, but have no case above.
@@ -257,11 +247,6 @@ def create_project(folder, case, naming):
     Returns the project, and the path of the content to change.
     """
     trial = dict(case.settings)
-    for other in case.others:
-        other.write(folder / other.file, 0)
-        file = os.path.relpath(folder / other.file) if naming == "source" else other.file
-        trial[other.field] = file + other.suffix
-
     path = folder / case.file
     if naming == "data_root":
         path = pathlib.Path(os.environ["DIVCO_DATA"], f"{folder.name}-{case.file}")
@@ -467,7 +452,7 @@ class TestSubmitAndSend(TestSubmit):
 
 class TestPython(Inputs):
     turn = 3
-    cases = ("class_of_an_image", "metric", "held_out_row")
+    cases = ("class_of_an_image", "metric", "test_image")
 
     def call(self, **arguments):
         devices = None if self.server else "cpu:1"
@@ -483,23 +468,22 @@ class TestPython(Inputs):
         change()
         assert self.read_results(self.train(project)) != before
 
-    def test_modules(self):
-        def train(**modules):
-            return self.call(spec={"trial": nest(TRIAL | {"dataset.name": "modes"})}, **modules)
-
+    def test_a_metric_that_is_an_object(self):
         torch.manual_seed(0)
-        network = nn.Conv2d(1, 1, 1)
-        main = create_main(network)
         metric = Distance()
-        first = train(module=main, metrics={"mine": metric})
-        assert train(module=main, metrics={"mine": metric}, resume=True) == first
+        settings = {"spec": {"trial": nest(MODES | EVALUATED)}, "metrics": {"mine": metric}}
+        first = self.call(**settings)
+        assert self.call(**settings, resume=True) == first
         metric.target += 1
-        second = train(module=main, metrics={"mine": metric})
-        assert self.read_results(second) != self.read_results(first)
+        assert self.read_results(self.call(**settings)) != self.read_results(first)
 
+    def test_a_network_that_main_takes_from_outside(self):
+        network = nn.Conv2d(1, 1, 1)
+        settings = {"spec": {"trial": nest(LOOP)}, "module": create_main(network)}
+        first = self.call(**settings)
+        assert self.call(**settings, resume=True) == first
         nn.init.zeros_(network.bias)
-        third = train(module=main, metrics={"mine": metric})
-        assert self.read_results(third)[0][0] != self.read_results(second)[0][0]
+        assert self.read_results(self.call(**settings))[0][0] != self.read_results(first)[0][0]
 
 
 class TestPythonAndSend(TestPython):

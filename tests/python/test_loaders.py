@@ -161,8 +161,8 @@ class Padded(Dataset):
         return [{"x": torch.full([max(indexes)], index)} for index in indexes]
 
 
-def to_request(indexes, epoch=0, is_held_out=False):
-    return Request(tuple((index, epoch) for index in indexes), is_held_out=is_held_out, epoch=epoch)
+def to_request(indexes, epoch=0):
+    return Request(tuple((index, epoch) for index in indexes), epoch=epoch)
 
 
 @contextlib.contextmanager
@@ -257,7 +257,7 @@ class TestSources:
         ("data", "words"),
         [
             ({"images": Padded(), "videos": Padded()}, ["dict of 2", "ConcatDataset", "batch_sampler"]),
-            ((Padded(), Padded()), ["tuple of 2", "validation"]),
+            ((Padded(), Padded()), ["tuple of 2", "validate"]),
             (Records(bytes, 3 * 10**9), ["3,000,000,000", "100,000,000"]),
             (Records(bytes, 10**30), ["100,000,000"]),
             (iter([]), ["list_iterator", "__getitem__", "IterableDataset"]),
@@ -387,17 +387,12 @@ class TestEpochs:
     def test_a_row_sees_the_calls_of_a_loop_whatever_was_read_before(self, loaders):
         base = Curriculum()
         train = ConcatDataset([Subset(base, [0, 1]), Subset(base, [2, 3])])
-        with open_rows(divco.Data(train, validation=Subset(base, [7])), loaders) as rows:
+        with open_rows(train, loaders) as rows:
             for epoch in (0, 3, 1, 2):
                 rows.loaders.plan(to_request([2], epoch + ahead) for ahead in range(5))
-                assert rows.loaders.get(to_request([0], is_held_out=True), HOST)["row"] == ["7 after [0]"]
+                assert rows.loaders.get(to_request([0]), HOST)["row"] == ["0 after [0]"]
                 assert rows.loaders.get(to_request([2], epoch), HOST)["row"] == [f"2 after {list(range(epoch + 1))}"]
             rows.audit(to_request([2], 2))
-
-    def test_held_out_rows_of_their_own_stay_in_the_first_epoch(self):
-        with open_rows(divco.Data(Curriculum(), validation=Curriculum())) as rows:
-            read_all(rows, [to_request([0], 4)])
-            assert rows.loaders.get(to_request([1], is_held_out=True), HOST)["row"] == ["1 after [0]"]
 
     def test_a_changing_length_needs_a_sampler(self):
         with open_rows(Growing()) as rows, pytest.raises(StepError, match="from 3 to 4.*batch_sampler"):
@@ -492,9 +487,8 @@ class TestSamplers:
             rows = torch.cat([dataset.read(batch)["x"] for batch in list_batches(dataset, 0, 3)])
         assert len(rows.unique(dim=0)) == 5
 
-    def test_pictures_get_the_samplers_keys_if_those_are_no_numbers(self):
+    def test_checks_get_the_samplers_keys_if_those_are_no_numbers(self):
         with open_sampled(Records(lambda key: bytes(key[1])), [[(0, 3)], [(1, 5)]]) as dataset:
-            assert dataset.survey_rows(rows=9, seconds=PATIENCE_SECONDS)["unreadable"]["count"] == 0
             assert dataset.rows.loaders.get(to_request([7]), HOST)["x"].shape == (1, 5)
 
     def test_a_loop_counts_its_epochs_even_within_a_step(self):
@@ -552,8 +546,8 @@ class Peeking(list):
 @pytest.mark.parametrize("wrap", [lambda rows: rows, lambda rows: torch.utils.data.Subset(rows, range(4))])
 def test_the_random_numbers_of_a_row_never_depend_on_its_batch(wrap):
     rows = Rows(wrap(Peeking(range(4))), loaders=0)
-    together = rows.fetch(to_request([0, 1, 3]))
-    assert together == [rows.fetch(to_request([row]))[0] for row in (0, 1, 3)]
+    together = rows.loaders.get(to_request([0, 1, 3]), HOST)["image"].tolist()
+    assert together == [rows.loaders.get(to_request([row]), HOST)["image"].item() for row in (0, 1, 3)]
     assert together[1] != together[2]
 
 

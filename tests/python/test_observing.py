@@ -344,20 +344,10 @@ class Editing:
     """The first trial edits a file while it trains, as a user would for the next experiment."""
 
     def run(self, project, monkeypatch, construct, edited, devices="cpu:1", parts=None, **settings):
-        parts = {"data": "divco.Data(Rows(200, 'data'), Rows(8))"} | (parts or {})
+        parts = {"data": "Rows(200, 'data')"} | (parts or {})
         project.write("model.py", write_step(construct=construct, after=f"if step == 3: {edited}", **parts))
         monkeypatch.chdir(project.folder)
         return divco.run("model.py:main", steps=4, batch_size=8, devices=devices, **settings)
-
-
-WITH_GOAL = """
-create_loop = main
-
-def main(size="a"):
-    loop = create_loop(size)
-    loop.goal = {"error": "maximize"}
-    return loop
-"""
 
 
 @pytest.mark.long
@@ -366,14 +356,13 @@ class TestTheProgram(Editing):
         construct = "G.bias.data += json.load(open('c.json'))"
         edited = "os.system('printf broken > c.json')"
         search = {"arguments.size": ["a", "b"]}
-        sweep = self.run(project, monkeypatch, construct, edited, parts={"top": WITH_GOAL}, parameters=search)
+        sweep = self.run(project, monkeypatch, construct, edited, parameters=search)
         assert (project.folder / "c.json").read_text() == "broken"
         assert sweep[0].weights_sha256 == sweep[1].weights_sha256
-        assert sweep._get()["spec"]["goal"] == [{"name": "error", "direction": "maximize"}]
 
         project.move()
         monkeypatch.chdir(project.folder)
-        call("generate", sweep.id, "--results=results", "--count=1")
+        call("replay", f"{sweep.id}/0", "2", "--results=results")
         call("export", sweep.id, "--results=results")
 
     def test_a_config_of_a_later_trial_is_a_difference(self, project, monkeypatch, capsys):

@@ -15,7 +15,7 @@ from divco._program import find_program
 pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
 
 PATIENCE_SECONDS = 300
-BUILT_IN = {"trial": {"model": {"width": 2}, "negatives": 2, "batch_size": 4}}
+BUILT_IN = {"trial": {"dataset": {"name": "modes"}, "model": {"width": 2}, "negatives": 2, "batch_size": 4}}
 LOOP = {"trial": {"module": f"{pathlib.Path(__file__).parent}/grey_gan.py:Gan.main", "batch_size": 4}}
 
 
@@ -27,7 +27,7 @@ def call(*arguments, **variables):
 
 def train(way, gpus, resources=(), **variables):
     """Returns the hash of a trial with two shards, and the command's messages."""
-    trial = way["trial"] | {"dataset": {"name": "modes"}, "shards": {"data": 2}, "steps": 4}
+    trial = way["trial"] | {"shards": {"data": 2}, "steps": 4}
     spec = way | {"method": "random", "trial": trial, "resources": {"workers": gpus, **dict(resources)}}
     sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "tiny"}, "spec": spec}
     pathlib.Path("tiny.yaml").write_text(json.dumps(sweep))

@@ -16,7 +16,7 @@ import stand_in
 import torch
 from assertions import assert_equal, assert_mentions
 from divco._child.data import stream_batches, stream_layout
-from divco._child.data.rows import Request, Rows
+from divco._child.data.rows import Rows
 from divco._child.data.stream_batches import StreamBatches
 from divco._child.data.streams import Conditions
 from divco._child.handlers.stream_dataset import StreamDataset
@@ -92,7 +92,7 @@ def open_stream(source, seed=0, may_fork=False, **conditions):
 
 
 def read(dataset, numbers):
-    return [create_batch(dataset.read(dataset.list_batches(first=number, count=1)[0]), 0) for number in numbers]
+    return [create_batch(dataset.read(dataset.list_batches(first=number, count=1)[0])) for number in numbers]
 
 
 def read_lists(source, numbers, **conditions):
@@ -222,27 +222,6 @@ class TestRows:
             mixed = dataset.read(second | {"indexes": [5, 3, 5]})
         assert (mixed["x"].tolist(), mixed["__key__"], mixed["size"]) == ([5, 3, 5], ["cat/5", "cat/3", "cat/5"], 5)
 
-    @pytest.mark.parametrize(
-        "validation",
-        [
-            DataLoader(Generated(batch_pairs), batch_size=None),
-            DataLoader(Generated(lambda _: ({"x": x} for x in split_by_worker(range(7)))), 3, num_workers=1),
-            Generated(lambda own: ({"x": x} for x in range(own.rank, 7, own.world_size)), rank=1, world_size=2),
-        ],
-    )
-    def test_a_validation_stream_gives_each_example_once(self, validation):
-        indexed, layout = stream_layout.take_apart(divco.Data(range(4), validation), Conditions(shards=2))
-        rows = Rows(indexed, 0)
-        assert (layout, rows.held_out_count) == (None, 7)
-        named = rows.loaders.get(Request(((6, 0), (1, 0)), is_held_out=True), HOST)
-        assert named["x"].tolist() == [6, 1]
-
-    def test_an_endless_validation_stream_is_cut_with_a_warning(self, monkeypatch):
-        monkeypatch.setattr(stream_layout, "_VALIDATION_ROWS", 5)
-        indexed, _ = stream_layout.take_apart(divco.Data(range(4), Generated(draw)), Conditions(may_fork=False))
-        assert len(indexed.validation) == 5
-        assert_mentions(user_warnings.take()[-1], "first 5", "validation")
-
 
 def drift(_):
     """Only its later examples come from a generator without a seed."""
@@ -290,7 +269,6 @@ def main(workers=0, marker="", bad=""):
     model = nn.Linear(4, 4)
     optimizer = torch.optim.SGD(model.parameters(), 0.1)
     loader = DataLoader(Generated(read_points), 2, num_workers=workers)
-    validation = DataLoader(Generated(lambda _: [{"x": x} for x in torch.eye(4)]), 3)
 
     def train_step(batch, step, epoch, is_last_batch):
         if step == 5 and marker:
@@ -304,10 +282,10 @@ def main(workers=0, marker="", bad=""):
         optimizer.zero_grad()
         return {"loss": loss, "at": 10 * epoch + is_last_batch}
 
-    def validate(batch):
-        return {"error": compute_error(model, batch["x"])}
+    def validate():
+        return {"error": compute_error(model, torch.eye(4))}
 
-    return divco.Loop(train_step, loader, validate=validate, validation_data=validation)
+    return divco.Loop(train_step, loader, validate=validate)
 
 
 def compute_error(model, x):
@@ -397,10 +375,9 @@ class TestLibraries:
 
         shuffled = datasets.Dataset.from_dict({"x": range(24)}).to_iterable_dataset(4).shuffle(seed=0, buffer_size=9)
         order = [example["x"] for example in shuffled]
-        data = divco.Data(shuffled.skip(6).shuffle(seed=0, buffer_size=9), validation=shuffled.take(6))
+        data = shuffled.skip(6).shuffle(seed=0, buffer_size=9)
         with open_stream(data, seed=1, batch_rows=18) as dataset:
             first, second = (batch["x"].tolist() for batch in read(dataset, range(2)))
-            assert [example["x"] for example in dataset.rows.data.validation] == order[:6]
         assert sorted(first) == sorted(second) == sorted(order[6:])
         assert first != second
 

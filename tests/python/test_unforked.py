@@ -16,6 +16,7 @@ import pytest
 import torch
 from assertions import assert_mentions
 from divco._child.data import batch_sampler
+from divco._child.data.observing import describe_rows
 from divco._child.data.rows import Request, Rows, checksum_batch
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.process import breakpoints, slow_reads
@@ -114,9 +115,9 @@ def read_row(rows, epoch):
 
 
 def observe(dataset):
-    """Returns what the checks find, and the batches of a training that draws pictures and returns to earlier steps."""
+    """Returns what the checks find, and the batches of a training that returns to earlier steps."""
     rows = dataset.rows
-    seen = [rows.fingerprint(is_exact=True), dataset.survey_rows(rows=4, seconds=PATIENCE_SECONDS)]
+    seen = [rows.fingerprint(is_exact=True), describe_rows(rows)]
     for number in [*range(13), 1]:
         [batch] = dataset.list_batches(first=number, count=1)
         seen += [batch, checksum_batch(dataset.read(batch)), checksum_batch(read_row(rows, epoch=0))]

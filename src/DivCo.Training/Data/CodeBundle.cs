@@ -12,11 +12,7 @@ namespace DivCo.Training.Data;
 /// </summary>
 /// <param name="Name">The name that the user knows, such as <c>train.py:Step</c>.</param>
 /// <param name="Identity">A digest of the code and the variables in it, without places. That of a metric covers its weights and libraries.</param>
-public sealed record CodeBundle(
-    int Version,
-    string Name,
-    string Identity
-)
+public sealed record CodeBundle(int Version, string Name, string Identity)
 {
     private const int CurrentVersion = 1;
     private const int MaxDescriptionBytes = 1 << 20;

@@ -4,7 +4,8 @@ namespace DivCo.Training.Data;
 /// <param name="Shape">Shape of one row.</param>
 public sealed record TensorSurvey(string Name, string Type, long[] Shape, double Min, double Max)
 {
-    public override string ToString() => $"{Name} [{string.Join(", ", Shape)}] {Type} from {Round(Min)} to {Round(Max)}";
+    public override string ToString() =>
+        $"{Name} [{string.Join(", ", Shape)}] {Type} from {Round(Min)} to {Round(Max)}";
 
     /// <summary>Rounds to three digits of the larger end, so that a value near 0 doesn't get an exponent.</summary>
     private string Round(double value)

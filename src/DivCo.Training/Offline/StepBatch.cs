@@ -56,9 +56,7 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
 
         var batches = PythonStepBatches.Create(config, python);
         var shards = Enumerable.Range(0, config.DataShards).Select(shard => batches.Get(step - 1, shard));
-        var names = python.Child.Call(
-            new DatasetRole.WriteBatches(file.SafeFileHandle, [.. shards])
-        );
+        var names = python.Child.Call(new DatasetRole.WriteBatches(file.SafeFileHandle, [.. shards]));
         return new(names, Shards: null);
     }
 

@@ -51,10 +51,7 @@ internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
 
         var note = ReadNote(numbers.Dequeue());
         var child = new PythonChild(host, new ForkedProcess(note.Process, numbers));
-        if (
-            CreateKey(config, host) != note.Key
-            || TryOpen(child, note.Definition, config, host) is not { } python
-        )
+        if (CreateKey(config, host) != note.Key || TryOpen(child, note.Definition, config, host) is not { } python)
         {
             child.Dispose();
             return null;

@@ -50,12 +50,7 @@ internal sealed class PythonState : IDisposable
     /// <summary>Creates the step in a new child, and rehearses its first step. A <see cref="CheckedStep"/> has done both already.</summary>
     /// <param name="seat">The shards that get a child here. Null for a single child.</param>
     /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
-    public PythonState(
-        TrainingConfig config,
-        ChildHost host,
-        ShardSeat? seat,
-        CancellationToken cancel
-    )
+    public PythonState(TrainingConfig config, ChildHost host, ShardSeat? seat, CancellationToken cancel)
     {
         _isAudited = config.Step!.IsExact && host.Recording is null;
         _sharesCopies = host.Gpu is not null;

@@ -101,7 +101,8 @@ internal abstract class PythonStepBatches
     }
 
     /// <summary>The batches of the user's <c>batch_sampler</c>. Each shard takes the next one, also across the end of an epoch.</summary>
-    private sealed class Sampled(TrainingConfig config, PythonStep python, int loaders) : PythonStepBatches(config, loaders)
+    private sealed class Sampled(TrainingConfig config, PythonStep python, int loaders)
+        : PythonStepBatches(config, loaders)
     {
         /// <summary>A new child runs the sampler from its start. It answers after this many batches, so that it doesn't seem to hang.</summary>
         private const int LongestJump = 4096;

@@ -131,11 +131,7 @@ public static class PythonStepInputs
         return inputs;
     }
 
-    private static StepObservations Observe(
-        PythonStep step,
-        TrainingConfig config,
-        IEnumerable<Observation> inputs
-    )
+    private static StepObservations Observe(PythonStep step, TrainingConfig config, IEnumerable<Observation> inputs)
     {
         // A cluster will store these files, and they must still be trusted when its results come back.
         config.Step!.Trust.Add(SweepReads.ListStored(step.ListReads()));

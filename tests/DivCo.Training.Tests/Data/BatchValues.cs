@@ -8,11 +8,7 @@ namespace DivCo.Training.Tests.Data;
 internal static class BatchValues
 {
     /// <summary>Returns the rows of the first steps, four for each.</summary>
-    public static List<Dictionary<string, double[]>> Draw(
-        BatchSource source,
-        int steps,
-        bool balance = false
-    )
+    public static List<Dictionary<string, double[]>> Draw(BatchSource source, int steps, bool balance = false)
     {
         var config = PairedTrials.Config(1);
         config = config with { Dataset = config.Dataset with { Balance = balance } };

@@ -101,7 +101,12 @@ internal sealed record SweepSource(
 
         var folder = Path.TrimEndingDirectorySeparator(Path.GetFullPath(source));
         var choice = arguments.GetValue(Arguments.Devices) ?? arguments.GetValue(Arguments.OneDevice);
-        var devices = await LocalMachine.ResolveDevicesAsync(choice ?? DeviceChoice.All, terminal, cancel, TrialRuntime.Libtorch);
+        var devices = await LocalMachine.ResolveDevicesAsync(
+            choice ?? DeviceChoice.All,
+            terminal,
+            cancel,
+            TrialRuntime.Libtorch
+        );
         var options = new ProposalOptions(ReadChange("task"), ImagePatterns.Create(ReadChange));
         var proposal = await ImageProposal.CreateAsync(folder, devices.Gpus.Count > 0, options, cancel);
         var images = SweepDraft

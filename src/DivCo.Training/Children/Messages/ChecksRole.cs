@@ -28,8 +28,7 @@ internal static class ChecksRole
 
     /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
     /// <param name="MayTrain">True if the child should keep the rehearsal as its next step, unless it finds something.</param>
-    public sealed record Audit(int Step, bool IsPastEnd, DatasetBatch Batch, bool MayTrain)
-        : ChildRequest<AuditResult>;
+    public sealed record Audit(int Step, bool IsPastEnd, DatasetBatch Batch, bool MayTrain) : ChildRequest<AuditResult>;
 
     /// <summary>Validates the current state although that isn't due, and undoes all that the validation changes. Shard 0 returns its metrics.</summary>
     /// <param name="Step">Number of completed steps.</param>

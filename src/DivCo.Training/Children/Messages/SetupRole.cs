@@ -112,11 +112,7 @@ internal static class SetupRole
 }
 
 /// <param name="HasDeclaredData">True if the user has declared the files or the version of the data.</param>
-internal sealed record ObservedStep(
-    IReadOnlyList<Observation> Items,
-    int SampledRows,
-    bool HasDeclaredData
-);
+internal sealed record ObservedStep(IReadOnlyList<Observation> Items, int SampledRows, bool HasDeclaredData);
 
 /// <summary>The device of a child, by its name in PyTorch. A child sees at most one GPU.</summary>
 internal enum ChildDevice

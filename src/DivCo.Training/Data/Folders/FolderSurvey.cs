@@ -49,7 +49,13 @@ public sealed record FolderSurvey(DatasetKind Kind, ImagePatterns Patterns, int 
     /// <inheritdoc cref="Create"/>
     public IReadOnlyList<ValueSurvey> MeasureValues(string path)
     {
-        var source = new FolderSource(FolderTree.Open(path), CreateRequest(path, Kind, Patterns) with { ImageSize = 1 });
+        var source = new FolderSource(
+            FolderTree.Open(path),
+            CreateRequest(path, Kind, Patterns) with
+            {
+                ImageSize = 1,
+            }
+        );
         var some = source.Survey();
         return some.Any(values => values.Labels is not null) ? source.Survey(isComplete: true) : some;
     }

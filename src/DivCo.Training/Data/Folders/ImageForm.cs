@@ -19,11 +19,7 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
 
     /// <param name="packed">The formats in a pack. Null for image files, which are converted to what the trial needs.</param>
     /// <exception cref="DatasetException">The settings contradict each other or the pack.</exception>
-    public static ImageForm For(
-        DatasetRequest request,
-        bool crop,
-        IReadOnlyList<PixelFormat>? packed = null
-    )
+    public static ImageForm For(DatasetRequest request, bool crop, IReadOnlyList<PixelFormat>? packed = null)
     {
         var size = request.ImageSize;
         var load = request.LoadSize ?? request.ImageSize;

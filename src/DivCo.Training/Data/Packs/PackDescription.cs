@@ -7,11 +7,7 @@ namespace DivCo.Training.Data.Packs;
 /// <summary>The meaning of a pack's samples.</summary>
 /// <param name="Names">Names of the classes or domains. Empty for pairs.</param>
 /// <param name="Parts">The images of a sample: two for pairs, otherwise one.</param>
-internal sealed record PackDescription(
-    DatasetKind Kind,
-    IReadOnlyList<string> Names,
-    IReadOnlyList<PixelFormat> Parts
-)
+internal sealed record PackDescription(DatasetKind Kind, IReadOnlyList<string> Names, IReadOnlyList<PixelFormat> Parts)
 {
     /// <summary>Returns the description of images that aren't label maps.</summary>
     public static PackDescription For(DatasetKind kind, IReadOnlyList<string> names, int channels) =>
@@ -20,8 +16,7 @@ internal sealed record PackDescription(
     public long BytesOf(ImageSize size) => Enumerable.Range(0, Parts.Count).Sum(part => BytesOf(size, part));
 
     /// <summary>Returns the bytes of one image of a sample.</summary>
-    public long BytesOf(ImageSize size, int part) =>
-        (long)size.Pixels * Parts[part].Channels;
+    public long BytesOf(ImageSize size, int part) => (long)size.Pixels * Parts[part].Channels;
 
     public long BytesOf(PackRow row) => BytesOf(row.Size);
 
@@ -29,7 +24,12 @@ internal sealed record PackDescription(
     public Pixels Slice(byte[] sample, PackRow row, int part)
     {
         var offset = part == 0 ? 0 : BytesOf(row.Size, part: 0);
-        return new(row.Size.Width, row.Size.Height, Parts[part], new(sample, (int)offset, (int)BytesOf(row.Size, part)));
+        return new(
+            row.Size.Width,
+            row.Size.Height,
+            Parts[part],
+            new(sample, (int)offset, (int)BytesOf(row.Size, part))
+        );
     }
 
     /// <summary>Returns true if a row has a valid size and label.</summary>

@@ -12,7 +12,8 @@ public static class PythonStepFields
     public const int MaxNameLength = 128;
 
     /// <summary>The fix for a loop that was given a folder, or settings for one.</summary>
-    public const string DataAdvice = "give your loop a DataLoader, for example of torchvision.datasets.ImageFolder; see docs/datasets.md";
+    public const string DataAdvice =
+        "give your loop a DataLoader, for example of torchvision.datasets.ImageFolder; see docs/datasets.md";
 
     /// <summary>The groups in which the user chooses the names.</summary>
     private static readonly string[] _namedGroups = [OptimizerFields.Named, ArgumentValue.Group];

@@ -67,8 +67,7 @@ internal sealed class PythonWay : TrainingWay
 
     internal override int CountUpdates(TrialSpec trial) => 1;
 
-    internal override bool Replaces(string path) =>
-        !PythonStepFields.IsShared(path);
+    internal override bool Replaces(string path) => !PythonStepFields.IsShared(path);
 
     internal override IEnumerable<Violation> Check(SweepSpec complete, FieldValues space)
     {

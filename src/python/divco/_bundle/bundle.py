@@ -278,8 +278,6 @@ def to_observations(kind: messages.ObservationKind, parts: Mapping[str, str]) ->
     ]
 
 
-
-
 def import_target(module: str, attribute: str, name: str) -> Any:
     """Returns the class, function or instance that a name such as train.py:main stands for."""
     target = importlib.import_module(module)

@@ -27,7 +27,6 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import IO, Any
 
 import torch
-from torch import nn
 
 from divco._bundle import bundle, command_line, pickling, sources
 from divco._bundle.digests import find_store, hash_libraries, hash_stream, hash_value

@@ -6,7 +6,6 @@ After an error, the server ends the child.
 
 import contextlib
 import dataclasses
-import os
 import sys
 from typing import Any
 
@@ -51,7 +50,6 @@ from divco._core.errors import (
     HangError,
     LoaderError,
     RaisedError,
-    RowError,
     StepError,
     explain_lack,
     format_traceback,
@@ -219,9 +217,7 @@ class Worker(messages.Child):
                 indexed, layout = stream_layout.take_apart(data, conditions)
                 if layout:
                     dataloader_workers = min(dataloader_workers, 1)  # the stream has the workers of its DataLoader
-                rows, fingerprint = self._open_rows(
-                    indexed, dataloader_workers, may_fork, batch_rows, is_exact, copies
-                )
+                rows, fingerprint = self._open_rows(indexed, dataloader_workers, may_fork, batch_rows, is_exact, copies)
                 rows.hide_epochs_from(module)
                 self._length_calls.trained = rows.data.batch_sampler
                 rank_samplers.check_ranks(rows.data.batch_sampler, shards)

@@ -1,7 +1,6 @@
 """Finds the reasons why a loaded module may not compute what its trial has measured."""
 
 from collections.abc import Mapping
-from typing import Any
 
 from torch import Tensor, nn
 
@@ -49,8 +48,6 @@ def compare_attributes(trial: str, modules: Mapping[str, nn.Module], facts: Json
         f"the module wasn't built like that of {trial}, so it may give other results: it differs in "
         f"{format_names(differences)}, which no checkpoint holds. {advice}"
     ]
-
-
 
 
 def _describe(modules: Mapping[str, nn.Module]) -> dict[str, descriptions.Description]:

@@ -96,8 +96,6 @@ def manual_seed(
     Generators(roots, device).seed_step(int(seed), int(at_step), int(shard))
 
 
-
-
 @contextlib.contextmanager
 def _imitate_child(device: str) -> Iterator[None]:
     """Hides the caller's switches, modes and command line, which would change what a constructor builds."""

@@ -9,7 +9,7 @@ import pathlib
 import tempfile
 from collections import defaultdict
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from divco._client.batch_and_replay import Batch, Replay, read_batch
 from divco._client.callbacks import Callback, Delivery, check_callback
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     import torch
     from pandas import DataFrame
     from torch.nn import Module
-
 
 
 class Sweep:
@@ -376,7 +375,6 @@ class Trial:
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
             return load_step(self.id, self._sweep._call("load", self._address(at_step), *options), device)
-
 
     @suggest(step="at_step")
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:

@@ -11,7 +11,6 @@ import types
 from collections.abc import Mapping
 from typing import Any, Literal, get_args
 
-import torch
 from torch import Tensor
 
 from divco._core import messages
@@ -56,8 +55,6 @@ class Form:
                 return _replace_items({} if self.shell is None else self.shell, values)
             case "object":
                 return _replace_attributes(types.SimpleNamespace() if self.shell is None else self.shell, values)
-
-
 
 
 def create_batch(named: Mapping[str, Any]) -> Any:

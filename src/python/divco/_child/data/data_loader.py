@@ -1,7 +1,7 @@
 """Takes a DataLoader apart. divco never iterates over one, because any worker must be able to read any batch."""
 
 import dataclasses
-from collections.abc import Callable, Sequence, Sized
+from collections.abc import Callable, Sized
 from typing import Any
 from unittest import mock
 
@@ -12,8 +12,6 @@ from torch.utils.data import (
     DistributedSampler,
     RandomSampler,
     SequentialSampler,
-    Subset,
-    SubsetRandomSampler,
     default_collate,
 )
 from torch.utils.data._utils import worker
@@ -143,7 +141,3 @@ def _read_options(loader: DataLoader[Any]) -> LoaderOptions:
         loader.batch_sampler.batch_size if type(loader.batch_sampler) is BatchSampler else None,
         loader.worker_init_fn if loader.num_workers else None,
     )
-
-
-
-

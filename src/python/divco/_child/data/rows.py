@@ -146,12 +146,10 @@ class Rows:
     def has_sampler(self) -> bool:
         return self._data.batch_sampler is not None
 
-
     @property
     def batch_size(self) -> int:
         """The usual number of rows in a training batch of one shard."""
         return self._batch_rows
-
 
     def open_sampler(self, seed: int) -> SampledBatches | None:
         """Returns the batches of a trial. None if there is no `batch_sampler`."""
@@ -260,7 +258,6 @@ class Rows:
                 names = found or names
         return names
 
-
     def create_requests(self, indexes: Sequence[int], draw: int = 0) -> list[Request]:
         """Returns requests for a check. Rows that could meet in the training share one, which saves copies."""
         size = self._count_collated() if self._draws_all else 1
@@ -321,8 +318,6 @@ class Rows:
         if not self._epochs.followers:
             return Loaders(self._read, count, describe=self._describe)
         return Loaders(self._read, count, lambda request: request.epoch, describe=self._describe)
-
-
 
     def _enter_epoch(self, epoch: int) -> None:
         """Prepares this process for the user's code."""

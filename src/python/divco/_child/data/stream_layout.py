@@ -151,8 +151,6 @@ def _check_options(data: Data) -> None:
         raise StepError(f"restart: expected a number of steps above 0, or None, found {data.restart!r}")
 
 
-
-
 def _keep(stream: Stream, source: Any, first: _Beginning) -> Any:
     """Returns the examples as a Dataset, or as a DataLoader if the user has decided about the batches."""
     if stream.is_bare:

@@ -26,7 +26,6 @@ class OwnDataset(messages.DatasetRole):
     def __post_init__(self) -> None:
         self.sampler = self.rows.open_sampler(self.seed)
 
-
     def list_batches(self, *, first: int, count: int) -> list[messages.DatasetBatch]:
         assert self.sampler is not None, "the data have no batch_sampler"
         return [self.sampler.get(number) for number in range(first, first + count)]

@@ -1,11 +1,7 @@
 """Answers the messages that train a step: see TrainingRole.cs."""
 
-import dataclasses
 import time
-from collections.abc import Iterable
 from typing import Any
-
-from torch import Tensor
 
 from divco._child.checks.nan_experiments import StateWatch
 from divco._child.handlers.dataset import OwnDataset
@@ -15,10 +11,7 @@ from divco._child.process.device import Device
 from divco._child.training.exchange.direct_route import Route
 from divco._child.training.loop.runner import Runner
 from divco._child.training.results import Record, download_records
-from divco._core import messages, tensors
-from divco._core.errors import require
-
-
+from divco._core import messages
 
 
 class Trainer(messages.TrainingRole):

@@ -3,10 +3,8 @@
 import dataclasses
 import importlib.metadata
 import inspect
-import math
 import platform
 import sys
-from collections.abc import Mapping
 from typing import Any
 
 from torch import Tensor, nn
@@ -164,8 +162,6 @@ def list_unused_weights(module: nn.Module, data: object) -> list[Tensor]:
     used = {*map(id, reached), *(id(weight) for layer in layers for weight in layer.parameters())}
     plain = [weight for weight in module.parameters() if weight.is_cpu and object_graph.find_view(weight)]
     return [weight for weight in plain if id(weight) not in used and not weight.is_inference()]
-
-
 
 
 def list_versions(*roots: object) -> dict[str, str]:
