@@ -42,9 +42,13 @@ def set_epoch(followers: Iterable[Any], epoch: int) -> None:
             raise RowError(f"{call} has failed with {summarize(error)}\n{format_traceback(error)}") from None
 
 
-def find_followers(root: Any) -> list[Any]:
-    """Returns the outermost parts that have `set_epoch`. Wrappers such as Subset and BatchSampler don't pass it on."""
-    seen = set()
+def find_followers(root: Any, besides: Any = None) -> list[Any]:
+    """Returns the outermost parts that have `set_epoch`. Wrappers such as Subset and BatchSampler don't pass it on.
+
+    Args:
+        besides: Leaves out the parts of this Dataset.
+    """
+    seen = set(map(id, list_parts(besides)))
     followers = []
     parts = [root]
     for part in parts:
