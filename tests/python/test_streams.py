@@ -44,7 +44,7 @@ def frozen_imports():
 
 @pytest.fixture(autouse=True)
 def few_kept_examples(monkeypatch):
-    monkeypatch.setattr(stream_layout, "_TRAINING_ROWS", 16)
+    monkeypatch.setattr(stream_layout, "_KEPT_ROWS", 16)
     monkeypatch.setattr(stream_layout, "_COMPARED_ROWS", 4)
     yield
     user_warnings.take()
