@@ -280,6 +280,7 @@ internal sealed class AllReduce<T>
             or MessageKind.Piece
             or MessageKind.Leave
             or MessageKind.Object
+            or MessageKind.Progress
             or MessageKind.Unspecified => false,
             _ => false, // a kind of a newer server
         };

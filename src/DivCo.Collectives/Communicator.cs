@@ -58,6 +58,13 @@ public sealed partial class Communicator : IDisposable
     /// </summary>
     public bool IsTraced { get; set; }
 
+    /// <summary>Called on any thread when a peer calls <see cref="ReportProgress"/>. Must not block.</summary>
+    public Action PeerProgressed
+    {
+        get => _mailbox.PeerProgressed;
+        set => _mailbox.PeerProgressed = value;
+    }
+
     /// <summary>Fault injection for tests; null in production.</summary>
     public ScriptedKill? Kill => _channel.Kill;
 
@@ -204,6 +211,15 @@ public sealed partial class Communicator : IDisposable
         {
             Fail(exception);
             throw;
+        }
+    }
+
+    /// <summary>Notifies all peers that this rank doesn't hang, which restarts the time limits of their collectives. Waits for none of them.</summary>
+    public void ReportProgress()
+    {
+        foreach (var link in _links)
+        {
+            link?.Send(PeerMessage.Progress(Quorum));
         }
     }
 

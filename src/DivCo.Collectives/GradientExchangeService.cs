@@ -94,7 +94,7 @@ internal sealed class GradientExchangeService(ExchangeHub hub, ILogger<GradientE
             if (
                 left
                 || !message.BelongsTo(mailbox.Quorum)
-                || message.Kind is < MessageKind.Heartbeat or > MessageKind.Leave
+                || message.Kind is < MessageKind.Heartbeat or MessageKind.Object or > MessageKind.Progress
             )
             {
                 message.Payload?.Release();

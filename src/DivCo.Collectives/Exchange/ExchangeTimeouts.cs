@@ -15,7 +15,7 @@ public sealed record ExchangeTimeouts
 
     /// <summary>
     /// Time limit for a peer that still sends heartbeats, but doesn't contribute
-    /// to a collective. Must cover the peer's computation before the collective.
+    /// to a collective. Must cover the peer's computation before the collective, unless that reports its progress.
     /// </summary>
     public TimeSpan Operation { get; init; } = TimeSpan.FromMinutes(10);
 

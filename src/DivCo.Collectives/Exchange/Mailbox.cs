@@ -20,6 +20,7 @@ internal sealed class Mailbox : IDisposable
     private CancellationToken _abort;
     private CancellationTokenRegistration _notifyOnAbort;
     private long _joined;
+    private long _progressed;
 
     public Mailbox(Quorum quorum, int rank)
     {
@@ -43,6 +44,9 @@ internal sealed class Mailbox : IDisposable
 
     /// <summary>Cancelled when the rank leaves the quorum. This ends all streams to the mailbox.</summary>
     public CancellationToken Closed { get; private set; }
+
+    /// <inheritdoc cref="Communicator.PeerProgressed"/>
+    public Action PeerProgressed { get; set; } = () => { };
 
     public void Open(ExchangeTimeouts timeouts, CancellationToken abort)
     {
@@ -70,6 +74,10 @@ internal sealed class Mailbox : IDisposable
             switch (message.Kind)
             {
                 case MessageKind.Hello or MessageKind.Heartbeat:
+                    return;
+                case MessageKind.Progress:
+                    _progressed = Stopwatch.GetTimestamp();
+                    PeerProgressed();
                     return;
                 case MessageKind.Leave when message.Reason.Length == 0:
                     peer.Left = true;
@@ -254,7 +262,7 @@ internal sealed class Mailbox : IDisposable
                 due[rank],
                 peer.LastSeen is { } lastSeen ? Stopwatch.GetElapsedTime(lastSeen, now) : null,
                 Stopwatch.GetElapsedTime(_joined, now),
-                Stopwatch.GetElapsedTime(started, now),
+                Stopwatch.GetElapsedTime(Math.Max(started, _progressed), now),
                 Unread: peer.InProcess || peer.Room is not null
             );
             var (lost, recheckIn) = PeerHealth.Check(status, _timeouts);

@@ -6,7 +6,7 @@ namespace DivCo.Collectives.Exchange;
 /// <param name="Due">Number of messages that the running collective still needs from the peer.</param>
 /// <param name="SinceLastSeen">Time since the peer's last message. Null before the first message.</param>
 /// <param name="SinceJoin">Time since this rank joined.</param>
-/// <param name="SinceStart">Time since the running collective began to wait.</param>
+/// <param name="SinceStart">Time since the running collective began to wait, or since any peer reported progress.</param>
 /// <param name="Unread">
 /// True if silence is normal, because this rank has paused reading the peer's stream, or because the peer is in this process.
 /// </param>

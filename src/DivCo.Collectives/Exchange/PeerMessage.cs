@@ -53,6 +53,8 @@ internal sealed record PeerMessage(MessageKind Kind, uint Epoch, ulong QuorumHas
 
     public static PeerMessage Heartbeat(Quorum quorum) => new(MessageKind.Heartbeat, quorum.Epoch, quorum.Hash);
 
+    public static PeerMessage Progress(Quorum quorum) => new(MessageKind.Progress, quorum.Epoch, quorum.Hash);
+
     public static PeerMessage Leave(Quorum quorum, string reason) =>
         new(MessageKind.Leave, quorum.Epoch, quorum.Hash) { Reason = reason };
 }

@@ -118,8 +118,9 @@ internal sealed class PythonChild : IDisposable
 
     /// <summary>Sends a message, or continues it after a collective. Waits for its result or its next collective.</summary>
     /// <param name="waiting">Called regularly during the wait. If it throws, the child must be killed.</param>
+    /// <param name="progressed">Called whenever the child reports progress.</param>
     /// <inheritdoc cref="Call{T}" path="/exception"/>
-    public Reply<T> Advance<T>(ChildRequest request, Action? waiting)
+    public Reply<T> Advance<T>(ChildRequest request, Action? waiting, Action? progressed)
         where T : class
     {
         if (_failure is not null)
@@ -137,7 +138,7 @@ internal sealed class PythonChild : IDisposable
         try
         {
             Send(request);
-            answer = Receive<T>(waiting);
+            answer = Receive<T>(waiting, progressed);
         }
         catch (InvalidDataException e)
         {
@@ -191,12 +192,12 @@ internal sealed class PythonChild : IDisposable
 
     private T? SendAndReceive<T>(ChildRequest request)
         where T : class =>
-        Advance<T>(request, waiting: null) is { Collective: null } answer
+        Advance<T>(request, waiting: null, progressed: null) is { Collective: null } answer
             ? answer.Result
             : throw Reject($"it calls a collective in {request.MessageName}");
 
     /// <summary>Returns the next reply that is more than a sign of progress.</summary>
-    private Reply<T> Receive<T>(Action? waiting)
+    private Reply<T> Receive<T>(Action? waiting, Action? progressed)
         where T : class
     {
         while (true)
@@ -214,6 +215,7 @@ internal sealed class PythonChild : IDisposable
 
             ComputeCounter.Add();
             _monitor?.Progressed();
+            progressed?.Invoke();
             waiting?.Invoke();
             Resume();
         }

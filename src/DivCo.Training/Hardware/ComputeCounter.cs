@@ -10,14 +10,13 @@ public sealed class ComputeCounter
     /// <summary>Any thread may read it.</summary>
     public long Count => Interlocked.Read(ref _count);
 
+    /// <summary>The counter of the calling thread. Null if it has none.</summary>
+    internal static ComputeCounter? Current => _current.Value;
+
     /// <summary>Counts the computations of the calling thread from now on, and those of the threads and tasks that it starts.</summary>
     public void Attach() => _current.Value = this;
 
-    internal static void Add()
-    {
-        if (_current.Value is { } counter)
-        {
-            Interlocked.Increment(ref counter._count);
-        }
-    }
+    internal static void Add() => Current?.Increment();
+
+    internal void Increment() => Interlocked.Increment(ref _count);
 }

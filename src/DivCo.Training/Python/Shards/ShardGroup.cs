@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Children;
+using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
 
 namespace DivCo.Training.Python;
@@ -27,6 +28,13 @@ internal sealed class ShardGroup : IDisposable
         _recording = host.Recording;
         _windows = new(seat);
         _messages = seat.Communicator is null ? null : new(seat.Communicator, () => Step);
+
+        // Progress in any shard counts for all, because they may wait for it at a barrier.
+        if (ComputeCounter.Current is { } counter)
+        {
+            seat.Communicator?.PeerProgressed = counter.Increment;
+        }
+
         try
         {
             foreach (var shard in Enumerable.Range(seat.Own.Start, seat.Own.Count))
@@ -136,22 +144,28 @@ internal sealed class ShardGroup : IDisposable
     private Turn<T> Advance<T>(PythonChild child, int shard, ChildRequest request)
         where T : class
     {
-        var start = Stopwatch.GetTimestamp();
+        var lastProgress = Stopwatch.GetTimestamp();
         try
         {
             // On the direct route, a child would wait for a lost peer for ever.
-            var reply = child.Advance<T>(request, waiting: () => Seat!.Communicator?.ThrowIfPeerIsLost());
+            var reply = child.Advance<T>(request, waiting: () => Seat!.Communicator?.ThrowIfPeerIsLost(), ShareProgress);
             return new(reply.Result, reply.Collective);
         }
         catch (ChildException e)
         {
             var hasHung = e.Fault is ChildFault.Crash or ChildFault.Interrupted;
-            if (hasHung && Stopwatch.GetElapsedTime(start) > Route?.Deadline)
+            if (hasHung && Stopwatch.GetElapsedTime(lastProgress) > Route?.Deadline)
             {
                 Route.Failed($"shard {shard} hung while it used that route");
             }
 
             throw e.InShard(shard);
+        }
+
+        void ShareProgress()
+        {
+            lastProgress = Stopwatch.GetTimestamp();
+            Seat!.Communicator?.ReportProgress();
         }
     }
 

@@ -12,7 +12,7 @@ from typing import Any
 from unittest import mock
 
 import torch
-from torch import Tensor, distributed, nn
+from torch import Tensor, nn
 from torch.utils.data import DataLoader, IterableDataset
 
 from divco._core import progress
@@ -72,7 +72,6 @@ class LightningStep(nn.Module):
         self._reads_stream = False
         self._logger = self.trainer.logger
         self._fixed_data = FixedData()
-        self._common_batches: list[int] = []
 
         fit_loop = self.trainer.fit_loop
         fit_loop.setup_data = self._open_training_loader
@@ -123,7 +122,6 @@ class LightningStep(nn.Module):
             self.module.zero_grad()
             if trainer.enable_validation:
                 self._validation_loop.setup_data()
-                self._common_batches = self._count_common_batches()
                 self.validates = True
                 vars(self)[objects.VALIDATION_DATA] = self._list_validation_data()
             trainer._run_sanity_check()
@@ -193,13 +191,6 @@ class LightningStep(nn.Module):
         loaders = [one for one in [*given.flattened, *loop._combined_loader.flattened] if isinstance(one, DataLoader)]
         trained = set(map(id, objects.list_loader_parts(self.trainer.train_dataloader)))
         return [part for loader in loaders for part in objects.list_loader_parts(loader) if id(part) not in trained]
-
-    def _count_common_batches(self) -> list[int]:
-        """Returns the number of batches that all shards have in each validation loader. 0 if that's unknown."""
-        own = [0 if math.isinf(batches) else batches for batches in self._validation_loop.max_batches]
-        counts = torch.tensor(own, device=self.trainer.strategy.root_device)
-        distributed.all_reduce(counts, distributed.ReduceOp.MIN)
-        return counts.tolist()
 
     def _count_remaining(self, step: int, epoch: int, is_last_batch: bool) -> int:
         """Returns the steps after this one. For the epochs of a stream, only the sign is known."""
@@ -351,7 +342,7 @@ class LightningStep(nn.Module):
         collections = (trainer.fit_loop.epoch_loop._results, validation._results)
         for packed, results in zip(self.logged, collections):
             logs.unpack(self._lightning, packed, results, trainer)
-        with self._reporting_progress():
+        with mock.patch.object(validation, "run", progress.reporting()(validation.run)):
             yield
         refusals.check_limits(trainer, self._limits)
         self.logged = (logs.pack(collections[0]), logs.pack(collections[1]))
@@ -360,21 +351,6 @@ class LightningStep(nn.Module):
         if validation._data_fetcher is not None:
             validation._data_fetcher.teardown()
             validation._data_fetcher = None
-
-    def _reporting_progress(self) -> contextlib.AbstractContextManager[Any]:
-        """A validation is part of one step, but each of its batches counts as progress.
-
-        The shards also meet after each batch. Otherwise a fast worker would wait so long that it seems to hang.
-        """
-        validate_batch = self._validation_loop._evaluation_step
-
-        def validate_and_report(batch: Any, batch_idx: int, dataloader_idx: int, dataloader_iter: None) -> None:
-            validate_batch(batch, batch_idx, dataloader_idx, dataloader_iter)
-            progress.report()
-            if batch_idx < self._common_batches[dataloader_idx]:
-                self.trainer.strategy.barrier()
-
-        return mock.patch.object(self._validation_loop, "_evaluation_step", validate_and_report)
 
     @contextlib.contextmanager
     def _calling_on_exception(self) -> Iterator[None]:

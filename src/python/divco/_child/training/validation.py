@@ -2,10 +2,8 @@
 
 import contextlib
 import random
-import time
 from collections.abc import Iterator
 from typing import Any
-from unittest import mock
 
 import numpy
 import torch
@@ -25,8 +23,6 @@ WITHOUT_EPOCHS = 1000
 """The steps between two validations if the data have no length."""
 
 _FEW = 5
-_HOOK_KEY = -1
-_SECONDS_BETWEEN_REPORTS = 0.5
 
 
 def validates(module: torch.nn.Module) -> bool:
@@ -82,7 +78,7 @@ class Validation:
             self._step.split.settling("validate"),
             torch.enable_grad(),
             _restoring_modes(module),
-            _reporting_progress(),
+            progress.reporting(),
         ):
             try:
                 result = module.validate(**position)
@@ -166,30 +162,3 @@ def _restoring_modes(module: torch.nn.Module) -> Iterator[None]:
 
     yield
     restore(module)
-
-
-@contextlib.contextmanager
-def _reporting_progress() -> Iterator[None]:
-    """Counts each batch of a DataLoader, and each call of a module, as a sign that the validation doesn't hang."""
-    last = time.monotonic()
-
-    def report(*_: object) -> None:
-        nonlocal last
-        if not torch.compiler.is_compiling() and time.monotonic() > last + _SECONDS_BETWEEN_REPORTS:
-            progress.report()
-            last = time.monotonic()
-
-    read_batch = dataloader._BaseDataLoaderIter.__next__
-
-    def report_and_read(iterator: Any) -> Any:
-        report()
-        return read_batch(iterator)
-
-    with (
-        # A registered hook would get a new key each time, and torch.compile would then compile the networks again.
-        mock.patch.dict(torch.nn.modules.module._global_forward_pre_hooks, {_HOOK_KEY: report}),
-        mock.patch.object(dataloader._BaseDataLoaderIter, "__next__", report_and_read),
-        # PyTorch warns that such a hook also sees the wrapper of a compiled network. That's what this one needs.
-        mock.patch.object(torch.nn.modules.module, "_has_any_global_hook", return_value=False),
-    ):
-        yield
