@@ -492,7 +492,7 @@ internal sealed class PythonState : IDisposable
     {
         using var empty = StateFiles.Create(() => CreateFile(weights), () => CreateFile(optimizer));
         var child = Python.Child.Call(new ChecksRole.MeasureMemory());
-        long[] sizes = [child.Module, child.Gradients, child.Whole, empty.Bytes, originals, child.Own, child.Inherited];
+        long[] sizes = [child.Module, child.Gradients, empty.Bytes, originals, child.Own, child.Inherited];
         if (sizes.Any(size => size is < 0 or > StepMemory.MaxBytes))
         {
             throw Python.Child.Reject($"its sizes are {string.Join(", ", sizes)} bytes");
@@ -504,7 +504,6 @@ internal sealed class PythonState : IDisposable
             ModuleBytes = child.Module,
             StateBytes = empty.Bytes,
             Shards = Config.DataShards,
-            WholeBytes = child.Whole,
             GradientBytes = child.Gradients,
             ChildBytes = child.Own,
             SharedBytes = child.Inherited + originals + new FileInfo(Config.Step!.File).Length,

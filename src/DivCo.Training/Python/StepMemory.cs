@@ -35,9 +35,6 @@ public sealed record StepMemory
     /// <summary>The trial's workers in all servers. Null if each shard may get its own.</summary>
     public int? AllWorkers { get; init; }
 
-    /// <summary>The weights of the copy without FSDP, with which shard 0 samples. 0 for a step without FSDP.</summary>
-    public long WholeBytes { get; init; }
-
     /// <summary>True if the children should take turns to construct the module.</summary>
     internal bool HasLargeModule => ModuleBytes > 128 << 20;
 
@@ -46,14 +43,14 @@ public sealed record StepMemory
 
     private long WindowBytes => Math.Min(GradientBytes, ShardWindows.Bytes);
 
-    /// <summary>The memory that doesn't grow with the shards. With FSDP, shard 0 keeps the whole weights, and joins the state for a checkpoint.</summary>
-    private long CommonBytes => SharedBytes + StateBytes + (WholeBytes > 0 ? WholeBytes + StateBytes : 0);
+    /// <summary>The memory that doesn't grow with the shards.</summary>
+    private long CommonBytes => SharedBytes + StateBytes;
 
     private long ShardBytes => ChildBytes + GradientBytes + WindowBytes;
 
     /// <summary>Returns the peak of so many workers.</summary>
     public long CountBytes(int workers) =>
-        Shards == 1 ? SharedBytes + StateBytes + ChildBytes : CommonBytes + (CountShards(workers) * ShardBytes);
+        CommonBytes + (Shards == 1 ? ChildBytes : CountShards(workers) * ShardBytes);
 
     /// <summary>Returns why so many workers don't fit into a limit, with the fixes. Null if they may fit.</summary>
     public string? FindOutOfMemory(long limit, int workers)

@@ -33,14 +33,6 @@ public sealed class StepMemoryTests
     }
 
     [Fact]
-    public void With_FSDP_only_shard_0_has_the_whole_weights()
-    {
-        var plain = _billion with { Shards = 8, GradientBytes = 0 };
-        var split = plain with { WholeBytes = 4 * Gib };
-        Assert.Equal(20 * Gib, split.CountBytes(8) - plain.CountBytes(8));
-    }
-
-    [Fact]
     public void An_oom_names_only_the_fixes_that_help()
     {
         Assert.Null(Find(59));

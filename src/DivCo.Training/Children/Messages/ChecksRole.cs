@@ -54,10 +54,9 @@ internal sealed record ListedOriginals(IReadOnlyList<TensorForm> Tensors, string
 /// <summary>The sizes of a child, in bytes.</summary>
 /// <param name="Module">All weights and buffers. Of those that FSDP splits, only this shard's parts.</param>
 /// <param name="Gradients">The gradients of all trained weights, or of this shard's parts of them, in float32.</param>
-/// <param name="Whole">The weights of the copy without FSDP, with which shard 0 samples. 0 for a step without FSDP.</param>
 /// <param name="Own">The main memory of the child and its loaders.</param>
 /// <param name="Inherited">The main memory that all children share with their fork server.</param>
-internal sealed record ChildMemory(long Module, long Gradients, long Whole, long Own, long Inherited);
+internal sealed record ChildMemory(long Module, long Gradients, long Own, long Inherited);
 
 /// <summary>The checksums of a rehearsal.</summary>
 /// <param name="State">That of the state after the step.</param>

@@ -43,7 +43,6 @@ from divco._child.training.state.carried import Carried
 from divco._child.training.state.state import State
 from divco._child.training.step import Step
 from divco._child.training.validation import Validation, validates
-from divco._child.training.whole_step import WholeStep
 from divco._core import messages, tensors
 from divco._core.errors import (
     AloneError,
@@ -69,7 +68,6 @@ class _Opened:
 
     Attributes:
         common, equal_generators: Only for a loop with several shards.
-        whole: Only used for a step with FSDP.
         epoch_steps: About the steps of an epoch that a sampler ends. None if the data have no length.
     """
 
@@ -81,7 +79,6 @@ class _Opened:
     optimizers: Optimizers
     common: list[str]
     equal_generators: list[object]
-    whole: WholeStep
     epoch_steps: float | None
 
 
@@ -257,7 +254,6 @@ class Worker(messages.Child):
             optimizers,
             common,
             equal,
-            WholeStep(step, constructor, loads_data=dataloader_workers is not None),
             _estimate_epoch_steps(described_rows, shards),
         )
         self.device.release_host_memory()
@@ -304,7 +300,7 @@ class Worker(messages.Child):
         rehearsals = Rehearsals(training, Carried(state))
         self._training = Trainer(training, self.dataset, self.device)
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._length_calls)
-        self._state = StateFiles(self._training, state, self.device, opened.whole)
+        self._state = StateFiles(self._training, state, self.device)
 
     def open_features(
         self,

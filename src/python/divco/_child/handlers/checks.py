@@ -68,11 +68,9 @@ class Checks(messages.ChecksRole):
     def measure_memory(self) -> messages.ChildMemory:
         self.device.release_host_memory()
         step = self.state.step
-        whole = step.parameters if step.split else {}
         return {
             "module": sum(tensor.numel() * tensor.element_size() for tensor in step.tensors.values()),
             "gradients": sum(part.numel() for part in tensors.unwrap(step.trained).values()) * torch.float32.itemsize,
-            "whole": sum(step.count_whole(name) * one.element_size() for name, one in whole.items()),
             "own": host_memory.measure_own(forks.list_family(os.getpid())),
             "inherited": host_memory.measure_inherited(),
         }

@@ -1,7 +1,7 @@
 """Answers the messages that save and replace the state: see StateRole.cs."""
 
 import functools
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Mapping
 
 from torch import Tensor
 
@@ -11,7 +11,6 @@ from divco._child.training.loop.agreement import refuse_drift
 from divco._child.training.state import whole_files
 from divco._child.training.state.shard_parts import Comparison
 from divco._child.training.state.state import State, StoredFile
-from divco._child.training.whole_step import WholeStep
 from divco._core import messages, tensors
 from divco._core.errors import require
 from divco._state.found import FOUND
@@ -20,8 +19,7 @@ from divco._state.found import FOUND
 class StateFiles(messages.StateRole):
     """Moves the `live` state to and from the two files of a checkpoint."""
 
-    def __init__(self, trainer: Trainer, live: State, device: Device, whole: WholeStep):
-        self._whole = whole
+    def __init__(self, trainer: Trainer, live: State, device: Device):
         self._device = device
         self.live = live
         self._trainer = trainer
@@ -47,7 +45,7 @@ class StateFiles(messages.StateRole):
         files = self.live.list_files()[:2]
         gather_parts = functools.partial(require(self._comparison, after="inspect_state").gather_parts, files)
         if self.live.step.split.pieces:
-            self._wholes, self._parts = self._gather_wholes(files, gather_parts)
+            self._wholes, self._parts = whole_files.gather(self.live, files, self._collectives, gather_parts)
             return
         with self._collectives.connected():
             self._parts = gather_parts()
@@ -110,13 +108,8 @@ class StateFiles(messages.StateRole):
         """Without `gather_shards`, the server only wants to know the sizes, unless this is the only shard."""
         wholes, self._wholes = self._wholes, None
         if self._collectives.shards == 1:
-            wholes, _ = self._gather_wholes(files, lambda _: {})
+            wholes, _ = whole_files.gather(self.live, files, self._collectives, lambda _: {})
         return wholes or whole_files.create_blanks(self.live, files)
-
-    def _gather_wholes(
-        self, files: whole_files.Files, gather_parts: Callable[[Collection[str]], dict[str, Tensor]]
-    ) -> tuple[whole_files.Wholes, dict[str, Tensor]]:
-        return whole_files.gather(self.live, files, self._collectives, gather_parts, lambda: self._whole.checksums)
 
     def _inspect_shards(self, weights: dict[str, Tensor], optimizer: dict[str, Tensor]) -> messages.InspectedState:
         non_finite = self.live.list_non_finite(weights | optimizer)

@@ -157,9 +157,6 @@ class Units:
     def __bool__(self) -> bool:
         return bool(self.wrappers or self._states)
 
-    def list_modules(self) -> list[nn.Module]:
-        return [*self.wrappers.values(), *self._split.values()]
-
     def check(self, method: str) -> None:
         """Raises StepError if a method has left something inside FSDP that no checkpoint holds."""
         pending = [path for path, wrapper in self.wrappers.items() if _has_pending_flat_gradient(wrapper)]

@@ -1,4 +1,4 @@
-"""Switches both versions of FSDP off, so that a constructor builds the whole model that samples and `load()` need.
+"""Switches both versions of FSDP off, so that a constructor builds the whole model that `load()` needs.
 
 The model keeps FSDP's mixed precision, because its code may depend on those types.
 """

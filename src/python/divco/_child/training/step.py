@@ -125,11 +125,6 @@ class Step:
         """Those of `tensors` that belong to untrained parameters."""
         return tensors.unwrap({name: one for name, one in self.parameters.items() if name not in self.trained})
 
-    def count_whole(self, name: str) -> int:
-        """Returns the elements of a parameter, with those that FSDP has given to other shards."""
-        pieces = self.split.pieces.get(name)
-        return sum(math.prod(piece.shape) for piece in pieces) if pieces else self.parameters[name].numel()
-
     def derive_networks(self, optimized: list[list[str]]) -> None:
         """Finds the trained networks, given the names of each optimizer's weights. Without any, all weights count."""
         networks: dict[str, dict[str, Tensor]] = {}

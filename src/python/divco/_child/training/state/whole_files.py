@@ -46,31 +46,24 @@ def gather(
     files: Files,
     collectives: Collectives,
     gather_parts: Callable[[Collection[str]], dict[str, Tensor]],
-    construct_checksums: Callable[[], Mapping[str, str]],
 ) -> tuple[Wholes, dict[str, Tensor]]:
     """Returns the whole tensors, and all else in which other shards differ. All must call it, but only 0 gets those.
 
     Args:
         gather_parts: `Comparison.gather_parts` for the files, given the weights to leave out.
-        construct_checksums: Returns those of the weights that the constructor gives without FSDP.
     """
     step = state.step
     pieces = _list_pieces(step, files)
     unchanged = _list_unchanged(state)
-    has_large = collectives.shard == 0 and len(choose_small(unchanged)) < len(unchanged)
     own = {
         "pieces": [{name: list(map(dataclasses.astuple, one)) for name, one in file.items()} for file in pieces],
         "unchanged": list(unchanged),
-        "constructed": construct_checksums() if has_large else {},
     }
     with collectives.connected():
         shards = collectives.gather_json("the list of FSDP's parts", own)
         common = set.intersection(*(set(shard["unchanged"]) for shard in shards))
         frozen = {name: step.split.checksums[name] for name in unchanged if name in common}
-
-        # A checkpoint can only do without those that load() would get from the constructor.
-        large = frozen.keys() - choose_small({name: unchanged[name] for name in frozen})
-        left_out = {name for name in large if shards[0]["constructed"].get(name) == frozen[name]}
+        left_out = frozen.keys() - choose_small({name: unchanged[name] for name in frozen})
         unsent = [name for name in pieces[0] if left_out.issuperset(step.split.list_wholes([name]))]
         others = gather_parts(unsent)
     if collectives.shard > 0:
