@@ -5,6 +5,7 @@ import importlib
 import os
 import pathlib
 
+import divco
 import torch
 from shard_steps import Single
 from torch import distributed, nn
@@ -30,6 +31,14 @@ class OnLocalRank(Single):
         return super().compute_loss(rows.cuda(self.local_rank) + noise)
 
 
+def write_counters(folder, moment):
+    if distributed.get_rank() == 0:
+        gpu = torch.cuda.get_device_properties().uuid.bytes[0] % 16
+        text = ctypes.create_string_buffer(1024)
+        ctypes.CDLL(None).nullgpu_counters(gpu, text, ctypes.c_size_t(len(text)))
+        pathlib.Path(folder, f"{moment}.json").write_bytes(text.value)
+
+
 class Counted(Trainer):
     """It writes down the counters of its GPU. Each of its four matrices fills a bucket."""
 
@@ -48,20 +57,37 @@ class Counted(Trainer):
     def load_data(self):
         return [{"x": torch.randn(2)} for _ in range(128)]
 
-    def write_counters(self, moment):
-        if distributed.get_rank() == 0:
-            gpu = torch.cuda.get_device_properties().uuid.bytes[0] % 16
-            text = ctypes.create_string_buffer(1024)
-            ctypes.CDLL(None).nullgpu_counters(gpu, text, ctypes.c_size_t(len(text)))
-            pathlib.Path(self.folder, f"{moment}.json").write_bytes(text.value)
-
     def train_step(self, batch, step):
-        self.write_counters(f"start-{step}")
+        write_counters(self.folder, f"start-{step}")
         rows = batch["x"].clone().requires_grad_()
-        rows.register_hook(lambda _: self.write_counters(f"pass-{step}"))
+        rows.register_hook(lambda _: write_counters(self.folder, f"pass-{step}"))
         loss = self.net(rows).square().mean()
         self.optimizer.zero_grad()
         loss.backward()
         nn.utils.clip_grad_norm_(self.parameters(), 1)
         self.optimizer.step()
         return loss
+
+
+def create_validating_loop(folder):
+    """Its state has six matrices, a scheduler that each validation steers, and a variable."""
+    net = nn.Sequential(nn.Linear(WIDTH, WIDTH, bias=False), nn.Linear(WIDTH, WIDTH, bias=False))
+    optimizer = torch.optim.Adam(net.parameters(), fused=True)
+    scheduler = torch.optim.lr_scheduler.StepLR(optimizer, 1)
+    validations = 0
+
+    def train_step(batch, step):
+        write_counters(folder, f"start-{step}")
+        loss = net(batch.expand(-1, WIDTH)).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
+
+    def validate():
+        nonlocal validations
+        validations += 1
+        scheduler.step()
+        return {"validations": validations}
+
+    return divco.Loop(train_step, list(torch.randn(128, 1)), validate=validate, validate_every=6)

@@ -3,13 +3,14 @@
 import json
 import re
 
+import divco
 import fsdp_steps
 import pytest
 import shard_steps as steps
 import torch
 import workspace
 from assertions import assert_equal
-from gpu_shard_steps import MATRIX_BYTES, Counted, OnLocalRank
+from gpu_shard_steps import MATRIX_BYTES, Counted, OnLocalRank, create_validating_loop
 from test_shards import read_state, train
 
 pytestmark = [pytest.mark.long, pytest.mark.null_gpu]
@@ -44,6 +45,24 @@ def count_a_step(server, folder, wrapper):
     """Returns the counters of shard 0's GPU before a step, at the end of its backward pass, and after it."""
     train_directly(server, Counted, steps=8, arguments={"folder": str(folder), "wrapper": wrapper})
     return [json.loads((folder / f"{moment}.json").read_text()) for moment in ("start-5", "pass-5", "start-6")]
+
+
+class TestOneShard:
+    def test_a_checkpoint_uploads_the_state_once_and_changes_no_bit(self, server, shared_folder):
+        def train_alone(name, **settings):
+            arguments = {"folder": str(shared_folder)}
+            common = {"steps": 14, "batch_size": 4, "seed": 0, "arguments": arguments, "server": server}
+            return divco.run(create_validating_loop, name=name, **common, **settings)[0]
+
+        audited = train_alone("audited")
+        before, after = (json.loads((shared_folder / f"start-{step}.json").read_text()) for step in (11, 13))
+        uploaded = sum(after[name] - before[name] for name in ("up_pinned", "up_pageable"))
+        assert 1 <= uploaded / (6 * MATRIX_BYTES) <= 1.1
+
+        unaudited = train_alone("unaudited", exact=False)
+        assert_equal(read_state(audited, 12)[0], read_state(unaudited, 12)[0])
+        assert_equal(read_state(audited, 14)[0], read_state(unaudited, 14)[0])
+        assert audited.metrics["validations"] == 3
 
 
 class TestShards:

@@ -156,7 +156,8 @@ public sealed class PythonReplica : Replica
     {
         if (isLast || !IsValidated || AuditSchedule.IsAudited(ReadHistory().Validation!))
         {
-            _state.Audit(mayTrain: false, abort);
+            // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
+            _state.Audit(mayTrain: !isLast && _state.CanTrainAhead, abort);
         }
     }
 

@@ -38,6 +38,9 @@ internal sealed class PythonState : IDisposable
     /// <summary>Null unless the current state has passed an audit.</summary>
     private StateProof? _proof;
 
+    /// <summary>The numbers of the next step, if an audit has trained it already. The child is then ahead, and only the files have the current state.</summary>
+    private ChildRecord? _ahead;
+
     /// <summary>True if rank 0 has the files of all shards.</summary>
     private bool _isAssembled;
 
@@ -134,6 +137,9 @@ internal sealed class PythonState : IDisposable
     /// <summary>True if the schedule has an audit before the next step.</summary>
     public bool IsAuditDue => _isAudited && AuditSchedule.IsAudited(Step, Batches.StepsPerEpoch);
 
+    /// <summary>True if the files have the whole state during an audit, so that a checkpoint doesn't need the child afterwards.</summary>
+    public bool CanTrainAhead => _sharesCopies && !IsSharded;
+
     /// <inheritdoc cref="Replica.IsValidated"/>
     public bool IsValidated => _history.Validation?.Step == Step;
 
@@ -198,6 +204,12 @@ internal sealed class PythonState : IDisposable
     public T LendFiles<T>(Func<T> use, CancellationToken abort)
     {
         using var loan = Python.Borrow(abort);
+        if (_ahead is not null)
+        {
+            _ahead = null;
+            SendFiles(_files!);
+        }
+
         return _sharesCopies ? Lend(EnsureSaved().Files, [Python.Child], use) : use();
     }
 
@@ -256,6 +268,18 @@ internal sealed class PythonState : IDisposable
         }
     }
 
+    /// <summary>Counts the next step if an audit has trained it. Returns false otherwise.</summary>
+    public bool TryCommitAhead()
+    {
+        if (_ahead is not { } record)
+        {
+            return false;
+        }
+
+        Commit(record, hasValidated: record.Validation is not null);
+        return true;
+    }
+
     /// <summary>Validates the current state in all shards, and undoes what that changes. Returns the metrics.</summary>
     public IReadOnlyDictionary<string, double> ValidateAndUndo(CancellationToken abort)
     {
@@ -269,7 +293,7 @@ internal sealed class PythonState : IDisposable
     public byte[]? TakePicture() => Interlocked.Exchange(ref _picture, null);
 
     /// <summary>Checks that a new child would compute the same bits from this state. Call it between two steps.</summary>
-    /// <param name="mayTrain">See <see cref="ChecksRole.Audit.MayTrain"/>. If the child does, <see cref="Step"/> advances.</param>
+    /// <param name="mayTrain">See <see cref="ChecksRole.Audit.MayTrain"/>. If the child does, <see cref="TryCommitAhead"/> counts that step.</param>
     /// <exception cref="ChildException">It wouldn't. The message names the cause, and the state is the same as before.</exception>
     public void Audit(bool mayTrain, CancellationToken abort)
     {
@@ -314,7 +338,7 @@ internal sealed class PythonState : IDisposable
             throw Python.Child.Reject("its audit has trained a step that wasn't due in all shards");
         }
 
-        Commit(ChildRecord.Join(records), hasValidated: records[0].Validation is not null);
+        _ahead = ChildRecord.Join(records);
     }
 
     /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
@@ -358,8 +382,7 @@ internal sealed class PythonState : IDisposable
     {
         TakeFiles(files, step, history);
         using var loan = Python.Borrow(CancellationToken.None);
-        var request = new StateRole.Load(files.Weights.File.Handle, files.Optimizer.File.Handle, files.Entries);
-        Group.CallEach(request);
+        SendFiles(files);
     }
 
     /// <summary>Like <see cref="Load"/>, but ends the children. The files wait for those of the next run.</summary>
@@ -631,6 +654,9 @@ internal sealed class PythonState : IDisposable
         }
     }
 
+    private void SendFiles(StateFiles files) =>
+        Group.CallEach(new StateRole.Load(files.Weights.File.Handle, files.Optimizer.File.Handle, files.Entries));
+
     private void TakeFiles(StateFiles files, int step, TrainingHistory history)
     {
         Forget();
@@ -645,6 +671,7 @@ internal sealed class PythonState : IDisposable
     {
         IsInitial = false;
         _proof = null;
+        _ahead = null;
         DropFiles();
     }
 

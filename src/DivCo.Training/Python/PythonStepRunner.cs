@@ -43,7 +43,7 @@ internal sealed class PythonStepRunner : IStepRunner
             _state.Audit(mayTrain: true, abort);
         }
 
-        if (_state.Step == step)
+        if (!_state.TryCommitAhead())
         {
             Train();
         }

@@ -141,8 +141,7 @@ class Checks(messages.ChecksRole):
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
         may_train = may_train and not self.trainer.watch  # that only traces the trainer's steps
-        if may_train:
-            self.trainer.training.optimizers.check_rates(step)
+        may_train = may_train and self._has_valid_rates(step)
         plan = self._plan(step, is_past_end, batch)
         collectives = self.trainer.collectives
         with collectives.rehearsing() as transcript:
@@ -219,6 +218,14 @@ class Checks(messages.ChecksRole):
 
     def read_watched_state(self) -> messages.WatchedState:
         return require(self.trainer.watch, after="watch_state").found
+
+    def _has_valid_rates(self, step: int) -> bool:
+        """Leaves the error to the step itself, because a checkpoint may be waiting for this audit."""
+        try:
+            self.trainer.training.optimizers.check_rates(step)
+        except StepError:
+            return False
+        return True
 
     def _plan(self, step: int, is_past_end: bool, batch: messages.DatasetBatch) -> Plan:
         is_ending = self._is_ending if is_past_end else None
