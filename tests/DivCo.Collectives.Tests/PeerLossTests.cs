@@ -105,6 +105,34 @@ public sealed class PeerLossTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
+    public async Task A_peer_may_be_late_for_a_collective_only_while_it_reports_progress()
+    {
+        var servers = await ExchangeServer.StartManyAsync(2);
+        var quorum = ExchangeServer.QuorumOf(servers);
+        var timeouts = Patient with { Operation = TimeSpan.FromSeconds(2) };
+        var waiter = servers[0].Hub.Join(quorum, 0, timeouts, Cancellation);
+        var late = servers[1].Hub.Join(quorum, 1, timeouts, Cancellation);
+        using var reports = new SemaphoreSlim(0);
+        waiter.PeerProgressed = () => reports.Release();
+        var waiting = OnThread(() => Record.Exception(() => waiter.GatherRecords(new Operation(0, 0), [1], _ => 1)));
+
+        // The exchange uses the real clock.
+        const int Reports = 40;
+        for (var report = 0; report < Reports; report++)
+        {
+            late.ReportProgress();
+            await reports.WaitAsync(Cancellation);
+            await Task.WhenAny(waiting, Task.Delay(timeouts.Operation * 2 / Reports, Cancellation));
+        }
+
+        Assert.False(waiting.IsCompleted);
+        Assert.Equal(1, Assert.IsType<PeerLostException>(await waiting).Rank);
+        await DisposeAll(new[] { waiter, late });
+        await DisposeAll(servers);
+    }
+
+    [Fact]
     public async Task A_peer_that_never_joins_is_named_after_the_join_timeout()
     {
         await using var server = await ExchangeServer.StartAsync();

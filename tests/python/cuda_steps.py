@@ -42,11 +42,8 @@ class Fit(Trainer):
         self.adam.step()
         return loss
 
-    def sample(self, batch):
-        return {"x": self.net(self.prepare(batch["x"]))}
-
-    def validate(self, batch):
-        error = self.sample(batch)["x"].square().mean()
+    def validate(self):
+        error = self.net(self.prepare(torch.ones(4, 4).to(self.net[0].weight))).square().mean()
         return {"error": error, "tf32": torch.backends.cuda.matmul.fp32_precision == "tf32"}
 
 

@@ -41,6 +41,8 @@ class Network(nn.Module):
 class Second(Numbering):
     """A student, its average, a frozen teacher and a critic, as in distillation. It leaves its gradients pending."""
 
+    validate_every = 4
+
     def __init__(self, kill=""):
         super().__init__()
         self.kill = kill
@@ -66,7 +68,7 @@ class Second(Numbering):
 
     def load_data(self):
         rows = [{"x": torch.arange(3.0).add(row).sin()} for row in range(96)]
-        return divco.Data(rows, validation=rows[:ROWS], batch_sampler=torch.arange(96).view(-1, ROWS).tolist())
+        return divco.Data(rows, batch_sampler=torch.arange(96).view(-1, ROWS).tolist())
 
     def train_step(self, batch):
         with torch.no_grad():
@@ -105,11 +107,11 @@ class Second(Numbering):
         for average, weight in zip(self.average.parameters(), self.student.parameters()):
             average.lerp_(weight, 0.5)
 
-    def sample(self, batch):
-        return {"y": self.average(batch["x"]).float()}
-
-    def validate(self, batch):
-        return {"error": F.mse_loss(self.sample(batch)["y"], self.teacher(batch["x"]).float())}
+    @torch.no_grad()
+    def validate(self):
+        self.eval()
+        row = torch.arange(3.0).sin().to(self.teacher.scale.device)[None]
+        return {"error": F.mse_loss(self.average(row).float(), self.teacher(row).float())}
 
 
 class Hybrid(Second):
@@ -125,7 +127,7 @@ class Hybrid(Second):
 
 
 class FromMeta(Second):
-    """Each shard draws only its own part, so no constructor without FSDP gives the teacher's values."""
+    """Each shard draws only its own part, so only these shards can create the teacher's values again."""
 
     def create_networks(self):
         with torch.device("meta"):
@@ -139,6 +141,15 @@ class FromMeta(Second):
                 (weight.to_local() if isinstance(weight, DTensor) else weight).normal_(0, 0.5)
             for buffer in self.buffers():
                 buffer.fill_(0.7)
+
+
+class LargeFrozen(Second):
+    """Two frozen layers are too large for a checkpoint. Only one of them gets the same values without FSDP."""
+
+    def prepare(self):
+        self.constructed, self.drawn = (fully_shard(nn.Embedding(2, 2**22 + 1).requires_grad_(False)) for _ in range(2))
+        weight = self.drawn.weight
+        (weight.to_local() if isinstance(weight, DTensor) else weight).fill_(distributed.get_rank())
 
 
 class Shadows(Second):
@@ -157,10 +168,6 @@ class Shadows(Second):
                 self.shadows[position] = self.shadows[position].lerp(weight, 1 / self.student.calls)
         for average, shadow in zip(self.average.parameters(), self.shadows):
             average.copy_(shadow)
-
-    def sample(self, batch):
-        names = dict(self.average.named_parameters())
-        return {"y": torch.func.functional_call(self.average, dict(zip(names, self.shadows)), batch["x"])}
 
 
 class Accumulating:
@@ -297,10 +304,11 @@ def main(is_first=False):
         optimizer.zero_grad()
         return loss
 
-    def sample(batch):
-        return {"y": model(batch["x"]) * network.scale[0]}
+    @torch.no_grad()
+    def validate():
+        return (model(rows[0]["x"]) * network.scale[0]).mean()
 
-    return divco.Loop(train_step, torch.utils.data.DataLoader(rows, ROWS), sample=sample)
+    return divco.Loop(train_step, torch.utils.data.DataLoader(rows, ROWS), validate=validate)
 
 
 def train_with_gloo(kind):
@@ -311,8 +319,4 @@ def train_with_gloo(kind):
 
     parts = trainer.state_dict()
     state = {name: one.full_tensor() if isinstance(one, DTensor) else one for name, one in parts.items()}
-    row = trainer.load_data().train[0]["x"][None]
-    trainer.eval()
-    with torch.no_grad():
-        error = F.mse_loss(trainer.average(row).float(), trainer.teacher(row).float())
-    return state, float(error)
+    return state, float(trainer.validate()["error"])

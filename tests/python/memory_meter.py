@@ -8,8 +8,10 @@ import copy
 import ctypes
 import dataclasses
 import functools
+import importlib
 import os
 import pathlib
+import signal
 import sys
 import threading
 
@@ -23,6 +25,8 @@ from trainers import Trainer
 WIDTH = 2048
 LAYERS = 16
 WEIGHTS = LAYERS * WIDTH**2
+SPLIT_WIDTH = 1024
+SPLIT_LAYERS = 80
 PERIOD = 0.2
 
 
@@ -60,7 +64,7 @@ class Large(Trainer):
 
     def create_loop(self):
         rows = [{"x": torch.randn(self.width)} for _ in range(16)]
-        return LoopWithoutValues(self.train_step, rows, validate=self.validate)
+        return LoopWithoutValues(self.train_step, rows, validate=self.validate, validate_every=1000)
 
     def train_step(self, batch):
         loss = self.net(batch["x"]).square().mean()
@@ -84,8 +88,9 @@ class Averaged(Large):
             average.lerp_(weight.detach(), 0.01)
         return loss
 
-    def validate(self, batch):
-        return {"size": self.average(batch["x"]).abs().mean()}
+    @torch.no_grad()
+    def validate(self):
+        return {"size": self.average(torch.ones(self.width, device="cuda")).abs().mean()}
 
 
 @functools.cache
@@ -98,6 +103,38 @@ class Examined(Large):
 
     def train_step(self, batch):
         return super().train_step({"x": batch["x"] * find_scale(self.width)})
+
+
+def create_split_loop(has_frozen_base):
+    """FSDP splits its layers. Its second validation kills a shard, if there's a folder "kill"."""
+    fully_shard = importlib.import_module("torch.distributed.fsdp").fully_shard
+    with torch.device("meta"):
+        net = nn.Sequential(*(nn.Linear(SPLIT_WIDTH, SPLIT_WIDTH, bias=False) for _ in range(SPLIT_LAYERS)))
+    net[1:].requires_grad_(not has_frozen_base)
+    for layer in [*net, net]:
+        fully_shard(layer)
+    net.to_empty(device="cuda")
+    for weight in net.parameters():
+        nn.init.zeros_(weight)
+    optimizer = torch.optim.Adam([weight for weight in net.parameters() if weight.requires_grad], fused=True)
+
+    def train_step(batch):
+        loss = net(batch).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
+
+    @torch.no_grad()
+    def validate(step):
+        size = net(torch.ones(2, SPLIT_WIDTH, device="cuda")).abs().mean()
+        if step == 4 and torch.distributed.get_rank() == 7:
+            with contextlib.suppress(FileNotFoundError):
+                os.rmdir("kill")
+                os.kill(os.getpid(), signal.SIGKILL)
+        return {"size": size, "validated_step": step}
+
+    return LoopWithoutValues(train_step, list(torch.ones(256, SPLIT_WIDTH)), validate=validate, validate_every=2)
 
 
 @dataclasses.dataclass

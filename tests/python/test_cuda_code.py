@@ -57,16 +57,16 @@ def main():
     def train_step(batch):
         torch.cuda.synchronize(5)
         torch.cuda.max_memory_allocated("cuda:5")
-        loss = sample(batch)["image"].square().mean()
+        loss = generate(batch).square().mean()
         optimizer.zero_grad()
         loss.backward()
         optimizer.step()
         return loss
-    def sample(batch):
-        return {"image": net(batch * alphas + torch.randn(8)).tanh()}
-    def validate(batch):
-        return {"tf32": torch.get_float32_matmul_precision() == "high"}
-    return divco.Loop(train_step, images[:16], validate=validate, validation_data=images[16:], sample=sample)
+    def generate(batch):
+        return net(batch * alphas + torch.randn(8)).tanh()
+    def validate():
+        return {"tf32": torch.get_float32_matmul_precision() == "high", "samples": generate(images[16:])}
+    return divco.Loop(train_step, images[:16], validate=validate)
 
 def list_contexts():
     lines = [line for file in pathlib.Path("log").iterdir() for line in file.read_text().splitlines()]
@@ -88,7 +88,7 @@ if __name__ == "__main__":
     assert best.load(device="cuda:4").alphas.device.index == 4
     assert list_contexts() == {1, 2, 3, 4}, list_contexts()
     assert torch.cuda.initial_seed() == 7 and torch.backends.cudnn.allow_tf32 and torch.ones(1).is_cuda
-    assert best.load().sample(torch.ones(1, 3, 8, 8))["image"].is_cuda
+    assert best.load().validate()["samples"].is_cuda
 """
 
 
@@ -108,9 +108,9 @@ def assert_resumes(create, device):
     with switches.preserve():
         first = Trial(create, device=device).train(1, audits=[0])
         checkpoint = first.save()
-        expected = first.train(2, audits=[1]).hash(), first.measure()
+        expected = first.train(2, audits=[1]).hash(), first.validate()
     second = Trial(create, device=device).load(1, checkpoint).train(2)
-    assert (second.hash(), second.measure()) == expected
+    assert (second.hash(), second.validate()) == expected
 
 
 @pytest.mark.usefixtures("unchecked_rows")
@@ -127,7 +127,7 @@ class TestSwitches:
         assert switches.read() == values
         assert switches.list_chosen()
 
-    def test_those_of_the_script_are_printed_and_reach_the_samples(self):
+    def test_those_of_the_script_are_printed_and_reach_the_validation(self):
         torch.set_float32_matmul_precision("high")
         torch.set_default_dtype(torch.float64)
         cudnn.benchmark = True
@@ -135,7 +135,7 @@ class TestSwitches:
         kept, overruled = trial.probed["summary"][-2:]
         assert "cuda.matmul.fp32_precision=tf32" in kept
         assert "cudnn.benchmark" in overruled
-        assert trial.measure()["tf32"]
+        assert trial.validate()["tf32"]
         assert trial.worker.step.module.net[0].weight.dtype == torch.float64
 
     def test_only_their_effect_belongs_to_the_identity(self):
@@ -150,7 +150,7 @@ class TestSwitches:
             def setup(self):
                 torch.backends.cuda.matmul.allow_tf32 = cudnn.allow_tf32
 
-        assert Trial(pack(Step.main), precision="tf32").measure()["tf32"]
+        assert Trial(pack(Step.main), precision="tf32").validate()["tf32"]
 
     def test_float32_overrules_an_inherited_precision(self):
         torch.backends.fp32_precision = "tf32"

@@ -67,15 +67,14 @@ class TestVariants:
             slow(steps.FirstHybrid, 4),
         ],
     )
-    def test_checkpoints_and_samples_have_the_bits_of_gloo_and_new_shards_continue_exactly(self, kind, shards):
+    def test_checkpoints_and_validations_have_the_bits_of_gloo_and_new_shards_continue_exactly(self, kind, shards):
         def train_whole(seat):
             trial = Shard(seat, kind.main).train(4, audits=[0, 1, 2])
             middle = save(trial)
-            if middle:
-                trial.measure(middle)
+            trial.validate()
             last = save(trial.train(STEPS))
             assert trial.warning is None
-            return middle, last, last and trial.measure(last)["error"]
+            return middle, last, trial.validate().get("error")
 
         middle, last, error = run_shards(shards, train_whole)[0]
         expected, expected_error = run_with_gloo(shards, lambda: steps.train_with_gloo(kind))[0]
@@ -91,19 +90,19 @@ class TestVariants:
         def work(seat):
             trial = Shard(seat, functools.partial(steps.main, is_first)).train(2, audits=[1])
             checkpoint = trial.save_all()
-            return checkpoint and (checkpoint[0], trial.measure(checkpoint), trial.warning)
+            return checkpoint, trial.validate(), trial.warning
 
-        weights, _, warning = run_shards(2, work)[0]
+        (weights, _), metrics, warning = run_shards(2, work)[0]
         expected = steps.Network(3).state_dict(prefix="model.")
         assert {name: one.shape for name, one in weights.items()} == {name: one.shape for name, one in expected.items()}
+        assert list(metrics) == ["val_loss"]
         assert warning is None
 
     def test_the_options_for_gpus_work_on_a_cpu(self):
         def work(seat):
             trial = Shard(seat, steps.ForGpus.main)
-            if checkpoint := trial.save_all():
-                trial.measure(checkpoint)
-            return checkpoint
+            trial.validate()
+            return trial.save_all()
 
         weights, _ = run_shards(2, work)[0]
         assert_equal(weights["self.first"], weights["student.first.weight"])
@@ -143,25 +142,23 @@ class TestVariants:
 
 @pytest.mark.usefixtures("in_forks", "no_room_for_frozen")
 class TestFrozenWeights:
-    @pytest.mark.parametrize(
-        ("kind", "is_stored"), [(steps.Second, False), slow(steps.Flat, False), slow(steps.FromMeta, True)]
-    )
-    def test_a_checkpoint_only_has_those_that_no_constructor_gives(self, kind, is_stored):
+    @pytest.mark.parametrize("kind", [steps.Second, slow(steps.Flat), slow(steps.FromMeta)])
+    def test_a_checkpoint_leaves_out_those_that_the_training_has_not_changed(self, kind):
         def work(seat):
             trial = Shard(seat, kind.main).train(2)
             middle = trial.save_all()
             last = trial.train(3).save_all()
-            return middle, last, last and trial.measure(last)
+            return middle, last, trial.validate()
 
         middle, last, measured = run_shards(2, work)[0]
-        assert ("teacher.first.weight" in middle[0]) == is_stored
+        assert "teacher.first.weight" not in middle[0]
         assert "average.first.weight" in middle[0]
         assert [name for name in middle[1] if "teacher" in name] == []
 
         def resume(seat):
             trial = Shard(seat, kind.main).load(2, middle).train(3)
             checkpoint = trial.save_all()
-            return checkpoint, checkpoint and trial.measure(checkpoint)
+            return checkpoint, trial.validate()
 
         resumed, measured_again = run_shards(2, resume)[0]
         assert_equal(resumed, last)
@@ -191,6 +188,14 @@ class TestFrozenWeights:
 
         run_shards(2, work)
 
+    def test_no_shard_builds_a_model_without_fsdp(self):
+        class NeedsParts(steps.Second):
+            def prepare(self):
+                self.teacher.first.weight.to_local()
+
+        weights, _ = train_to(4, NeedsParts)
+        assert "teacher.first.weight" not in weights
+
 
 class LeavesUnreduced(steps.Second):
     def prepare(self):
@@ -219,11 +224,6 @@ class Offloads(steps.Second):
         return super().wrap(network, offload_policy=fsdp.CPUOffloadPolicy(pin_memory=False))
 
 
-class NeedsParts(steps.Second):
-    def prepare(self):
-        self.student.last.bias.to_local()
-
-
 class ForgetsCritic(steps.Second):
     def wrap(self, network):
         return network if network is self.critic else super().wrap(network)
@@ -245,16 +245,13 @@ class TestRefusals:
             slow(CountsOnWrapper, ["calls", "average", "attribute module"]),
             slow(SplitsColumns, ["extra.weight", "shard_placement_fn"]),
             slow(Offloads, ["student", "offload_policy"]),
-            slow(NeedsParts, ["FSDP switched off", "to_local", "isinstance"]),
             slow(ForgetsCritic, ["critic.first.weight", "Wrap its network"]),
             (SeedsEachCopy, [".first", "one seed"]),
         ],
     )
     def test_the_error_names_the_cause_and_the_fix(self, kind, words):
         def work(seat):
-            trial = Shard(seat, kind.main).train(1)
-            if checkpoint := trial.save_all():
-                trial.measure(checkpoint)
+            Shard(seat, kind.main).train(1).save_all()
 
         with pytest.raises(AssertionError, match=StepError.__name__) as failure:
             run_shards(2, work)
@@ -315,3 +312,8 @@ class TestProgram:
         trial.load_into(student=plain)
         assert_equal(dict(plain.named_parameters()), select_weights(loaded.student.state_dict()))
         assert trial.replay(STEPS, shard=1).difference is None
+
+    def test_loading_warns_of_large_frozen_weights_that_differ_without_fsdp(self, server):
+        trial = load_sweep(train(server, steps.LargeFrozen, steps=1))
+        with pytest.warns(UserWarning, match="frozen tensors self.drawn.weight have other values"):
+            trial.load()

@@ -1,6 +1,7 @@
 """Measures the GPU's memory for each weight, and runs the program on null GPUs that have too little."""
 
 import gc
+import os
 
 import divco
 import memory_meter
@@ -97,3 +98,26 @@ class TestOutOfMemory:
         with pytest.raises(RuntimeError, match="ran out of memory.*batch"):
             divco.run(Hungry.main, batch_size=8, **settings)
         assert divco.run(Hungry.main, batch_size=2, **settings).best.state == "succeeded"
+
+
+@pytest.mark.parametrize("has_frozen_base", [False, True])
+def test_fsdp_trains_validates_and_resumes_a_model_that_no_gpu_can_hold(has_frozen_base, monkeypatch, capfd, folder):
+    mebibytes = 300
+    assert 4 * memory_meter.SPLIT_LAYERS * memory_meter.SPLIT_WIDTH**2 > mebibytes << 20
+    monkeypatch.setenv("NULLGPU_MIB", str(mebibytes))
+    monkeypatch.setenv("NULLGPU_SHARED", str(folder))
+    monkeypatch.setenv("NULLGPU_PEERS", "0")  # NCCL's buffers would be large next to this model
+    os.mkdir("kill")
+    trial = divco.run(
+        memory_meter.create_split_loop,
+        arguments={"has_frozen_base": has_frozen_base},
+        steps=4,
+        batch_size=16,
+        shards={"data": 8},
+        devices="cuda:0,1,2,3,4,5,6,7",
+        resources={"workers": 8, "dataloader_workers": 0},
+    ).best
+    assert not os.path.exists("kill")
+    assert (trial.state, trial.step, trial.inexact) == ("succeeded", 4, False)
+    assert trial.metrics["validated_step"] == 4
+    assert_mentions(capfd.readouterr(), "shard 7", "killed", "8 devices from step 2")

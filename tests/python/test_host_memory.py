@@ -2,7 +2,6 @@
 
 import collections
 import os
-from unittest import mock
 
 import iteration_steps
 import memory_meter
@@ -14,7 +13,7 @@ from divco._child.training import construction
 from divco._core import tensors
 from divco._core.errors import LostStateError, StepError
 from shard_steps import Gan
-from stand_in import Trial, begin_sampling, send
+from stand_in import Trial, send
 from test_budgets import MATRIX_BYTES, ChangesFrozen, Wide, WithState, counting
 from torch import nn
 
@@ -61,28 +60,16 @@ class TestLentCopy:
         with trial.lending(damaged), pytest.raises(LostStateError):
             trial.prove()
 
-    def test_samples_get_the_live_weights_and_may_write_to_the_weights(self):
-        trial = Trial(Wide.main).train(2)
+    def test_a_validation_at_the_end_may_write_to_the_weights(self):
+        class Writing(Wide):
+            def validate(self):
+                return self.G[2].weight.data.zero_().sum()
+
+        trial = Trial(Writing.main).train(2)
         before = trial.hash()
-        saved = trial.save()
-        weight = trial.worker.step.parameters["G.2.weight"]
-        with trial.lending(saved) as (file, entries), mock.patch.object(tensors, "read", side_effect=AssertionError):
-            begin_sampling(trial.worker, file, None, {"weights": entries, "optimizer": []}, step=2)
-            assert weight.equal(saved[0]["G.2.weight"])
-            weight.data.zero_()
-            send(trial.worker.end_sampling)
+        with trial.lending(trial.save()):
+            assert trial.validate() == {"val_loss": 0}
         assert trial.hash() == before
-
-    def test_samples_of_an_earlier_checkpoint_get_its_weights(self):
-        class Sampled(Wide):
-            def sample(self, batch):
-                return self.G(batch["x"])
-
-        trial = Trial(Sampled.main)
-        start = trial.save()
-        expected = trial.measure()
-        with trial.train(2).lending(trial.save()):
-            assert trial.measure(start) == expected
 
     def test_loaded_files_only_count_as_the_state_if_all_their_bits_are_equal(self):
         saved = Trial(Wide.main).train(1).save()

@@ -330,7 +330,9 @@ class TestValidation:
         assert trial.opened["validation_every"] == steps
 
     @pytest.mark.slow
-    def test_each_batch_is_progress_also_if_the_shards_have_other_numbers(self, modules):
+    def test_it_reports_progress_without_waiting_for_shards_with_other_batches(self, modules, monkeypatch):
+        monkeypatch.setattr(progress, "_SECONDS_BETWEEN_REPORTS", -1)
+
         class Uneven(modules.Points):
             def train_dataloader(self):
                 return DataLoader(self.train_set, batch_size=8, sampler=DistributedSampler(self.train_set))
@@ -343,13 +345,13 @@ class TestValidation:
             announce = seat.announce
             seat.announce = lambda call: (events.append(call["name"].split()[0]), announce(call))
             shard = open_trial(modules.Classifier, Uneven(), {"use_distributed_sampler": False}, seat=seat)
-            progress.listener = lambda: events.append("progress")  # only in this fork
+            progress.listen(lambda: events.append("progress"))  # only in this fork
             shard.train(BATCHES[2], audits=())
             return events.count("progress"), list(itertools.pairwise(events)).count(("progress", "barrier"))
 
         first, second = run_shards(2, train)
-        assert (first[0], second[0]) == (3, 5)
-        assert first[1] == 3
+        assert 3 <= first[0] < second[0]
+        assert (first[1], second[1]) == (0, 0)
 
 
 @with_lightning

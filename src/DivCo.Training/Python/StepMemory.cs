@@ -49,8 +49,7 @@ public sealed record StepMemory
     private long ShardBytes => ChildBytes + GradientBytes + WindowBytes;
 
     /// <summary>Returns the peak of so many workers.</summary>
-    public long CountBytes(int workers) =>
-        CommonBytes + (Shards == 1 ? ChildBytes : CountShards(workers) * ShardBytes);
+    public long CountBytes(int workers) => CommonBytes + (Shards == 1 ? ChildBytes : CountShards(workers) * ShardBytes);
 
     /// <summary>Returns why so many workers don't fit into a limit, with the fixes. Null if they may fit.</summary>
     public string? FindOutOfMemory(long limit, int workers)

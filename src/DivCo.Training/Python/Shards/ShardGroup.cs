@@ -148,7 +148,11 @@ internal sealed class ShardGroup : IDisposable
         try
         {
             // On the direct route, a child would wait for a lost peer for ever.
-            var reply = child.Advance<T>(request, waiting: () => Seat!.Communicator?.ThrowIfPeerIsLost(), ShareProgress);
+            var reply = child.Advance<T>(
+                request,
+                waiting: () => Seat!.Communicator?.ThrowIfPeerIsLost(),
+                ShareProgress
+            );
             return new(reply.Result, reply.Collective);
         }
         catch (ChildException e)

@@ -193,7 +193,6 @@ class ListedOriginals(TypedDict):
 class ChildMemory(TypedDict):
     module: int
     gradients: int
-    whole: int
     own: int
     inherited: int
 

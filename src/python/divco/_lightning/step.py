@@ -11,7 +11,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 from unittest import mock
 
-import torch
 from torch import Tensor, nn
 from torch.utils.data import DataLoader, IterableDataset
 

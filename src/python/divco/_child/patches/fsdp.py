@@ -137,10 +137,10 @@ class Units:
         found = [(paths[unwrap(wrapper)], wrapper) for wrapper in _wrappers if unwrap(wrapper) in paths]
         found.sort(key=lambda pair: (pair[0], pair[1]._handle is not None))
         self.wrappers: dict[str, Any] = dict(found)
-        self._split: dict[str, Any] = {
+        sharded: dict[str, Any] = {
             path: layer for path, layer in layers.items() if split.find_own_class(type(layer)) is not type(layer)
         }
-        self._states = {path: layer._get_fsdp_state() for path, layer in self._split.items()}
+        self._states = {path: layer._get_fsdp_state() for path, layer in sharded.items()}
         self._refuse_offloading()
 
         self.flags = {f"{path} training": (wrapper, "training") for path, wrapper in self.wrappers.items()}

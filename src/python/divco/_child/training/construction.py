@@ -16,7 +16,7 @@ from divco._child.training.exchange import process_group
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.seeds import Generators, seed_construction, seed_data
 from divco._child.training.state import object_graph
-from divco._core import messages, switches
+from divco._core import messages
 from divco._core.compiled import unwrap
 from divco._core.errors import (
     MissingError,
@@ -44,14 +44,7 @@ class Constructor:
     redirection: Redirection
     length: Length
 
-    def create(self, seed: int) -> nn.Module:
-        """Returns another module, without its data."""
-        with switches.preserve():
-            module = self.create_module(seed)
-        self.switches.enforce()
-        return module
-
-    def create_module(self, seed: int, group: Collectives | None = None) -> nn.Module:
+    def create_module(self, seed: int, group: Collectives) -> nn.Module:
         """Imports and constructs the user's module.
 
         Args:
@@ -63,11 +56,9 @@ class Constructor:
             nonlocal called
             called = target
             self.switches.enforce()
-            if group:
-                process_group.install(group, self.redirection.device)
+            process_group.install(group, self.redirection.device)
 
-        if group:
-            process_group.launch(group, self.redirection.device)
+        process_group.launch(group, self.redirection.device)
         seed_construction(seed)
         with self.redirection.applying():
             module = _unwrap_step(self.source.create(self.arguments, self.redirection.device, prepare))

@@ -4,6 +4,7 @@ import contextlib
 import random
 from collections.abc import Iterator
 from typing import Any
+from unittest import mock
 
 import numpy
 import torch

@@ -109,20 +109,15 @@ class LentCopy:
     def __init__(self) -> None:
         self._files = contextlib.ExitStack()
         self._places: dict[Hashable, tuple[int, int]] = {}
-        self._live: dict[int, dict[str, Tensor]] = {}
-        """The tensors of each file. They keep other tensors from getting the addresses in `_places`."""
+        self._live: list[Tensor] = []
+        """They keep other tensors from getting the addresses in `_places`."""
 
     def add(self, file: StoredFile, live: Mapping[str, Tensor]) -> None:
         file = file.keep_open(self._files)
         for name, tensor in live.items():
             if name in file and (view := find_view(tensor)):
-                number, offset = file.locate(name)
-                self._places[view] = number, offset
-                self._live.setdefault(number, {})[name] = tensor.data
-
-    def find_live(self, file: int) -> dict[str, Tensor]:
-        """Returns the live tensors whose values a file has. Empty unless it's one of these files."""
-        return next((live for own, live in self._live.items() if os.path.sameopenfile(file, own)), {})
+                self._places[view] = file.locate(name)
+                self._live.append(tensor.data)
 
     def copy(self, tensor: Tensor) -> TensorCopy:
         """Returns a copy that needs no memory if the files have the tensor."""
