@@ -10,10 +10,11 @@ import lightning as L
 import torch
 import torchmetrics
 from lightning.pytorch.callbacks import EMAWeightAveraging, GradientAccumulationScheduler
+from lightning.pytorch.utilities import CombinedLoader
 from torch import distributed, nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler
-from torch.utils.data import DataLoader, TensorDataset
+from torch.utils.data import DataLoader, Dataset, IterableDataset, TensorDataset
 
 
 def create_examples(count, seed):
@@ -162,6 +163,102 @@ class TwoValidations(Points):
         return [super().val_dataloader(), DataLoader(self.train_set, batch_size=16)]
 
 
+class Scored(L.LightningModule):
+    """Logs one name in its training and in its validation. A batch of a CombinedLoader counts as one."""
+
+    def __init__(self):
+        super().__init__()
+        self.network = nn.Linear(4, 2)
+
+    def compute_loss(self, batch):
+        parts = batch.values() if isinstance(batch, dict) else [batch]
+        return sum(F.cross_entropy(self.network(points), labels) for points, labels in parts)
+
+    def training_step(self, batch):
+        loss = self.compute_loss(batch)
+        self.log("loss", loss)
+        return loss
+
+    def validation_step(self, batch, batch_idx, dataloader_idx=0):
+        self.log("loss", self.compute_loss(batch), sync_dist=True, batch_size=1)
+
+    def configure_optimizers(self):
+        return torch.optim.SGD(self.parameters(), 0.2)
+
+
+class Cached(Dataset):
+    def __init__(self, examples):
+        self.examples = examples
+        self.cache = {}
+
+    def __len__(self):
+        return len(self.examples)
+
+    def __getitem__(self, index):
+        return self.cache.setdefault(index, self.examples[index])
+
+
+class Streamed(IterableDataset):
+    def __init__(self, items):
+        self.items = items
+        self.read = []
+
+    def __iter__(self):
+        for item in self.items:
+            self.read.append(item)
+            yield item
+
+
+class Combined(Points):
+    def val_dataloader(self):
+        loaders = {"first": super().val_dataloader(), "second": DataLoader(Cached(self.train_set), batch_size=16)}
+        return CombinedLoader(loaders, "max_size_cycle")
+
+
+class Streams(Points):
+    def val_dataloader(self):
+        return [DataLoader(Streamed(self.val_set), batch_size=4), Streamed(list(super().val_dataloader()))]
+
+
+class Persistent(Points):
+    def val_dataloader(self):
+        return DataLoader(Cached(self.val_set), batch_size=4, num_workers=1, persistent_workers=True)
+
+
+class Scoring(L.Callback):
+    """Logs in all the ways that a validation's end offers."""
+
+    def on_validation_epoch_end(self, trainer, module):
+        module.log("norm", module.network.weight.norm())
+        trainer.logger.log_metrics({"val/third": trainer.global_step / 3})
+
+    def on_validation_end(self, trainer, module):
+        trainer.logger.log_metrics({"precision": trainer.callback_metrics["norm"].item() / 2})
+
+
+class Swapping(L.Callback):
+    """A user's EMA, which the validation gets in place of the weights."""
+
+    def on_fit_start(self, trainer, module):
+        self.other = copy.deepcopy(module.state_dict())
+
+    def on_train_batch_end(self, trainer, module, *_):
+        for name, weight in module.named_parameters():
+            self.other[name].lerp_(weight.detach(), 0.3)
+
+    def on_validation_start(self, trainer, module):
+        present = copy.deepcopy(module.state_dict())
+        module.load_state_dict(self.other)
+        self.other = present
+
+    on_validation_end = on_validation_start
+
+
+class SwappingAndSaving(Swapping):
+    def on_save_checkpoint(self, trainer, module, checkpoint):
+        checkpoint["state_dict"] = self.other
+
+
 class Average(L.Callback):
     """Creates its copy at the start of the training, and gives the module its weights at the end."""
 
@@ -200,6 +297,10 @@ CASES = {
     "own_average": (Classifier, Points(), {"callbacks": [Average()], "num_sanity_val_steps": 0}),
     "growing": (Classifier, Points(), {"callbacks": [GradientAccumulationScheduler({1: 2, 2: 3})]}),
     "hooks": (Regressor, TwoValidations(), {"precision": "64-true", "check_val_every_n_epoch": 3}),
+    "combined": (Scored, Combined(), {"callbacks": [Scoring()], "val_check_interval": 2}),
+    "streams": (Scored, Streams(), {"val_check_interval": 4, "check_val_every_n_epoch": None}),
+    "persistent": (Scored, Persistent(), {}),
+    "swapping": (Scored, Points(), {"callbacks": [SwappingAndSaving()]}),
 }
 """A module's class, its datamodule and the arguments of its Trainer."""
 
@@ -210,7 +311,7 @@ class _Seeding(L.Callback):
 
 
 class _Recording(L.pytorch.loggers.Logger):
-    """Keeps all values of each name, except those of single validation batches."""
+    """Keeps the curves of the training, and the validations by their steps, without their single batches."""
 
     name = "recording"
     version = 0
@@ -218,18 +319,23 @@ class _Recording(L.pytorch.loggers.Logger):
     def __init__(self):
         self.trainer = None
         self.curves = collections.defaultdict(list)
+        self.validations = collections.defaultdict(dict)
 
     def log_hyperparams(self, params):
         pass
 
     def log_metrics(self, metrics, step=None):
         for name, value in metrics.items():
-            if name != "epoch" and not (self.trainer.validating and "_step" in name):
+            if name == "epoch" or self.trainer.sanity_checking:
+                continue
+            if not self.trainer.validating:
                 self.curves[name].append(value)
+            elif "_step" not in name:
+                self.validations[self.trainer.fit_loop.total_batch_idx + 1][name] = value
 
 
 def fit(create, datamodule, keywords, **length):
-    """Returns the module that `Trainer.fit` has trained, and its curves. Within a process group, that's with DDP."""
+    """Returns the module after `Trainer.fit`, its curves and its validations. In a process group, it uses DDP."""
     datamodule, keywords = copy.deepcopy((datamodule, keywords))
     if distributed.is_initialized():
         keywords |= {"devices": distributed.get_world_size(), "strategy": "ddp_find_unused_parameters_true"}
@@ -240,4 +346,4 @@ def fit(create, datamodule, keywords, **length):
     divco.manual_seed(0)
     module = create()
     logger.trainer.fit(module, datamodule=datamodule)
-    return module, dict(logger.curves)
+    return module, dict(logger.curves), dict(logger.validations)

@@ -63,7 +63,6 @@ class TestState:
 
             @torch.no_grad()
             def validate(self):
-                x = torch.ones(2, 4)
-                return {"error": self.error(self.G(x), x)}
+                return {"error": self.error(self.G(torch.ones(2, 8)), torch.ones(2, 4))}
 
         self.train(Step)

@@ -15,11 +15,14 @@ import torch
 from assertions import assert_equal, assert_mentions
 from divco import _program
 from divco._bundle import bundle, digests
+from divco._child.process import user_warnings
+from divco._child.training.optimizers import AVERAGE
 from divco._client.modules import pack_step
 from divco._core import progress
 from divco._core.errors import StepError
 from divco._core.fixed_data import FixedData
 from divco._lightning.fit import Fit
+from divco._state.found import StoredValues
 from forked_shards import Shard, run_shards, run_with_gloo
 from stand_in import send
 from torch import nn
@@ -30,8 +33,8 @@ BATCHES = {1: 5, 2: 3}
 """The length of an epoch, by the number of shards."""
 
 EXAMPLE = pathlib.Path(__file__).resolve().parents[2] / "examples/python/lightning_gan.py"
-SLOW_CASES = ["accumulating", "bf16", "ema", "own_average", "growing"]
-CASES = ["gan", "classifier", "hooks", *(pytest.param(case, marks=pytest.mark.slow) for case in SLOW_CASES)]
+SLOW_CASES = ["accumulating", "bf16", "ema", "own_average", "growing", "streams", "persistent", "swapping"]
+CASES = ["gan", "classifier", "hooks", "combined", *(pytest.param(case, marks=pytest.mark.slow) for case in SLOW_CASES)]
 
 
 def with_lightning(test):
@@ -69,31 +72,41 @@ def list_curves(trial):
     return dict(curves)
 
 
-def validate(trial, checkpoint):
-    """Returns the metrics of a checkpoint."""
-    worker = trial.worker
-    rows = worker.dataset.rows
-    with stand_in.create_files(2) as files:
-        entries = dict(zip(("weights", "optimizer"), map(stand_in.write_file, files, checkpoint)))
-        stand_in.begin_sampling(worker, *files, entries, step=trial.step)
-        batch = {"indexes": [0], "is_held_out": True, "later": [], "parts": []}
-        send(worker.sampling.probe_sample, rows_file=-1, batch=batch, count=1, measures=True)
-        for number, indexes in enumerate(torch.arange(rows.held_out_count).split(rows.validation_batch_size)):
-            stand_in.measure_batch(worker, batch | {"indexes": indexes.tolist()}, number)
-        metrics = send(worker.sampling.reduce_measures)["numbers"]
-    send(worker.end_sampling)
-    return metrics
+def describe(module, curves, validations):
+    calls = getattr(module, "calls", None)
+    return {"weights": dict(module.state_dict()), "calls": calls, "curves": curves, "validations": validations}
 
 
-def describe(module, curves):
-    return {"weights": dict(module.state_dict()), "calls": getattr(module, "calls", None), "curves": curves}
+def describe_trial(trial):
+    return describe(trial.worker.step.module.module, list_curves(trial), trial.validations)
+
+
+def read_weights(checkpoint):
+    """Returns the module's tensors as `load()` and exports choose them."""
+    weights = checkpoint[0]
+    names = [name for name in weights if not name.endswith(AVERAGE)]
+    return {name.removeprefix("module."): weights.get(name + AVERAGE, weights[name]) for name in names}
+
+
+def validate_with_lightning(modules, case, weights):
+    """Returns the metrics of `Trainer.validate` for some weights, without any callback."""
+    create, datamodule, keywords = modules.CASES[case]
+
+    class Loaded(create):
+        def on_validation_start(self):
+            self.load_state_dict(weights)
+
+    trainer = modules.L.Trainer(accelerator="cpu", logger=False, precision=keywords.get("precision"))
+    outputs = trainer.validate(Loaded(), datamodule=copy.deepcopy(datamodule), verbose=False)
+    return {name: value for output in outputs for name, value in output.items()}
 
 
 def assert_like_lightning(found, expected):
     """Lightning logs no batch whose gradient it accumulates."""
     assert_equal(found["weights"], expected["weights"])
     assert found["calls"] == expected["calls"]
-    assert found["curves"].keys() == {"training_step", *expected["curves"]}
+    assert found["validations"] == expected["validations"]
+    assert found["curves"].keys() == {"loss_training_step", *expected["curves"]}
     for name, values in expected["curves"].items():
         remaining = iter(found["curves"][name])
         assert all(value in remaining for value in values), name
@@ -182,12 +195,16 @@ class TestLikeTrainerFit:
         trial = open_trial(*modules.CASES[case]).train(7, audits=[0, 4, 5])
         checkpoint = trial.save()
         trial.train(steps, audits=[steps - 1])
-        assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
+        assert_like_lightning(describe_trial(trial), expected)
         assert (trial.warning, trial.probed["warnings"]) == (None, [])
-        assert open_trial(*modules.CASES[case]).load(7, checkpoint).train(steps).hash() == trial.hash()
+        state = StoredValues.parse(checkpoint[1], checkpoint[1].get).nodes
+        assert [name for name in state if name.endswith((".cache", ".read"))] == []  # those of the validation's data
+        resumed = open_trial(*modules.CASES[case]).load(7, checkpoint).train(steps)
+        assert resumed.hash() == trial.hash()
+        assert resumed.validations == {step: one for step, one in trial.validations.items() if step > 7}
 
     @pytest.mark.slow
-    @pytest.mark.parametrize("case", ["gan", "accumulating", "ema"])
+    @pytest.mark.parametrize("case", ["gan", "accumulating", "ema", "combined", "streams"])
     def test_with_ddp_and_after_a_restart(self, modules, case):
         steps = EPOCHS * BATCHES[2]
 
@@ -196,7 +213,7 @@ class TestLikeTrainerFit:
             checkpoint = shard.save_all()
             shard.train(steps)
             assert shard.warning is None
-            return describe(shard.worker.step.module.module, list_curves(shard)), checkpoint, shard.save_all()
+            return describe_trial(shard), checkpoint, shard.save_all()
 
         def resume(seat):
             return open_trial(*modules.CASES[case], seat=seat).load(4, checkpoint).train(steps).save_all()
@@ -204,7 +221,7 @@ class TestLikeTrainerFit:
         (found, checkpoint, last), (other, *_) = run_shards(2, train)
         expected, _ = run_with_gloo(2, lambda: describe(*modules.fit(*modules.CASES[case], max_epochs=EPOCHS)))
         assert_like_lightning(found, expected)
-        assert list(other["curves"]) == ["training_step"]  # the server would average any other one
+        assert list(other["curves"]) == ["loss_training_step"]  # the server would average any other one
         assert_equal(run_shards(2, resume)[0], last)
 
     def test_steps_become_max_steps_and_may_end_within_an_epoch(self, modules):
@@ -219,7 +236,7 @@ class TestLikeTrainerFit:
         )
         expected = describe(*modules.fit(*arguments, max_steps=stand_in.STEPS // 2))
         trial = open_trial(*arguments, epochs=None).train(stand_in.STEPS)
-        assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
+        assert_like_lightning(describe_trial(trial), expected)
 
     def test_max_steps_counts_the_last_batch_of_an_epoch_as_a_step_of_the_optimizer(self, modules):
         trial = open_trial(*modules.CASES["accumulating"], epochs=None)
@@ -228,7 +245,7 @@ class TestLikeTrainerFit:
 
     def test_the_curve_of_the_loss_is_not_divided_by_the_accumulation(self, modules):
         curves = list_curves(open_trial(*modules.CASES["accumulating"]).train(2))
-        assert curves["training_step"] == curves["train_loss_step"]
+        assert curves["loss_training_step"] == curves["train_loss_step"]
 
     def test_the_example(self, modules):
         example = runpy.run_path(str(EXAMPLE))
@@ -242,7 +259,7 @@ class TestLikeTrainerFit:
 
         expected = describe(*modules.fit(Gan, None, {}, max_epochs=EPOCHS))
         trial = open_trial(Gan).train(EPOCHS * 3)
-        assert_like_lightning(describe(trial.worker.step.module.module, list_curves(trial)), expected)
+        assert_like_lightning(describe_trial(trial), expected)
         assert list(trial.records[0]["norms"]) == ["module.generator", "module.discriminator"]
 
     def test_pytorch_lightning_with_loaders(self, modules):
@@ -270,64 +287,111 @@ class TestLikeTrainerFit:
         trainer.fit(expected, *loaders)
         trial = open_trial(Old, data=divco.Data(loaders[0], validation=loaders[1])).train(15)
         assert_equal(trial.worker.step.module.module.state_dict(), expected.state_dict())
-        assert validate(trial, trial.save()) == {"size": trainer.callback_metrics["size"].item()}
+        assert trial.validations[15] == {"size": trainer.callback_metrics["size"].item()}
         assert list_curves(trial)["direct"] == list(range(15))
 
 
 @with_lightning
 @pytest.mark.usefixtures("unchecked_rows")
-class TestMetricsOfCheckpoints:
+class TestClosingValidation:
     @pytest.mark.parametrize("case", ["classifier", "ema", "hooks"])
-    def test_between_two_validations_they_are_those_of_trainer_validate(self, modules, case):
-        create, datamodule, keywords = modules.CASES[case]
-        trial = open_trial(create, datamodule, keywords).train(7)
+    def test_it_is_that_of_trainer_validate_and_leaves_no_trace(self, modules, case):
+        trial = open_trial(*modules.CASES[case]).train(7)
         before = trial.hash()
-        found = validate(trial, trial.save())
+        found = trial.validate()
         assert trial.hash() == before
-
-        step = trial.worker.step.module
-        averages = [one._average_model.module for one in step.trainer.callbacks if hasattr(one, "_average_model")]
-        module = copy.deepcopy([*averages, step.module][0])
-        module.configure_model = lambda: None
-        trainer = modules.L.Trainer(accelerator="cpu", logger=False, precision=keywords.get("precision"))
-        outputs = trainer.validate(module, datamodule=copy.deepcopy(datamodule), verbose=False)
-        assert found == {name: value for output in outputs for name, value in output.items()}
+        assert found == validate_with_lightning(modules, case, read_weights(trial.read_state()))
+        assert trial.train(10).hash() == open_trial(*modules.CASES[case]).train(10).hash()
 
     @pytest.mark.slow
-    def test_every_shard_gets_the_same_ones_and_an_epochs_end_has_those_of_ddp(self, modules):
-        def train(seat):
-            shard = open_trial(*modules.CASES["classifier"], seat=seat)
-            return [shard.train(2).save_all(), shard.train(3).save_all()], list_curves(shard)
+    @pytest.mark.parametrize("case", ["classifier", "combined"])
+    def test_two_shards_get_the_metrics_of_ddp(self, modules, case):
+        create, datamodule, keywords = modules.CASES[case]
+        every_step = keywords | {"val_check_interval": 1}
+        expected, _ = run_with_gloo(2, lambda: modules.fit(create, datamodule, every_step, max_epochs=EPOCHS)[2])
+        found, _ = run_shards(2, lambda seat: open_trial(*modules.CASES[case], seat=seat).train(1).validate())
+        assert found == expected[1]
 
-        def measure(seat):
-            shard = open_trial(*modules.CASES["classifier"], seat=seat)
-            return [validate(shard, checkpoint) for checkpoint in checkpoints]
+    @pytest.mark.parametrize("interval", [3, 5])
+    def test_teardown_follows_the_last_validation(self, modules, capsys, interval):
+        class Closing(modules.Scored):
+            def on_validation_end(self):
+                print("validated")
 
-        (checkpoints, curves), _ = run_shards(2, train)
-        first, second = run_shards(2, measure)
-        assert first == second
-        assert first[1] == {name: values[0] for name, values in curves.items() if name.startswith("val/")}
-        alone = open_trial(*modules.CASES["classifier"])
-        assert first[0] == validate(alone, checkpoints[0])
+            def teardown(self, stage):
+                print("closed")
+
+        trial = open_trial(Closing, modules.Points(), {"val_check_interval": interval}, epochs=1).train(4, audits=())
+        capsys.readouterr()
+        trial.validate()  # as after a stop
+        if 5 not in trial.train(5, audits=()).validations:
+            trial.validate()
+        assert capsys.readouterr().out.split() == ["validated", "validated", "closed"]
+
+
+@with_lightning
+@pytest.mark.usefixtures("unchecked_rows")
+class TestAverages:
+    def train(self, modules, callback):
+        """Returns a trial after its first validation, and the warning that its checkpoint gets."""
+        user_warnings.take()
+        trial = open_trial(modules.Scored, modules.Points(), {"callbacks": [callback]}).train(5)
+        warning = send(trial.worker.state.list_state)["warning"]
+        assert user_warnings.take() == ([warning] if warning else [])
+        return trial, warning
+
+    def test_a_checkpoint_has_the_weights_that_were_validated(self, modules):
+        for callback in (modules.EMAWeightAveraging(decay=0.7), modules.SwappingAndSaving()):
+            trial, warning = self.train(modules, callback)
+            weights = read_weights(trial.read_state())
+            assert validate_with_lightning(modules, "swapping", weights) == trial.validations[5]
+            assert not weights["network.weight"].equal(trial.worker.step.module.module.network.weight)
+            assert warning is None
+
+    def test_weights_that_no_checkpoint_has_are_named(self, modules):
+        class Aside(modules.Swapping):
+            def on_save_checkpoint(self, trainer, module, checkpoint):
+                checkpoint["ema"] = self.other
+
+        late = modules.EMAWeightAveraging(decay=0.7, update_starting_at_epoch=0)
+        for callback in (modules.Swapping(), Aside(), late):
+            assert_mentions(self.train(modules, callback)[1], "other weights", "load()", "on_save_checkpoint")
+
+    def test_the_hook_of_another_callback_is_never_called(self, modules):
+        class Uploading(modules.L.Callback):
+            def on_save_checkpoint(self, *_):
+                raise AssertionError
+
+        trial, warning = self.train(modules, Uploading())
+        assert (list(trial.read_state()[0]), warning) == (["module.network.weight", "module.network.bias"], None)
+
+    def test_a_hook_that_changes_the_module_is_refused(self, modules):
+        class Overwriting(modules.Swapping):
+            def on_save_checkpoint(self, trainer, module, checkpoint):
+                module.load_state_dict(self.other)
+
+        with pytest.raises(StepError, match="Overwriting.on_save_checkpoint changes"):
+            self.train(modules, Overwriting())
 
 
 @with_lightning
 @pytest.mark.usefixtures("unchecked_rows")
 class TestValidation:
-    @pytest.mark.parametrize(
-        ("trainer", "steps"),
-        [
-            ({}, 5),
-            ({"check_val_every_n_epoch": 2}, 10),
-            ({"val_check_interval": 1}, 1),
-            ({"val_check_interval": 2}, 5),
-            ({"val_check_interval": 7, "check_val_every_n_epoch": None}, 7),
-            ({"val_check_interval": 7, "limit_val_batches": 0}, None),
-        ],
-    )
-    def test_the_server_learns_its_period(self, modules, trainer, steps):
-        trial = open_trial(modules.Classifier, modules.Points(), trainer)
-        assert trial.opened["validation_every"] == steps
+    def test_a_module_may_turn_it_off(self, modules):
+        for members in ({"validation_step": None}, {"val_dataloader": lambda _: []}):
+            create = type("Changed", (modules.Gan,), {"validation_step": lambda *_: None} | members)
+            trial = open_trial(create).train(5)
+            assert (trial.opened["validates"], trial.validations) == (False, {})
+
+    def test_a_loader_with_its_own_generator_gives_the_same_examples_after_a_restart(self, modules):
+        class Shuffled(modules.Points):
+            def val_dataloader(self):
+                return DataLoader(self.val_set, batch_size=4, shuffle=True, generator=torch.Generator())
+
+        arguments = (modules.Scored, Shuffled(), {"limit_val_batches": 1})
+        whole = open_trial(*arguments).train(6)
+        resumed = open_trial(*arguments).load(6, whole.save()).train(10)
+        assert resumed.validations[10] == whole.train(10).validations[10]
 
     @pytest.mark.slow
     def test_it_reports_progress_without_waiting_for_shards_with_other_batches(self, modules, monkeypatch):
@@ -458,7 +522,7 @@ class TestProgram:
         history = read_history(trial)
         assert history["train_loss_step"] == expected["curves"]["train_loss_step"]
         for name in ("val/loss", "val/largest", "val/BinaryAUROC"):
-            assert history[name] == expected["curves"][name]  # a checkpoint after each epoch
+            assert history[name] == [metrics[name] for metrics in expected["validations"].values()]
 
         with warnings.catch_warnings():
             warnings.filterwarnings("error", module=__name__)
@@ -466,3 +530,21 @@ class TestProgram:
         assert (type(module).__name__, module._trainer) == ("Classifier", None)
         assert module.batches == EPOCHS * BATCHES[2]
         assert_equal(dict(module.state_dict()), expected["weights"])
+
+    def test_load_and_the_weights_alone_are_the_validated_average(self, modules):
+        callbacks = [modules.EMAWeightAveraging(decay=0.7)]
+        settings = {"seed": 0, "steps": 7, "devices": "cpu:1", "goal": {"val_loss": "minimize"}}
+        trial = divco.run(modules.Scored, data=modules.Points(), trainer={"callbacks": callbacks}, **settings)[0]
+        for step, value in zip([5, 7], read_history(trial)["val_loss"], strict=True):
+            weights = trial.state_dict(at_step=step)
+            assert_equal(weights, dict(trial.load(at_step=step).state_dict()))
+            assert validate_with_lightning(modules, "swapping", weights) == {"loss": value}
+
+    @pytest.mark.long
+    def test_all_ways_to_the_weights_warn_if_others_were_validated(self, modules):
+        trainer = {"callbacks": [modules.Swapping()]}
+        trial = divco.run(modules.Scored, data=modules.Points(), trainer=trainer, epochs=1, devices="cpu:1")[0]
+        for read in (trial.load, trial.state_dict, lambda: trial.export("exported")):
+            with pytest.warns(UserWarning, match="validates other weights"):
+                read()
+        assert "validates other weights" in pathlib.Path("exported/README.md").read_text()

@@ -1,4 +1,4 @@
-"""Tests `trial.load()`, `load_into` and exports."""
+"""Tests `trial.load()`, `trial.state_dict()` and exports."""
 
 import argparse
 import functools
@@ -67,14 +67,14 @@ def main():
         optimizer.step()
         optimizer.zero_grad()
         return loss
-    def validate(batch):
+    def validate():
         return {"result": predict(G, point)}
     return divco.Loop(train_step, validate=validate)
 
 best = divco.run(main, data=Rows(), steps=4, batch_size=4, devices="cpu:1", progress=False).best
 method = Counter.count
 SHIFT = helper.FACTOR = 5.0
-assert abs(best.load().measure({})["result"] - best.metrics["result"]) < 1e-6
+assert abs(best.load().validate()["result"] - best.metrics["result"]) < 1e-6
 assert Counter.count is method and __import__("helper") is helper
 """
 
@@ -98,7 +98,7 @@ class Raised(nn.Linear):
 
 
 def adapt(alpha=1.0, spread=1.0):
-    """Keeps `alpha` in a variable of the loop, and `spread` in none. Its sample swaps its own average in."""
+    """Keeps `alpha` in a variable of the loop, and `spread` in none. Its validation swaps its own average in."""
     net = Raised()
     embed = nn.Linear(4, 4).requires_grad_(False)
     embed.weight *= spread
@@ -115,18 +115,16 @@ def adapt(alpha=1.0, spread=1.0):
         net.gain -= 0.125
         return loss
 
-    def sample(batch):
+    @torch.no_grad()
+    def validate():
         trained = net.weight.clone()
         net.weight.copy_(shadow)
-        result = alpha * net(embed(batch["x"]))
+        error = (alpha * net(embed(X)) - X).square().mean()
         net.weight.copy_(trained)
-        return {"x": result}
-
-    def validate(batch, sample):
-        return {"error": (sample["x"] - batch["x"]).square().mean()}
+        return {"error": error}
 
     rows = [{"x": torch.randn(4)} for _ in range(8)]
-    return divco.Loop(train_step, rows, validate=validate, validation_data=[{"x": X[0]}], sample=sample)
+    return divco.Loop(train_step, rows, validate=validate, validate_every=2)
 
 
 class Normalized(Trainer):
@@ -157,9 +155,8 @@ class Averaged(Normalized):
         return loss
 
 
-@torch.no_grad()
 def measure(step):
-    return step.measure({"x": X}, step.sample({"x": X}))["error"].item()
+    return step.validate()["error"].item()
 
 
 def describe(step):
@@ -202,6 +199,10 @@ class TestLoadedStep:
         step = load_without_program(trial, create)
         assert_equal(step.state_dict(), trial.worker.step.module.state_dict())
         assert [name for name, layer in step.named_modules() if layer.training] == []
+
+    def test_an_export_would_have_the_networks_of_a_module_only_once(self):
+        keys = send(Trial(Normalized.main).worker.state.list_state)["keys"]
+        assert [key for own in keys.values() for key in own if key.startswith("self.")] == []
 
     def test_it_has_the_arguments_and_the_state_and_leaves_the_process_alone(self):
         trial = Trial(adapt, arguments={"alpha": 4.0, "spread": 0.5}).train(4)
@@ -250,11 +251,15 @@ class TestSearchedStep:
         with pytest.raises(divco.InputError, match="built-in.*export.*generator.py"):
             best.load()
 
-    def test_load_into_names_other_arguments_and_those_that_it_cannot_see(self, trial):
+    def test_an_export_names_other_arguments(self, trial):
         with pytest.warns(UserWarning, match=r"alpha \(1 instead of 4\).*trial.load"):
-            trial.load_into(adapt())
-        with pytest.warns(UserWarning, match="arguments spread=0.5, and divco can't know"):
-            trial.load_into(adapt(alpha=4))
+            divco.load_export("exported", adapt())
+
+    def test_the_weights_alone_are_those_of_load_and_need_no_trust(self, trial, monkeypatch):
+        expected = dict(trial.load(at_step=2).state_dict())
+        del expected["net._extra_state"]
+        monkeypatch.setenv("DIVCO_TRUSTED_CODE", os.path.abspath("other-steps"))
+        assert_equal(dict(sorted(trial.state_dict(at_step=2).items())), dict(sorted(expected.items())))
 
     def test_an_export_has_the_state_and_the_frozen_tensors(self, trial):
         step = adapt(alpha=4)
@@ -292,19 +297,6 @@ class TestSearchedStep:
             divco.load_export("exported", net=network, embed=nn.Linear(4, 4, bias=False))
         assert describe(network) == before
 
-    @pytest.mark.needs("onnx", "onnxscript", "onnxruntime")
-    def test_onnx_has_the_weights_that_sample_swaps_in(self, trial):
-        import onnxruntime
-
-        step = adapt(alpha=4)
-        before = describe(step)
-        values = X.numpy()
-        for file in divco.onnx.export("exported", step):
-            session = onnxruntime.InferenceSession(file)
-            [values] = session.run(None, {session.get_inputs()[0].name: values})
-        assert (4 * torch.tensor(values) - X).square().mean() == pytest.approx(trial.value, rel=1e-5)
-        assert describe(step) == before
-
 
 @pytest.mark.long
 def test_a_scripts_loop_loads_there_and_without_its_files_and_names_its_unsaved_state():
@@ -319,12 +311,13 @@ def test_a_scripts_loop_loads_there_and_without_its_files_and_names_its_unsaved_
         warnings.simplefilter("error", UserWarning)
         step = best.load()
     assert step.counter.losses == [0] * 4
-    assert step.measure({})["result"].item() == pytest.approx(best.metrics["result"])
+    assert step.validate()["result"].item() == pytest.approx(best.metrics["result"])
     assert "helper" not in sys.modules
 
+    best.export("exported")
     step.point = torch.randn(2)
     with pytest.warns(UserWarning, match="differs in point"):
-        best.load_into(step)
+        divco.load_export("exported", step)
 
 
 def split_randomly():
@@ -340,21 +333,46 @@ def split_randomly():
         optimizer.zero_grad()
         return loss
 
-    def validate(batch):
-        return {"result": G(batch["x"])}
+    def validate():
+        return {"result": G(torch.stack([row["x"] for row in validation])).mean()}
 
-    return divco.Loop(train_step, training, validate=validate, validation_data=validation)
+    return divco.Loop(train_step, training, validate=validate)
 
 
 @pytest.mark.long
-def test_a_metric_of_randomly_split_data_can_be_computed_by_hand(tmp_path):
+def test_a_loaded_loop_has_the_random_split_of_its_trial(tmp_path):
     best = divco.run(split_randomly, results=tmp_path, devices="cpu:1", **SMALL).best
-    step = best.load()
-    before = describe_process()
-    rows = divco.load_data(step).validation
-    assert describe_process() == before
-    by_hand = step.G(torch.stack([row["x"] for row in rows])).mean()
-    assert by_hand.item() == pytest.approx(best.metrics["result"], abs=1e-6)
+    assert best.load().validate()["result"].item() == pytest.approx(best.metrics["result"], abs=1e-6)
+
+
+class Adapted(Normalized):
+    """Has a weight of its own, and a frozen one that's too large for a checkpoint. It needs a file to be built."""
+
+    def __init__(self):
+        super().__init__()
+        self.scale = nn.Parameter(torch.tensor(float(pathlib.Path("scale.txt").read_text())))
+        self.base = nn.Linear(4, 4)
+        self.base.table = nn.Parameter(torch.zeros(state.FROZEN_BYTES // 4 + 1))
+        self.base.requires_grad_(False)
+
+
+@pytest.mark.long
+def test_the_weights_of_a_module_come_once_and_without_its_main_and_name_what_they_lack():
+    pathlib.Path("scale.txt").write_text("2")
+    trial = divco.run(Adapted.main, steps=2, batch_size=4, devices="cpu:1", progress=False).best
+    loaded = trial.load()
+    built = Adapted.main()
+    os.remove("scale.txt")
+
+    with pytest.warns(UserWarning, match="frozen tensors base.table;"):
+        weights = trial.state_dict()
+    with pytest.warns(UserWarning, match="frozen tensors base.table;"):
+        trial.export("exported")
+    assert [key for key in weights if key.startswith("self.")] == ["self.scale"]
+    assert loaded.self.state_dict().keys() - weights.keys() == {"scale", "base.table"}
+    assert_equal(weights, {key: loaded.state_dict()[key] for key in weights})
+    divco.load_export("exported", built)
+    assert_equal(built.state_dict(), loaded.state_dict())
 
 
 def hold(value):

@@ -1,4 +1,4 @@
-"""Tests fine-tuning with the real program: the two stages of docs/continue.md, and the metrics of a start."""
+"""Tests fine-tuning with the real program: the two stages of docs/continue.md, and an edited validation."""
 
 import pathlib
 import re
@@ -75,15 +75,12 @@ def create_spoiling_loop(measures_more):
         optimizer.zero_grad()
         return loss
 
-    def sample(batch):
-        return {"x": batch["x"] + adapter.weight.mean()}
-
-    def validate(batch, sample):
-        error = {"error": (sample["x"] - batch["x"]).abs()}
+    def validate():
+        error = {"error": adapter.weight.mean().abs()}
         return error | {"judged": 1.0} if measures_more else error
 
     examples = [{"x": torch.full([2], float(number))} for number in range(40)]
-    return divco.Loop(train_step, examples, validate=validate, sample=sample)
+    return divco.Loop(train_step, examples, validate=validate, validate_every=2)
 
 
 def create_main(measures_more):
@@ -96,7 +93,7 @@ def create_main(measures_more):
 
 
 def run(main, **settings):
-    usual = {"batch_size": 2, "steps": 4, "checkpoint": {"every": 2}, "report_every": 1}
+    usual = {"batch_size": 2, "steps": 4, "report_every": 1}
     return divco.run(main, goal={"error": "minimize"}, devices="cpu:1", progress=False, **usual | settings)
 
 
@@ -107,24 +104,14 @@ def read_curve(trial, name):
     return {report["step"]: float(report["metrics"][name]) for report in reports if name in report["metrics"]}
 
 
-def test_the_start_is_measured_and_new_metrics_need_no_training():
+def test_an_edited_validation_keeps_the_training_and_only_measures_the_later_steps():
     trial = run(create_main(measures_more=False)).best
     errors = read_curve(trial, "error")
-    assert list(errors) == [0, 2, 4]
-    torch.testing.assert_close(list(errors.values()), [0.0, 2 * RATE, 4 * RATE], atol=1e-4, rtol=0)
-    assert re.search(r"worse than its start: error was 0 .* 0\.0\d+ at step 4; no kept checkpoint", trial.warning)
-    folder = pathlib.Path("results", trial.id.replace("/", "/trials/"))
-    assert (folder / "samples/step-000000.png").exists()
-    assert not any(folder.glob("checkpoints/step-000000-*"))
+    torch.testing.assert_close(errors, {2: 2 * RATE, 4: 4 * RATE}, atol=1e-4, rtol=0)
 
-    edited = create_main(measures_more=True)
-    expected = {"error": errors[2], "judged": 1.0}
-    evaluated = trial.evaluate(at_step=2, using=edited, against="train")
-    torch.testing.assert_close({name: evaluated[name] for name in expected}, expected)
-
-    id, weights = trial.id.partition("/")[0], trial.weights_sha256
-    again = run(edited, resume=id).best
+    id = trial.id.partition("/")[0]
+    again = run(create_main(measures_more=True), resume=id, steps=6).best
     assert f"step 4 of {id}-before-1/0" in again.warning
     assert "from the beginning" not in again.warning
-    assert again.weights_sha256 == weights
-    assert read_curve(again, "judged") == dict.fromkeys([2, 4], expected["judged"])
+    assert read_curve(again, "error") == errors | {6: pytest.approx(6 * RATE, abs=1e-4)}
+    assert read_curve(again, "judged") == {6: 1.0}

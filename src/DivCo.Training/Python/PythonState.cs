@@ -373,6 +373,8 @@ internal sealed class PythonState : IDisposable
             Inputs = Inputs,
             Attributes = listed.Attributes,
             HasDeclaredState = listed.HasDeclaredState,
+            IsLightning = listed.IsLightning,
+            Warning = listed.Warning,
         };
         return (files.Share(), outline);
     }

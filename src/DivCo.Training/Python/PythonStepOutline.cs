@@ -56,6 +56,12 @@ internal sealed record PythonStepOutline(
     /// <summary>True if the optimizer's file has declared, found or extra state, which belongs to the model.</summary>
     public bool HasDeclaredState { get; init; }
 
+    /// <inheritdoc cref="ListedState.IsLightning"/>
+    public bool IsLightning { get; init; }
+
+    /// <inheritdoc cref="ListedState.Warning"/>
+    public string? Warning { get; init; }
+
     /// <summary>The files and variables that the trial has read, and its initial weights.</summary>
     public IReadOnlyList<Observation> Inputs { get; init; } = [];
 

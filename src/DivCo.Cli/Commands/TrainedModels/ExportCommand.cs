@@ -36,7 +36,8 @@ internal static class ExportCommand
         string?[] notices = [checkpoint.VersionWarning, own?.Warning];
         notices.OfType<string>().ToList().ForEach(terminal.WriteNotice);
 
-        string?[] warnings = [AnyStep.WarnOfApproximation(checkpoint.Manifest), .. notices];
+        List<string> lacks = [.. (own?.Lacks ?? []).Select(lack => $"warning: {lack}")];
+        string?[] warnings = [AnyStep.WarnOfApproximation(checkpoint.Manifest), .. notices, .. lacks];
         foreach (var warning in warnings.OfType<string>())
         {
             File.AppendAllText(Path.Combine(folder, "README.md"), $"\n{warning}\n");
@@ -50,8 +51,9 @@ internal static class ExportCommand
                 approximation = checkpoint.Manifest.Approximation,
                 files = files.Select(file => Path.Combine(folder, file)),
                 frozen = own?.Frozen,
+                lacks = own?.Lacks ?? [],
             },
-            $"{string.Join(", ", files)} in {folder}; README.md says how to load them"
+            string.Join('\n', [$"{string.Join(", ", files)} in {folder}; README.md says how to load them", .. lacks])
         );
     }
 }

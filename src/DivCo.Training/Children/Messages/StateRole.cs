@@ -55,6 +55,8 @@ internal sealed record InspectedState(string Checksum, IReadOnlyList<string> Non
 /// <param name="Attributes">Describes the module's other attributes that the training hasn't changed. Only Python reads the values.</param>
 /// <param name="HasDeclaredState">True if the optimizer's file has declared, found or extra state.</param>
 /// <param name="NonFinite">The tensors with a NaN or an infinity, unless they were created with one.</param>
+/// <param name="IsLightning">True if the step holds a LightningModule, as its attribute <c>module</c>.</param>
+/// <param name="Warning">Says that the latest validation has measured weights that the files lack. Null if it hasn't.</param>
 internal sealed record ListedState(
     IReadOnlyList<TensorForm> Weights,
     IReadOnlyList<TensorForm> Optimizer,
@@ -62,5 +64,7 @@ internal sealed record ListedState(
     IReadOnlyDictionary<string, IReadOnlyList<string>> Keys,
     IReadOnlyDictionary<string, JsonElement> Attributes,
     bool HasDeclaredState,
-    IReadOnlyList<string> NonFinite
+    IReadOnlyList<string> NonFinite,
+    bool IsLightning,
+    string? Warning
 );

@@ -14,10 +14,12 @@ namespace DivCo.Training.Python;
 /// </summary>
 /// <param name="Files">Names of the files written.</param>
 /// <param name="Frozen">The attributes of the step that have large frozen tensors, which checkpoints don't hold.</param>
+/// <param name="Lacks">A sentence for each kind of weights that the files lack.</param>
 /// <param name="Warning">Names the state that the checkpoint lacks. Null if no audit has found any.</param>
 public sealed partial record PythonStepExport(
     IReadOnlyList<string> Files,
     IReadOnlyList<string> Frozen,
+    IReadOnlyList<string> Lacks,
     string? Warning
 )
 {
@@ -26,6 +28,9 @@ public sealed partial record PythonStepExport(
 
     /// <summary>The file of the declared, the found and the extra state, and of the buffers that a state_dict leaves out.</summary>
     private const string StateFile = "module.state";
+
+    /// <summary>The file of a module whose method is the loop. Its networks have their own files.</summary>
+    private const string OwnerFile = "self";
 
     private const string FactsFile = "module.json";
     private const string ReadmeFile = "README.md";
@@ -70,14 +75,36 @@ public sealed partial record PythonStepExport(
             Changed: names.FindAll(name => parts[name].Any(part => !outline.Frozen.ContainsKey(part.Tensor.Name))),
             Frozen: ListLeftOut(outline, weights),
             outline.Carried?.Clean(),
-            outline.Attributes
+            outline.Attributes,
+            outline.IsLightning,
+            outline.Warning is null ? null : ChildFinding.CleanWarning(outline.Warning)
         );
         File.WriteAllText(Path.Combine(folder, FactsFile), JsonSerializer.Serialize(facts, _json) + "\n");
 
         var frozen = facts.Frozen.Keys.Select(key => key.Split('.')[0]).Distinct().ToList();
-        File.WriteAllText(Path.Combine(folder, ReadmeFile), Describe(manifest.Step, names, frozen));
+        File.WriteAllText(Path.Combine(folder, ReadmeFile), Describe(manifest.Step, names, frozen, facts));
         var warning = facts.Carried is null ? null : $"warning: the module {facts.Carried.Warning}";
-        return new([.. names.Select(name => $"{name}.safetensors"), FactsFile, ReadmeFile], frozen, warning);
+        return new(
+            [.. names.Select(name => $"{name}.safetensors"), FactsFile, ReadmeFile],
+            frozen,
+            [.. ListLacks(facts)],
+            warning
+        );
+    }
+
+    private static IEnumerable<string> ListLacks(Facts facts)
+    {
+        if (facts.Frozen.Count > 0)
+        {
+            var keys = facts.Frozen.Keys.Select(key => facts.IsLightning ? key.Split('.', 2)[^1] : key);
+            yield return $"the weights lack the large or quantized frozen tensors {CountText.List([.. keys.Select(ChildFinding.Clean)], most: 5)}; "
+                + "load those from the files that the training has used";
+        }
+
+        if (facts.Warning is not null)
+        {
+            yield return $"the trial {facts.Warning}";
+        }
     }
 
     private static IEnumerable<Part> ListWeights(PythonStepOutline outline, TensorFile weights)
@@ -145,8 +172,9 @@ public sealed partial record PythonStepExport(
             .DistinctBy(checksum => checksum.key)
             .ToDictionary();
 
-    private static string Describe(int step, List<string> names, List<string> frozen)
+    private static string Describe(int step, List<string> names, List<string> frozen, Facts facts)
     {
+        string NameOwner(string file) => facts.IsLightning ? "module" : $"module.{file}";
         var lines = names
             .Except([StateFile])
             .Select(name =>
@@ -154,9 +182,11 @@ public sealed partial record PythonStepExport(
                 {
                     OwnFile =>
                         $"module.load_state_dict(load_file(\"{name}.safetensors\"), strict=False)  # the tensors that belong to no network",
+                    OwnerFile =>
+                        $"{NameOwner(name)}.load_state_dict(load_file(\"{name}.safetensors\"), strict=False)  # without its networks",
                     _ when frozen.Contains(name) =>
-                        $"module.{name}.load_state_dict(load_file(\"{name}.safetensors\"), strict=False)  # without its frozen tensors",
-                    _ => $"module.{name}.load_state_dict(load_file(\"{name}.safetensors\"))",
+                        $"{NameOwner(name)}.load_state_dict(load_file(\"{name}.safetensors\"), strict=False)  # without its frozen tensors",
+                    _ => $"{NameOwner(name)}.load_state_dict(load_file(\"{name}.safetensors\"))",
                 }
             );
         var leftOut =
@@ -166,6 +196,9 @@ public sealed partial record PythonStepExport(
         var state = names.Contains(StateFile)
             ? $" These files lack the declared and the extra state, which is in `{StateFile}.safetensors`; a network with `get_extra_state` needs `strict=False`."
             : "";
+        var average = facts.IsLightning
+            ? "If a callback saves an average as the `state_dict` of Lightning's checkpoints, these weights are that average."
+            : "An EMA in your code is a separate network, or other state.";
         return $"""
             # Your networks after {CountText.Format(step, "training step")}
 
@@ -183,7 +216,7 @@ public sealed partial record PythonStepExport(
             {string.Join('\n', lines)}
             ```
 
-            An EMA in your code is a separate network, or other state.{state}{leftOut}
+            {average}{state}{leftOut}
             `divco.onnx.export(folder, module)` converts the networks to ONNX.
 
             """;
@@ -207,6 +240,8 @@ public sealed partial record PythonStepExport(
         IReadOnlyList<string> Changed,
         IReadOnlyDictionary<string, string> Frozen,
         CarriedState? Carried,
-        IReadOnlyDictionary<string, JsonElement> Attributes
+        IReadOnlyDictionary<string, JsonElement> Attributes,
+        bool IsLightning,
+        string? Warning
     );
 }

@@ -23,9 +23,9 @@ def explain_left_out(trial: str, module: nn.Module, names: list[str]) -> list[st
     ]
 
 
-def explain_carried(trial: str, facts: Json) -> list[str]:
-    """Returns a warning if an audit has found state that the checkpoint lacks."""
-    return [f"{trial} {carried['warning']}"] if (carried := facts.get("carried")) else []
+def explain_lost(trial: str, facts: Json) -> list[str]:
+    """Returns warnings if the checkpoint lacks state that an audit has found, or the weights that were validated."""
+    return [f"{trial} {one['warning']}" for one in (facts.get("carried"), facts) if one and one.get("warning")]
 
 
 def compare_frozen(trial: str, live: Mapping[str, Tensor], checksums: Mapping[str, str]) -> list[str]:

@@ -2,19 +2,21 @@
 
 import functools
 import warnings
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 import torch
 from torch import nn
 
 from divco._bundle import bundle
 from divco._child.patches.without_fsdp import keeping_whole
+from divco._child.training.optimizers import AVERAGE
 from divco._child.training.state import found_state
 from divco._child.training.state.state import StoredFile, read_found, read_tree
+from divco._child.training.step import Step
 from divco._client import comparison
 from divco._client.local_worker import LocalWorker
-from divco._client.stored_weights import load_weights
-from divco._core.errors import StepError, add_note
+from divco._core import tensors
+from divco._core.errors import ChangedError, StepError, add_note, format_names
 from divco._core.placement import Redirection
 from divco._lightning.step import LightningStep
 from divco._program import Json
@@ -44,7 +46,7 @@ def load_step(trial: str, loading: Json, device: str | torch.device | None) -> n
         raise
     if loader.has_replaced_gpu:
         notices = [f"{notice}. {_GPU_ADVICE}" for notice in notices]
-    for notice in comparison.explain_carried(trial, outline) + notices:
+    for notice in comparison.explain_lost(trial, outline) + notices:
         warnings.warn(notice, stacklevel=4)
     module = loader.step.module
     if isinstance(module, Loop):
@@ -88,7 +90,7 @@ class _Loader(LocalWorker):
     def _load_weights(self, trial: str, weights: StoredFile, frozen: dict[str, str]) -> list[str]:
         """Other frozen tensors are no error, as they are in a worker: this process may round random ones otherwise."""
         stored = [name for name in frozen if name in weights]
-        load_weights(self.step, weights, stored)
+        _copy_weights(self.step, weights, stored)
         kept = {name: tensor for name, tensor in self.step.tensors.items() if name in frozen and name not in stored}
         return comparison.compare_frozen(trial, kept, frozen)
 
@@ -119,3 +121,31 @@ class _Loader(LocalWorker):
 
     def _open_file(self, path: str) -> int:
         return self.cleanup.enter_context(open(path, "rb")).fileno()
+
+
+@torch.no_grad()
+def _copy_weights(step: Step, weights: StoredFile, frozen: Collection[str]) -> None:
+    """Gives the step the averages of a schedule-free optimizer or of Lightning, or the weights that have none.
+
+    Args:
+        frozen: The names of the tensors in the file that the training hasn't changed.
+
+    Raises ChangedError unless the checkpoint and the step together have all tensors of the training.
+    """
+    _check_weights(step, weights, frozen)
+    for name, tensor in step.tensors.items():
+        # Nothing can write to the others, so they have their values already.
+        if name in weights and not tensors.is_expanded(tensor) and not tensor.is_inference():
+            tensor.copy_(weights.read(name + AVERAGE if name + AVERAGE in weights else name))
+
+
+def _check_weights(step: Step, weights: StoredFile, frozen: Collection[str]) -> None:
+    live = step.tensors
+    stored = weights.entries
+    for name, tensor in live.items():
+        is_needed = name in stored or name in step.trained
+        if is_needed and (name not in stored or stored[name]["shape"] != list(tensor.shape)):
+            raise ChangedError(f"the module's tensor {name} is new, or has another shape than in the checkpoint")
+    needed = [name for name in stored if name not in frozen]
+    if gone := [name for name in needed if name not in live and name.removesuffix(AVERAGE) not in live]:
+        raise ChangedError(f"the module no longer has the checkpoint's tensors {format_names(gone)}")

@@ -7,6 +7,7 @@ import math
 import os
 import pathlib
 import tempfile
+import warnings
 from collections import defaultdict
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -348,8 +349,22 @@ class Trial:
 
         `divco.load_export(folder, module)` loads them, and `divco.onnx.export` converts them to ONNX.
         """
-        options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
-        return [pathlib.Path(file) for file in self._sweep._call("export", self._address(at_step), *options)["files"]]
+        return self._export(folder, at_step, inexact, trust_code)
+
+    @suggest(step="at_step")
+    def state_dict(
+        self, *, at_step: int | str | None = None, inexact: bool = False, trust_code: bool = False
+    ) -> dict[str, torch.Tensor]:
+        """Returns the weights and buffers of a checkpoint on the CPU. It runs none of your code, and needs no data.
+
+        They are those of `load()`. A LightningModule has its own keys. Otherwise, a key starts with the name of its
+        network, as in "G.fc.weight". A warning names the large frozen tensors, which checkpoints don't hold.
+        """
+        from divco._client.weights import Export
+
+        with tempfile.TemporaryDirectory() as folder:
+            self._export(folder, at_step, inexact, trust_code)
+            return Export(folder, self.id).read_state_dict()
 
     @suggest(step="at_step")
     def load(
@@ -425,6 +440,15 @@ class Trial:
         return Replay(
             at_step, replayer.step.module, replayer.losses, replayer.is_skipped, difference is None, difference
         )
+
+    def _export(
+        self, folder: AnyPath, at_step: int | str | None, inexact: bool, trust_code: bool
+    ) -> list[pathlib.Path]:
+        options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
+        result = self._sweep._call("export", self._address(at_step), *options)
+        for lack in result["lacks"]:
+            warnings.warn(f"{self.id}: {lack}", stacklevel=4)
+        return [pathlib.Path(file) for file in result["files"]]
 
     def _address(self, at_step: int | str | None) -> str:
         """Raises RuntimeError if the id no longer means the result that this object describes."""

@@ -22,6 +22,7 @@ from divco._core.compiled import join, name_buffers, unwrap
 from divco._core.errors import StepError, format_names
 from divco._program import AnyPath, Json
 from divco._script.loop import Loop
+from divco._script.variables import OWNER
 from divco._state.captured import MOST_JSON_BYTES, parse_tree, refusing_damage
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT, FoundValues, StoredValues
@@ -73,7 +74,7 @@ class Export:
     def load(self, modules: Sequence[Any], networks: Mapping[str, Any]) -> contextlib.ExitStack:
         """See `load_export`. Closing the result undoes the loading, as any exception does."""
         targets = self._match(modules, networks)
-        notices = comparison.explain_carried(self._trial, self.facts)
+        notices = comparison.explain_lost(self._trial, self.facts)
         with contextlib.ExitStack() as undo:
             for place, module in targets.items():
                 notices += self._load_tensors(module, place, undo)
@@ -88,6 +89,14 @@ class Export:
             for notice in notices:
                 warnings.warn(notice, stacklevel=3)
             return undo.pop_all()
+
+    def read_state_dict(self) -> dict[str, Tensor]:
+        """See `Trial.state_dict`."""
+        weights: dict[str, Tensor] = {}
+        for name, file in self._files.items():
+            is_whole = name == _OWN_TENSORS or self.facts.get("is_lightning", False)
+            weights |= {key if is_whole else f"{name}.{key}": tensor for key, tensor in read_file(file).items()}
+        return weights
 
     def _match(self, modules: Sequence[Any], networks: Mapping[str, Any]) -> dict[str, nn.Module]:
         """Returns the user's modules by their places in the step."""
@@ -139,6 +148,8 @@ class Export:
 
         advice = "Create the module with the trial's arguments" + (", or call trial.load()" if self.facts else "")
         given = {keys.get(name, name): one for name, one in stored.items()}
+        given = _repeat_for_owner(given, live) | given
+        frozen = _repeat_for_owner(frozen, {name: live[key] for name, key in keys.items()}) | frozen
         parts = given.keys() & live.keys() - whole.keys()  # of quantized weights that the training has changed
         try:
             for key in parts:
@@ -217,6 +228,12 @@ def _restore(tensor: Tensor, values: Tensor) -> None:
     """Leaves unchanged tensors alone, because nothing can write to some of them."""
     if tensors.checksum(tensor) != tensors.checksum(values):
         tensor.data.copy_(values)
+
+
+def _repeat_for_owner(named: Mapping[str, _Value], live: Mapping[str, Tensor]) -> dict[str, _Value]:
+    """Returns values by the second keys that their tensors have in a module whose method is the loop."""
+    by_id = {id(live[key]): value for key, value in named.items() if key in live}
+    return {key: by_id[id(one)] for key, one in live.items() if key.startswith(f"{OWNER}.") and id(one) in by_id}
 
 
 def _select(named: Mapping[str, _Value], place: str) -> dict[str, _Value]:

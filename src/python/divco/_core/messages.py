@@ -572,6 +572,8 @@ class ListedState(TypedDict):
     attributes: dict[str, Any]
     has_declared_state: bool
     non_finite: list[str]
+    is_lightning: bool
+    warning: str | None
 
 
 class StateRole(Protocol):

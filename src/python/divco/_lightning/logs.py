@@ -45,7 +45,7 @@ def unpack(lightning: Any, packed: Packed, results: Any, trainer: Any) -> None:
 
 @contextlib.contextmanager
 def collecting_curves(trainer: Any, logger: Any) -> Iterator[dict[str, Any]]:
-    """Yields a dictionary that has a block's curves afterwards. Each training batch logs, and no validation batch does.
+    """Yields a dictionary that has a block's curves afterwards. Each training batch logs, and no validation does.
 
     The server averages a curve over the shards that have it. Lightning's loggers only listen to rank 0, so the other
     shards only have their loss.
@@ -81,6 +81,14 @@ def collecting_curves(trainer: Any, logger: Any) -> Iterator[dict[str, Any]]:
         logger.received.clear()
     if trainer.is_global_zero:
         curves |= logged
+
+
+@contextlib.contextmanager
+def diverting(logger: Any) -> Iterator[dict[str, Any]]:
+    """Yields a dictionary for all that a block gives to the logger itself, which then doesn't become a curve."""
+    received: dict[str, Any] = {}
+    with contextlib.nullcontext() if logger is None else mock.patch.object(logger, "received", received):
+        yield received
 
 
 def create_logger(lightning: Any, folder: str, is_dummy: bool) -> Any:

@@ -57,7 +57,8 @@ def check_module(lightning: Any, module: Any) -> None:
     if not lightning.__version__.startswith("2."):
         raise StepError(f"expected Lightning 2, found {lightning.__version__}; install that version")
     for name in ("training_step", "validation_step"):
-        if "dataloader_iter" in inspect.signature(getattr(module, name)).parameters:
+        method = getattr(module, name)
+        if method is not None and "dataloader_iter" in inspect.signature(method).parameters:
             raise StepError(
                 f"{type(module).__name__}.{name} takes dataloader_iter, but divco reads the batches; let it take batch"
             )

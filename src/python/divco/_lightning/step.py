@@ -17,10 +17,9 @@ from torch.utils.data import DataLoader, IterableDataset
 from divco._core import progress
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE, FixedData
-from divco._lightning import logs, refusals, streams
+from divco._lightning import averages, logs, refusals, streams
 from divco._lightning.fit import Fit, find_package
 from divco._lightning.trainer import connect, create_trainer
-from divco._state import objects
 from divco.data import Data
 
 
@@ -53,6 +52,7 @@ class LightningStep(nn.Module):
     Attributes:
         logged: The sums of `self.log`, for the training and for the validation.
         validates: True if the Trainer has a validation. False until `start`.
+        has_lost_weights: True if the latest validation has measured weights that no checkpoint gives back.
     """
 
     divco_body = "training_step"
@@ -63,7 +63,8 @@ class LightningStep(nn.Module):
         self.trainer = create_trainer(lightning, fit.trainer, device)
         self.logged: tuple[logs.Packed, logs.Packed] = ((), ())
         self.validates = False
-        self._validated: dict[str, Tensor] | None = None
+        self.has_lost_weights = False
+        self._validated: dict[str, Any] | None = None
         self._lightning = lightning
         self._length = length
         self._data = data or Data(None)
@@ -121,9 +122,9 @@ class LightningStep(nn.Module):
             self.module.zero_grad()
             if trainer.enable_validation:
                 self._validation_loop.setup_data()
-                self.validates = True
-                vars(self)[objects.VALIDATION_DATA] = self._list_validation_data()
-            trainer._run_sanity_check()
+                self.validates = not self._validation_loop.skip
+            with logs.diverting(self._logger):
+                trainer._run_sanity_check()
             trainer.fit_loop.reset()
             with self._fixed_data.checking("on_train_start"):
                 trainer.fit_loop.on_run_start()
@@ -142,14 +143,17 @@ class LightningStep(nn.Module):
                 with self._fixed_data.checking("on_train_epoch_start"):
                     fit_loop.on_advance_start()
                 fit_loop.epoch_loop.reset()
-            self._train_batch(_Fetcher(self._convert_batch(batch), is_last_batch))
+            swapped = self._train_batch(_Fetcher(self._convert_batch(batch), is_last_batch))
             if is_last_batch or remaining == 0:
                 with self._fixed_data.checking("on_train_epoch_end"):
                     fit_loop.on_advance_end()
             if remaining == 0:
                 fit_loop.on_run_end()
                 self._call_hooks("on_fit_end")
-                self._lightning.trainer.call._call_teardown_hook(trainer)
+            if self._validated is not None:
+                self.has_lost_weights = averages.are_lost(self._lightning, trainer, swapped)
+            if remaining == 0 and (self._validated is not None or not self.validates):
+                self._lightning.trainer.call._call_teardown_hook(trainer)  # otherwise, `validate` still needs the data
         if trainer.should_stop and remaining > 0:
             raise StepError(
                 f"step {step} sets trainer.should_stop, but only the sweep stops a trial; "
@@ -157,16 +161,32 @@ class LightningStep(nn.Module):
             )
         return curves
 
-    def take_validation(self) -> dict[str, Tensor] | None:
+    def take_validation(self) -> dict[str, Any] | None:
         """Returns the metrics of the latest step's validation, and forgets them. None if that step had none."""
         validated, self._validated = self._validated, None
         return validated
 
-    def validate(self) -> dict[str, Tensor]:
+    def validate(self) -> dict[str, Any]:
         """Validates a trial that ends between two of the Trainer's validations. divco undoes that afterwards."""
-        self.trainer.validating = True
-        with self._running(), logs.collecting_curves(self.trainer, self._logger):
-            return _merge(self._validation_loop.run())
+        trainer = self.trainer
+        trainer.validating = True
+        with self._running(), logs.diverting(self._logger) as logged, averages.noting_swap(trainer) as swapped:
+            outputs = self._validation_loop.run()
+        self.has_lost_weights = averages.are_lost(self._lightning, trainer, swapped)
+        if trainer.fit_loop.total_batch_idx + 1 == self._length.steps or trainer.current_epoch == self._length.epochs:
+            self._lightning.trainer.call._call_teardown_hook(trainer)
+        return _merge([logged, *outputs])
+
+    def list_validation_loaders(self) -> list[object]:
+        """Returns them as the user has given them, and as Lightning reads them. Call it only if `validates`."""
+        loop = self._validation_loop
+        given = loop._data_source.instance
+        given = self._lightning.utilities.CombinedLoader(getattr(given, "iterables", given), "sequential")
+        return [*given.flattened, *loop._combined_loader.flattened]
+
+    def read_averages(self) -> dict[int, Tensor]:
+        """See `averages.read`."""
+        return averages.read(self._lightning, self.trainer)
 
     def release(self, device: str) -> nn.Module:
         """Returns the user's module, without the Trainer."""
@@ -181,15 +201,6 @@ class LightningStep(nn.Module):
     @property
     def _validation_loop(self) -> Any:
         return self.trainer.fit_loop.epoch_loop.val_loop
-
-    def _list_validation_data(self) -> list[object]:
-        """Returns the validation's loaders with their parts, as the user has given them and as Lightning reads them."""
-        loop = self._validation_loop
-        given = loop._data_source.instance
-        given = self._lightning.utilities.CombinedLoader(getattr(given, "iterables", given), "sequential")
-        loaders = [one for one in [*given.flattened, *loop._combined_loader.flattened] if isinstance(one, DataLoader)]
-        trained = set(map(id, objects.list_loader_parts(self.trainer.train_dataloader)))
-        return [part for loader in loaders for part in objects.list_loader_parts(loader) if id(part) not in trained]
 
     def _count_remaining(self, step: int, epoch: int, is_last_batch: bool) -> int:
         """Returns the steps after this one. For the epochs of a stream, only the sign is known."""
@@ -312,16 +323,23 @@ class LightningStep(nn.Module):
             return utilities.move_data_to_device(batch, "cpu")
         return batch
 
-    def _train_batch(self, fetcher: _Fetcher) -> None:
-        """Trains, and then validates if that's due."""
+    def _train_batch(self, fetcher: _Fetcher) -> dict[str, str]:
+        """Trains, and then validates if that's due. Returns the result of `averages.noting_swap`."""
         epoch_loop = self.trainer.fit_loop.epoch_loop
-        end_validation = epoch_loop.val_loop.on_run_end
+        run = epoch_loop.val_loop.run
+        end = epoch_loop.val_loop.on_run_end
+        swapped: dict[str, str] = {}
 
-        def keep_metrics() -> None:
+        def run_and_keep_metrics() -> None:
+            nonlocal swapped
+            with logs.diverting(self._logger) as logged, averages.noting_swap(self.trainer) as swapped:
+                outputs = run()
+            self._validated = _merge([logged, *outputs]) if self.validates else None
+
+        def end_with_fixed_data() -> Any:
             with self._fixed_data.checking("on_validation_epoch_end or on_validation_end"):
-                self._validated = _merge(end_validation())
+                return end()
 
-        self._validated = None
         try:
             with self._fixed_data.checking("training_step or a hook around it"):
                 epoch_loop.advance(fetcher)
@@ -330,8 +348,9 @@ class LightningStep(nn.Module):
                 "on_train_batch_start returns -1, or your code raises StopIteration, but divco can't skip the rest of "
                 "an epoch; return None, and give the DataLoader a shorter sampler"
             ) from error
-        with mock.patch.object(epoch_loop.val_loop, "on_run_end", keep_metrics):
+        with mock.patch.multiple(epoch_loop.val_loop, run=run_and_keep_metrics, on_run_end=end_with_fixed_data):
             epoch_loop.on_advance_end(fetcher)
+        return swapped
 
     @contextlib.contextmanager
     def _running(self) -> Iterator[None]:
@@ -389,6 +408,6 @@ def adapt(module: nn.Module, fit: Fit | None, data: object, length: Length, devi
     return kind(lightning, module, fit or Fit(), loaders, length, device)
 
 
-def _merge(outputs: list[Mapping[str, Tensor]]) -> dict[str, Tensor]:
+def _merge(outputs: list[Mapping[str, Any]]) -> dict[str, Any]:
     """Joins the metrics of all validation loaders."""
     return {name: value for output in outputs for name, value in output.items()}

@@ -28,7 +28,7 @@ _MOST_ITEMS = 10_000
 
 _TABLES = ("_modules", "_parameters")
 
-_OWNER = "self"
+OWNER = "self"
 """The name of the object whose method is one of the loop's functions."""
 
 
@@ -75,8 +75,14 @@ def find_validation_data(validate: Callable[..., Any], train_step: Callable[...,
     """
     # A method reaches all attributes of its object, so that doesn't show which of them the training reads.
     trained = _find_data(train_step.__func__ if inspect.ismethod(train_step) else train_step)
-    shared = set(map(id, _list_with_parts([data, *trained])))
-    own = {id(part): part for part in _list_with_parts(_find_data(validate)) if id(part) not in shared}
+    return select_own_data(_find_data(validate), [data, *trained])
+
+
+def select_own_data(validated: Iterable[object], trained: Iterable[object]) -> list[object]:
+    """Returns the DataLoaders and Datasets among `validated` with their parts, but without those of `trained`."""
+    shared = set(map(id, _list_with_parts(trained)))
+    data = [one for one in validated if issubclass(type(one), (DataLoader, Dataset))]
+    own = {id(part): part for part in _list_with_parts(data) if id(part) not in shared}
     return list(own.values())
 
 
@@ -101,7 +107,7 @@ class _Search:
 
     def run(self) -> list[tuple[str, Any]]:
         reached: dict[int, tuple[str, Any]] = {}
-        waiting = collections.deque[tuple[str, Any]]((_OWNER, function) for function in self._functions)
+        waiting = collections.deque[tuple[str, Any]]((OWNER, function) for function in self._functions)
         while waiting:
             name, value = waiting.popleft()
             if type(value) not in objects.ATOMS and id(value) not in reached:
@@ -116,7 +122,7 @@ class _Search:
         if kind is types.FunctionType:
             return [(name, vars(value).get("__wrapped__")), *self._list_used(value)]
         if kind is types.MethodType:
-            if name == _OWNER:
+            if name == OWNER:
                 self.cells.setdefault(id(value.__self__), (name, types.CellType(value.__self__)))
             return [(name, value.__self__), (name, value.__func__)]
         if kind is functools.partial:
@@ -165,12 +171,12 @@ def _join(name: str, key: object) -> str:
     if key in _TABLES:
         return name
     word = re.sub(r"\W", "_", str(key))
-    return word if name == _OWNER and word.isidentifier() else f"{name}_{word}"
+    return word if name == OWNER and word.isidentifier() else f"{name}_{word}"
 
 
 def _list_children(networks: list[tuple[str, nn.Module]]) -> list[tuple[str, nn.Module]]:
     """Returns the networks in a module whose method is the loop. They keep their names, as in any other trainer."""
-    children = [pair for name, network in networks if name == _OWNER for pair in network.named_children()]
+    children = [pair for name, network in networks if name == OWNER for pair in network.named_children()]
     return sorted(children, key=lambda pair: _rank(*pair))
 
 

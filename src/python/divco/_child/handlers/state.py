@@ -11,8 +11,10 @@ from divco._child.training.loop.agreement import refuse_drift
 from divco._child.training.state import whole_files
 from divco._child.training.state.shard_parts import Comparison
 from divco._child.training.state.state import State, StoredFile
+from divco._child.training.validation import explain_lost_weights
 from divco._core import messages, tensors
 from divco._core.errors import require
+from divco._lightning.step import LightningStep
 from divco._state.found import FOUND
 
 
@@ -73,6 +75,8 @@ class StateFiles(messages.StateRole):
             "attributes": self.live.describe_attributes(),
             "has_declared_state": bool(self.live.step.declared) or any(map(_is_found, optimizer)),
             "non_finite": non_finite,
+            "is_lightning": isinstance(self.live.step.module, LightningStep),
+            "warning": explain_lost_weights(self.live.step.module),
         }
 
     def write_state(self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> None:

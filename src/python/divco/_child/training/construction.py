@@ -29,6 +29,8 @@ from divco._core.placement import Redirection
 from divco._lightning.step import Length, LightningStep, adapt
 from divco._script.calls import read_field
 from divco._script.loop import VALIDATION_DATA_ERROR
+from divco._script.variables import select_own_data
+from divco._state import objects
 from divco.data import Data
 
 
@@ -85,6 +87,9 @@ class Constructor:
                 module.configure()
             with self.redirection.applying(), self.source.watch(is_data=True):
                 module.start()
+            if module.validates:
+                own = select_own_data(module.list_validation_loaders(), [module.trainer.train_dataloader])
+                vars(module)[objects.VALIDATION_DATA] = own
 
     def describe(self) -> list[str]:
         """Returns lines about the switches and the GPUs that the user's code has chosen."""

@@ -10,12 +10,14 @@ import numpy
 import torch
 from torch.utils.data import DistributedSampler, dataloader
 
+from divco._child.process import user_warnings
 from divco._child.process.backend_flags import Switches
 from divco._child.training.positions import Positions
 from divco._child.training.seeds import Generators
 from divco._child.training.step import Step
 from divco._child.training.validation_results import Results, read_results
 from divco._core import messages, progress
+from divco._lightning import averages
 from divco._lightning.step import LightningStep
 from divco._script.loop import Loop
 from divco._state import objects
@@ -29,6 +31,11 @@ _FEW = 5
 def validates(module: torch.nn.Module) -> bool:
     """Returns True if a loop or a LightningModule has a validation."""
     return module.validates if isinstance(module, LightningStep) else "validate" in vars(module)
+
+
+def explain_lost_weights(module: torch.nn.Module) -> str | None:
+    """Returns a warning if Lightning has validated weights that checkpoints don't give back. Otherwise None."""
+    return averages.MISMATCH if isinstance(module, LightningStep) and module.has_lost_weights else None
 
 
 class Validation:
@@ -58,7 +65,13 @@ class Validation:
         self._shard = shard
         self._epoch_steps = epoch_steps
         self._loaders = vars(step.module).get(objects.VALIDATION_DATA, [])
-        self._generators = [generators, Generators({"validation": self._loaders}, step.device)]
+        self._loader_generators = Generators({"validation": self._loaders}, step.device)
+        self._generators = [generators, self._loader_generators]
+
+    def prepare_step(self) -> None:
+        """Seeds the generators of Lightning's loaders, since any step may validate. Seed the step's own afterwards."""
+        if self._loaders and isinstance(self._step.module, LightningStep):
+            self._loader_generators.seed_validation(self._shard)
 
     def follow(self, step: int) -> dict[str, float] | None:
         """Validates if that's due after `step` completed steps. Returns the metrics, or else None."""
@@ -142,6 +155,8 @@ class Validation:
                 loader._iterator = None
 
     def _read(self, result: Any) -> Results:
+        if self._shard == 0 and (warning := explain_lost_weights(self._step.module)):
+            user_warnings.add(warning)
         return read_results(result) if self._shard == 0 else Results({}, [])
 
     def _keep(self, results: Results) -> dict[str, float]:

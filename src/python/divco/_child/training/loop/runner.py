@@ -77,6 +77,7 @@ class Runner:
     def draw_for(self, step: int, shard: int) -> None:
         """Gives the next call the random numbers of a step and a shard."""
         self.positions.find(step)  # it may run a sampler, which must not draw after this
+        self.validation.prepare_step()
         self.generators.seed_step(self.seed, step, shard)
 
     def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool = False) -> Curves:

@@ -26,6 +26,8 @@ from divco._child.training.step import Step
 from divco._core import messages, split, tensors
 from divco._core.compiled import join
 from divco._core.errors import ChangedError, StepError, format_names
+from divco._lightning.step import LightningStep
+from divco._script.variables import OWNER
 from divco._state import descriptions
 from divco._state.captured import Captured, format_tree, parse_tree
 from divco._state.found import FOUND, StoredValues
@@ -200,6 +202,8 @@ class State:
         for key, value in listed.items():
             if names.get(id(value)) in keys:
                 keys[names[id(value)]].append(join(key))
+        keys = {name: _drop_owner(own) for name, own in keys.items()}
+
         # A hook may put copies of parameters into the state_dict. Only a buffer can be left out of it.
         return {name: own for name, own in keys.items() if own != [name] and (own or name in self._step.buffers)}
 
@@ -237,7 +241,7 @@ class State:
         whole = self._step.parameters.keys() | self._step.buffers.keys()  # a scale alone would spoil other codes
         small = choose_small({name: live[name] for name in frozen if name in whole})
         weights = {name: tensor for name, tensor in live.items() if name in small or name not in frozen}
-        weights |= {name + AVERAGE: one for name, one in self._optimizers.read_evaluation_weights().items()}
+        weights |= {name + AVERAGE: one for name, one in self._read_averages(weights).items()}
         captured = self.capture()
         facts: dict[str, object] = {"frozen": frozen, "hyperparameters": self._hyperparameters}
         if layout := self._step.split.describe_layout():
@@ -268,6 +272,13 @@ class State:
                 self._overwrite(name, tensor, weights.read(name))
         self.found.load(read_found(optimizer))
         self.install(tree, optimizer.read)
+
+    def _read_averages(self, stored: Mapping[str, Tensor]) -> dict[str, Tensor]:
+        """Returns what `load()` and exports use in place of some stored tensors, by the names of those."""
+        module = self._step.module
+        by_id = module.read_averages() if isinstance(module, LightningStep) else {}
+        averages = {name: by_id[id(tensor)].detach() for name, tensor in stored.items() if id(tensor) in by_id}
+        return self._optimizers.read_evaluation_weights() | averages
 
     def _take_leftovers(self, stored: Mapping[str, Any]) -> None:
         """Takes the decoded `LEFTOVERS` of a tree. Scalers keep the arguments that the step has given them."""
@@ -305,6 +316,11 @@ class State:
         for name, own in self._hyperparameters.items():
             if stored.get(name, own) != own:
                 raise ChangedError(f"your code gives {name} as {own:.60} instead of {stored[name]!s:.60}")
+
+
+def _drop_owner(keys: list[str]) -> list[str]:
+    """The networks of a module whose method is the loop are the loop's too. An export needs them only once."""
+    return [key for key in keys if not key.startswith(f"{OWNER}.")] or keys
 
 
 def _list_hyperparameters(optimizers: Optimizers) -> dict[str, str]:
