@@ -3,8 +3,11 @@
 import copy
 import inspect
 import math
+import pathlib
 
 import divco
+import numpy
+import PIL.Image
 import torch
 from torch import nn, optim
 from torch.nn import functional as F
@@ -64,6 +67,21 @@ class BlankImage(Base):
         return self.G(standard).square()
 
 
+class Photos(torch.utils.data.Dataset):
+    """Lists its files as torchvision's ImageFolder does."""
+
+    def __init__(self, root):
+        self.root = root
+        self.samples = [(str(file), 0) for file in sorted(pathlib.Path(root).glob("*/*.png"))]
+
+    def __len__(self):
+        return len(self.samples)
+
+    def __getitem__(self, row):
+        pixels = numpy.array(PIL.Image.open(self.samples[row][0]))
+        return {"image": torch.from_numpy(pixels).permute(2, 0, 1) / 255}
+
+
 def train_on_folder():
     G = nn.Conv2d(3, 3, 1)
     optimizer = optim.Adam(G.parameters())
@@ -76,7 +94,7 @@ def train_on_folder():
         optimizer.zero_grad()
         return loss
 
-    return divco.Loop(train_step)
+    return divco.Loop(train_step, Photos("images"))
 
 
 class SilentClip(Base):

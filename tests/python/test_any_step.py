@@ -148,7 +148,14 @@ class Checkpoints(Way):
         assert answer.code == 0, messages
 
 
-class Folders(Way):
+class TestBuiltIn(Checkpoints):
+    own_settings = {
+        "spec": FOLDER,
+        "model": {"image_size": SIZE, "channels": 1, "width": 4},
+        "negatives": 2,
+        "optimizer": {"warmup": 9, "ema_decay": 0.9},
+    }
+
     def test_other_images_give_only_an_approximation(self):
         address = f"{self.sweep.id}/0@6"
         with adding("images/0/new.png", lambda file: write_image(file, 99)):
@@ -171,8 +178,38 @@ class Folders(Way):
         assert sorted(map(name_file, range(24))) == sorted([name for batch in batches for name in batch.names])
         assert mirrored > 0
 
+    def test_a_step_that_was_not_trained_is_refused(self):
+        with pytest.raises(LookupError, match=f"13.*0 to {STEPS}"):
+            self.trial.export("unused", at_step=13)
+        with pytest.raises(LookupError, match=f"1 to {STEPS}"):
+            self.trial.batch(0)
 
-class Loops(Way):
+    def test_there_is_no_replay(self):
+        with pytest.raises(divco.InputError, match=r"built-in.*trial.batch\(3\)"):
+            self.trial.replay(3)
+
+    def test_a_fork_that_changes_nothing_ends_with_the_hash_of_its_source(self):
+        fork = self.train(start_from=f"{self.sweep.id}/0@7")
+        assert (
+            read_manifest(find_checkpoint(self.reference, STEPS))["state_sha256"]
+            == read_manifest(find_checkpoint(fork, STEPS))["state_sha256"]
+        )
+        self.assert_opens(f"{fork.id}/0@8", find_checkpoint(self.reference, 8))
+        answer, messages = self.export(f"{fork.id}/0@6")
+        assert answer.code == 3
+        assert re.search(f"7 to {STEPS}.*{self.sweep.id}/0", messages)
+
+    def test_divco_run_forks_from_a_recomputed_step(self):
+        shutil.copytree(pathlib.Path("results", self.sweep.id), pathlib.Path("own", self.sweep.id))
+        start = to_changes([("start_from", f"{self.sweep.id}@3"), ("dataset.path", os.path.abspath("images"))])
+        spec = f"own/{self.sweep.id}/spec.yaml"
+        _program.call("run", spec, *start, *_program.to_options(id="fork", results="own", devices="cpu:1"))
+        assert self.reference[0].weights_sha256 == divco.Sweep("own/fork")[0].weights_sha256
+
+
+class TestLoop(Checkpoints):
+    own_settings = {"module": opened_steps.main, "data": opened_steps.NoisyRows()}
+
     def find_skipped_step(self):
         """Returns the first step that the reference has skipped."""
         return next(step for step in range(1, 7) if "skips" in read_manifest(find_checkpoint(self.reference, step)))
@@ -211,62 +248,15 @@ class Loops(Way):
         metrics = read_manifest(find_checkpoint(self.reference, 8))["metrics"]
         assert metrics["train_loss"] == pytest.approx(mean, abs=5e-6)
 
-
-class TestBuiltIn(Checkpoints, Folders):
-    own_settings = {
-        "spec": FOLDER,
-        "model": {"image_size": SIZE, "channels": 1, "width": 4},
-        "negatives": 2,
-        "optimizer": {"warmup": 9, "ema_decay": 0.9},
-    }
-
-    def test_a_step_that_was_not_trained_is_refused(self):
-        with pytest.raises(LookupError, match=f"13.*0 to {STEPS}"):
-            self.trial.export("unused", at_step=13)
-        with pytest.raises(LookupError, match=f"1 to {STEPS}"):
-            self.trial.batch(0)
-
-    def test_there_is_no_replay(self):
-        with pytest.raises(divco.InputError, match=r"built-in.*trial.batch\(3\)"):
-            self.trial.replay(3)
-
-    def test_a_fork_that_changes_nothing_ends_with_the_hash_of_its_source(self):
-        fork = self.train(start_from=f"{self.sweep.id}/0@7")
-        assert (
-            read_manifest(find_checkpoint(self.reference, STEPS))["state_sha256"]
-            == read_manifest(find_checkpoint(fork, STEPS))["state_sha256"]
-        )
-        self.assert_opens(f"{fork.id}/0@8", find_checkpoint(self.reference, 8))
-        answer, messages = self.export(f"{fork.id}/0@6")
-        assert answer.code == 3
-        assert re.search(f"7 to {STEPS}.*{self.sweep.id}/0", messages)
-
-    def test_divco_run_forks_from_a_recomputed_step(self):
-        shutil.copytree(pathlib.Path("results", self.sweep.id), pathlib.Path("own", self.sweep.id))
-        start = to_changes([("start_from", f"{self.sweep.id}@3"), ("dataset.path", os.path.abspath("images"))])
-        spec = f"own/{self.sweep.id}/spec.yaml"
-        _program.call("run", spec, *start, *_program.to_options(id="fork", results="own", devices="cpu:1"))
-        assert self.reference[0].weights_sha256 == divco.Sweep("own/fork")[0].weights_sha256
-
-
-class TestLoopWithFolder(Folders, Loops):
-    own_settings = {"module": opened_steps.main, "spec": FOLDER, "model": {"image_size": SIZE, "channels": 1}}
-
     def test_code_of_others_runs_only_with_permission(self):
         address = f"{self.sweep.id}/0@6"
         with mock.patch.dict(os.environ, DIVCO_TRUSTED_CODE=os.path.abspath("stranger")):
             answer, messages = self.export(address)
             assert answer.code == 2
             assert "--trust-code" in messages
-            assert len(self.trial.batch(6).names) == 4
+            with pytest.raises(divco.InputError, match="trust_code"):
+                self.trial.batch(6)
             self.assert_opens(address, find_checkpoint(self.reference, 6), "--trust-code")
-
-    def test_the_skipped_step_has_the_blank_image(self):
-        assert name_file(BLANK) in self.trial.batch(self.find_skipped_step()).names
-
-
-class TestLoopWithDataset(Checkpoints, Loops):
-    own_settings = {"module": opened_steps.main, "data": opened_steps.NoisyRows()}
 
     def test_a_changed_loop_gives_only_an_approximation(self):
         with adding("changed"):

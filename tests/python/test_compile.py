@@ -24,6 +24,7 @@ from torch import nn
 from torch.nn import functional as F
 from torch.nn.attention.flex_attention import flex_attention
 from trainers import Numbering
+from trials import load_exported
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows")
 
@@ -290,7 +291,7 @@ class TestProgram:
         loaded = trial.load(at_step=5)
         assert loaded.model.calls == 5
         for model in (Model(), trace(Named("regional").model)):
-            trial.load_into(model=model)
+            load_exported(trial, model=model)
             torch.testing.assert_close(list(model.parameters()), list(loaded.model.parameters()))
         trial.export("export")
         assert not any(b"_orig_mod" in file.read_bytes() for file in pathlib.Path("export").iterdir())

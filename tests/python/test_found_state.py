@@ -18,6 +18,7 @@ from forked_shards import Shard, run_shards
 from ordinary_steps import Base
 from stand_in import Trial
 from torch import nn
+from trials import load_exported
 
 pytestmark = [
     pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
@@ -415,7 +416,7 @@ class TestProgram:
         assert loaded.G[0].bias.sum().item() + 6 == pytest.approx(best.value)
         own = Whole.main()
         with pytest.warns(UserWarning, match="TOTALS"):
-            best.load_into(own)
+            load_exported(best, own)
         assert own.self.ema.shadows[1].equal(loaded.G[0].bias)
         assert TOTALS == {}
 

@@ -17,6 +17,7 @@ from stand_in import send
 from test_shards import read_state, train
 from torch import distributed, nn
 from torch.distributed import fsdp
+from trials import load_exported
 
 slow = functools.partial(pytest.param, marks=pytest.mark.slow)
 
@@ -309,7 +310,7 @@ class TestProgram:
         assert loaded.average(torch.ones(ROWS, 3)).dtype == torch.bfloat16
 
         plain = steps.Network(3)
-        trial.load_into(student=plain)
+        load_exported(trial, student=plain)
         assert_equal(dict(plain.named_parameters()), select_weights(loaded.student.state_dict()))
         assert trial.replay(STEPS, shard=1).difference is None
 

@@ -21,6 +21,7 @@ from conftest import KERNEL_VARIABLES
 from divco._state import descriptions
 from law_steps import CASES, EXAMPLES, STATEFUL
 from test_lightning import open_trial, validate
+from trials import load_exported
 
 STEPS = 6
 STOP = 3
@@ -84,7 +85,7 @@ class TestStandIn:
         measure = functools.partial(stand_in.Trial.measure, is_held_out=True)
         whole = assert_laws(lambda: stand_in.Trial(main), measure, last=4)
 
-        # Otherwise, load_into would warn of a loop that was built alike.
+        # Otherwise, load_export would warn of a loop that was built alike.
         trained = whole.worker.state.live.describe_attributes()
         assert descriptions.list_differences(descriptions.describe(main()), trained) == []
 
@@ -203,12 +204,11 @@ class TestProgram:
         assert loaded[case] == pytest.approx({name: whole[case].metrics[name] for name in loaded[case]}, rel=1e-7)
         assert loaded[case]["trace"] != pytest.approx(read_results(whole[case], STOP)[1]["trace"], rel=1e-7)
 
-    # No function of the loop uses the searched argument, so load_into rightly warns that it can't check that one.
-    @pytest.mark.filterwarnings("error::UserWarning:test_laws", "ignore:the search has given .* the arguments case=")
+    @pytest.mark.filterwarnings("error::UserWarning:test_laws")
     @pytest.mark.parametrize("case", [*STATEFUL, "stylegan2"])
-    def test_load_into_gives_the_same_to_a_loop_of_another_seed(self, case, whole):
+    def test_an_export_gives_the_same_to_a_loop_of_another_seed(self, case, whole):
         loop = law_steps.main(case).eval()
-        whole[case].load_into(loop)
+        load_exported(whole[case], loop)
         found = law_steps.measure(loop, case)
         assert found == pytest.approx({name: whole[case].metrics[name] for name in found}, rel=1e-5)
 

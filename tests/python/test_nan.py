@@ -54,11 +54,11 @@ class TestBlankFile:
             file.parent.mkdir(parents=True, exist_ok=True)
             PIL.Image.frombytes("RGB", (32, 32), random.Random(str(file)).randbytes(3 * 32 * 32)).save(file)
         PIL.Image.new("RGB", (32, 32)).save(files[13])
-        settings = SMALL | {"dataset": {"validation": 0}, "shards": {"data": 2}}
+        settings = SMALL | {"shards": {"data": 2}}
         workers = {"devices": "cpu:2", "resources": {"workers": 2}}
-        trial = divco.run(cases.train_on_folder, data="images", progress=False, **workers, **settings).best
+        trial = divco.run(cases.train_on_folder, progress=False, **workers, **settings).best
         first, second = call("why", trial.id, "--results", "results")["skips"]  # trial.skips() needs pandas
-        name = str(files[13].relative_to("images"))
+        name = "example 13 (class1/13.png)"
         assert [[name], [name]] == [first["bad_examples"], second["bad_examples"]]
         assert_mentions(first["explanation"], f"Step {first['step']} ", cases.find_line(cases.train_on_folder), name)
         assert_finite_checkpoints()

@@ -14,6 +14,7 @@ from stand_in import Trial
 from torch import nn
 from torch.nn import functional as F
 from torch.utils.data import DataLoader, TensorDataset
+from trials import load_exported
 
 ROWS = 20
 
@@ -127,6 +128,6 @@ def test_a_gan_with_batch_norm_and_spectral_norm_loads_into_new_networks():
     settings = {"steps": 2, "seed": 0, "devices": "cpu:1", "progress": False}
     best = divco.run(with_contrastive_loss, arguments={"name": "resnet"}, **settings).best
     loaded = [create() for create in published.GANS["resnet"]]
-    best.load_into(G=loaded[0], D=loaded[1])
+    load_exported(best, G=loaded[0], D=loaded[1])
     expected = plain_loop.train(MAINS["resnet"], 2)
     assert_equal([network.state_dict() for network in loaded], [expected.G.state_dict(), expected.D.state_dict()])

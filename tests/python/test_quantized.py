@@ -14,6 +14,7 @@ from plain_training import find_trainer, train_plainly
 from quantized_steps import Adapted, Lora, Merging, MovingLinear, ScaledLinear
 from stand_in import Trial, send
 from torch.utils.data import default_collate
+from trials import load_exported
 
 pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
 
@@ -304,7 +305,7 @@ class TestProgram:
         expected = checksum(train_on_shards(kind, 6, shards, **parts))
         assert checksum(trial.load(at_step=6).self) == expected
         own = kind.main(**parts)
-        trial.load_into(own, at_step=6)
+        load_exported(trial, own, at_step=6)
         assert checksum(own.self) == expected
 
     def test_a_name_that_no_file_can_have_is_refused_by_the_check(self):

@@ -20,10 +20,11 @@ from assertions import assert_mentions, assert_trained
 from divco import _program, metrics
 from torch import nn
 from torch.nn import functional as F
+from torch.utils.data import StackDataset
+from trials import load_exported
 
 PNG = b"\x89PNG"
 SMALL = {"steps": 4, "seed": 0, "batch_size": 4, "checkpoint": {"every": 2}, "report_every": 2}
-SIZED = {"model": {"image_size": 16}, **SMALL}
 
 
 class Generator(nn.Module):
@@ -49,47 +50,32 @@ class Discriminator(nn.Module):
         return self.last(hidden)[:, 0] + (hidden * self.project(y)).sum(1)
 
 
-class Brightness(nn.Module):
-    def forward(self, generated):
-        return generated.mean((1, 2, 3))
-
-
-def train_classes(lr=2e-4, noise=1.0):
-    """Returns the loop of a GAN for a folder with three classes of 16 x 16 pixels."""
+def train_classes(lr=2e-4, noise=1.0, side=16):
+    """Returns the loop of a GAN for three classes. Its networks need images of 16 x 16 pixels."""
     G = Generator()
     D = Discriminator()
     g_optimizer = torch.optim.Adam(G.parameters(), lr)
     d_optimizer = torch.optim.Adam(D.parameters(), lr)
+    data = StackDataset(image=torch.rand(36, 3, side, side) * 2 - 1, label=torch.arange(36) % 3)
 
-    def sample(batch):
-        labels = batch["label"]
-        return {"image": G(noise * torch.randn(len(labels), 7), labels)}
+    def generate(labels):
+        return G(noise * torch.randn(len(labels), 7), labels)
+
+    @torch.no_grad()
+    def validate():
+        G.eval()
+        return {"samples": generate(torch.arange(3))}
 
     def train_step(batch):
-        fake = sample(batch)["image"]
         labels = batch["label"]
+        fake = generate(labels)
         d_loss = (F.softplus(-D(batch["image"], labels)) + F.softplus(D(fake.detach(), labels))).mean()
         descend(d_optimizer, d_loss)
         g_loss = F.softplus(-D(fake, labels)).mean()
         descend(g_optimizer, g_loss)
         return {"g": g_loss, "d": d_loss}
 
-    return divco.Loop(train_step, sample=sample)
-
-
-def train_pairs():
-    G = nn.Sequential(nn.Conv2d(3, 3, 3, padding=1), nn.Tanh())
-    optimizer = torch.optim.Adam(G.parameters())
-
-    def sample(batch):
-        return {"target": G(batch["input"])}
-
-    def train_step(batch):
-        loss = F.l1_loss(G(batch["input"]), batch["target"])
-        descend(optimizer, loss)
-        return loss
-
-    return divco.Loop(train_step, sample=sample)
+    return divco.Loop(train_step, data, validate=validate)
 
 
 def descend(optimizer, loss):
@@ -103,7 +89,7 @@ def assert_generator_is_trained(trial):
     divco.manual_seed(0)
     first = Generator()
     trained = Generator()
-    trial.load_into(G=trained)
+    load_exported(trial, G=trained)
     assert_trained(first, trained)
     assert (trained.linear.weight - first.linear.weight).abs().max() < 0.01
 
@@ -123,17 +109,15 @@ class TestBudgets:
         """Trains, and counts the started processes. The dynamic loader writes a file for each."""
         with tempfile.TemporaryDirectory() as logs:
             with mock.patch.dict(os.environ, LD_DEBUG="libs", LD_DEBUG_OUTPUT=f"{logs}/process"):
-                divco.run(train_classes, data="photos", progress=False, **settings)
+                divco.run(train_classes, progress=False, **settings)
             return sum("libcoreclr" in file.read_text() for file in pathlib.Path(logs).iterdir())
 
     def test_the_program_starts_twice_for_a_function(self):
-        write_images("photos", ".")  # without classes
-        assert self.count_processes(**SIZED) == len(["run", "the server"])
+        assert self.count_processes(**SMALL) == len(["run", "the server"])
 
     def test_too_few_devices_are_refused_before_anything_is_written(self):
-        write_images("photos", "cats", "dogs", "owls")
         with pytest.raises(divco.InputError, match="resources.workers.*2.*cpu:1"):
-            divco.run(train_classes, data="photos", devices="cpu:1", resources={"workers": 2}, shards={"data": 2})
+            divco.run(train_classes, devices="cpu:1", resources={"workers": 2}, shards={"data": 2})
         assert not os.path.exists("results")
 
 
@@ -141,19 +125,17 @@ class TestBudgets:
 class TestFirstRun:
     """The call that users make first. These tests are short enough for CI."""
 
-    def test_a_loop_trains_on_a_folder_with_one_start_of_the_program(self):
-        photos = write_images("photos", "cats", "dogs", "owls")
+    def test_a_loop_trains_with_one_start_of_the_program(self):
         with mock.patch("subprocess.Popen", wraps=subprocess.Popen) as start:
-            sweep = divco.run(train_classes, data=photos, devices="cpu:1", **SIZED)
+            sweep = divco.run(train_classes, devices="cpu:1", **SMALL)
         commands = [call.args[0] for call in start.call_args_list if _program.__file__ in call.args[0]]
         assert [words[words.index(_program.__file__) + 1] for words in commands] == ["run"]
         assert_generator_is_trained(sweep.best)
 
     def test_a_network_that_does_not_fit_is_refused_before_the_training(self):
-        photos = write_images("photos", "cats", "dogs", "owls")
         with pytest.raises(divco.InputError, match=r"(?s)cannot be multiplied.*test_run.py.*self.first"):
-            divco.run(train_classes, data=photos, devices="cpu:1", model={"image_size": 32}, **SMALL)
-        assert not list(pathlib.Path().glob("results/photos-*"))
+            divco.run(train_classes, devices="cpu:1", arguments={"side": 32}, **SMALL)
+        assert not list(pathlib.Path().glob("results/train-classes-*"))
 
     def test_the_settings_of_the_built_in_tasks_are_refused_for_a_loop(self):
         settings = {"optimizer": {"lr": 0.1}, "precision": "bf16", "start_from": "first/0"}
@@ -234,40 +216,41 @@ class TestTasks:
         def run():
             return divco.run(
                 train_classes,
-                data="photos",
-                metrics={"dark": Brightness()},
                 devices="cpu:1",
                 parameters={"lr": divco.uniform(1e-4, 2e-4), "noise": np.array([0.1, 1])},
                 trials=1,
                 resume=True,
-                **SIZED,
+                **SMALL,
             )
 
-        write_images("photos", "cats", "dogs", "owls")
         first = run()
         sweep = divco.Sweep(f"results/{first.id}", devices="cpu:1").extend(1)
         assert list(sweep.trials()["state"]) == ["succeeded"] * 2
         assert run().id == first.id
-        assert list(sweep[1].history()["train_g"].dropna().index) == [2, 4]
-        assert (sweep[0].picture().png[:4], sweep.generate(condition=["cats", "owls"], count=2).png[:4]) == (PNG, PNG)
+        assert list(sweep[1].history()["g"].dropna().index) == [2, 4]
+        assert sweep[0].picture().png[:4] == PNG
         assert "G.safetensors" in [file.name for file in sweep.export("exported")]
-        with pytest.raises(ValueError, match="mice"):
-            sweep.generate(condition="mice")
         with pytest.raises(LookupError):
             sweep.__getitem__(2)
         assert_generator_is_trained(sweep.best)
 
     def test_pairs_with_an_own_metric_as_the_goal(self, capsys):
-        pairs = write_images("pairs", "A", "B")
+        pairs = write_images("pairs", "trainA", "trainB", "testA", "testB")
         sweep = divco.run(
-            train_pairs, data=pairs, metrics={"ssim": metrics.SSIM()}, goal="ssim", devices="cpu:1", **SMALL
+            data=pairs,
+            task="paired",
+            metrics={"ssim": metrics.SSIM()},
+            goal="ssim",
+            model={"width": 2},
+            evaluation={"samples": 100},
+            devices="cpu:1",
+            **SMALL,
         )
         assert sweep.best.value == sweep.best.metrics["ssim"]
 
         shown = capsys.readouterr().err
         [chosen] = [line for line in shown.splitlines() if "chosen by divco" in line]
-        assert "task=paired" in chosen
-        assert "shards" not in chosen
+        assert "model.image_size=32" in chosen
         assert "steps" not in chosen
 
     def test_two_domains_from_a_file_in_another_folder(self):
@@ -295,10 +278,7 @@ def test_a_module_as_a_setting_points_to_the_loops(name, value):
 
 @pytest.mark.long
 class TestInterruptions:
-    CALL = (
-        """divco.run(train_classes, data="photos", model=SIZED["model"], """
-        """devices="cpu:1", steps=1000, batch_size=4, results={!r})"""
-    )
+    CALL = """divco.run(train_classes, devices="cpu:1", steps=1000, batch_size=4, results={!r})"""
 
     def interrupt(self, how):
         """Starts the call in another Python, and sends it a signal while it trains. Returns its exit code."""
@@ -319,9 +299,8 @@ class TestInterruptions:
         return caller.returncode
 
     def test_the_same_call_continues_with_the_same_weights(self):
-        write_images("photos", "cats", "dogs", "owls")
         assert self.interrupt(signal.SIGINT) == -signal.SIGINT
-        [folder] = pathlib.Path("results").glob("photos-*")
+        [folder] = pathlib.Path("results").glob("train-classes-*")
         stopped = divco.Sweep(folder)[0]
         assert stopped.state == "stopped"
         assert 0 < stopped.step < 1000
@@ -341,25 +320,23 @@ class TestInterruptions:
                 results == "undisturbed"
             )
         assert hashes[0] == hashes[1]
-        assert list(pathlib.Path("results").glob("photos-*")) == [folder]
+        assert list(pathlib.Path("results").glob("train-classes-*")) == [folder]
 
 
 @pytest.mark.long
 @pytest.mark.needs("pandas")
 class TestCluster:
-    def test_images_and_code_are_sent_and_results_come_back(self, remote_server):
+    def test_code_is_sent_and_results_come_back(self, remote_server):
         def run(**options):
             return divco.run(
                 train_classes,
-                data="photos",
                 parameters={"noise": divco.uniform(0.1, 1)},
                 trials=1,
                 server=remote_server,
-                **SIZED,
+                **SMALL,
                 **options,
             )
 
-        write_images("photos", "cats", "dogs", "owls")
         sweep = run(wait=False)
         assert (run(resume=True).id, sweep.state) == (sweep.id, "succeeded")
         assert len(sweep.extend(1).trials()) == 2

@@ -104,7 +104,7 @@ def test_a_model_loads_once_although_its_check_fills_a_gpu():
     assert count("construction") == 1
 
 
-def test_a_typo_shows_before_the_survey_and_leaves_nothing():
+def test_a_typo_shows_before_the_training_and_leaves_nothing():
     with pytest.raises(divco.InputError, match="typo"):
         run(arguments={"fault": "train_step"}, results="new/results")
     assert count("row") < ROWS
@@ -112,10 +112,10 @@ def test_a_typo_shows_before_the_survey_and_leaves_nothing():
     assert not list_servers()
 
 
-def test_all_bad_rows_are_named_and_the_files_of_the_user_stay():
+def test_a_bad_example_is_named_and_the_files_of_the_user_stay():
     os.mkdir("results")
     pathlib.Path("results/notes").touch()
-    with pytest.raises(divco.InputError, match=f"{ROWS // 2}.*examples"):
+    with pytest.raises(divco.InputError, match="example 0 .*damaged"):
         run(arguments={"fault": "rows"})
     assert os.listdir("results") == ["notes"]
 

@@ -16,6 +16,7 @@ import workspace
 from divco._bundle import packing
 from divco._core.errors import StepError
 from observed_project import Project, write_step
+from trials import load_exported
 
 PAYLOAD = "raise SystemError('the file of a stranger has run')"
 HERE = "HERE = os.path.dirname(__file__)"
@@ -174,13 +175,13 @@ def test_the_state_of_a_stranger_is_only_decoded_with_trust(monkeypatch):
     monkeypatch.syspath_prepend(".")
     loop = importlib.import_module("counting").main()
     with pytest.warns(UserWarning, match="only the weights.*trust_code"):
-        theirs.best.load_into(loop)
+        load_exported(theirs.best, loop)
     assert loop.count == 0
 
     with pytest.raises(Exception, match="state of .*trust_code"):
         train(steps=3, resume=True)
     longer = train(steps=3, resume=True, trust_code=True)
-    longer.best.load_into(loop)
+    load_exported(longer.best, loop)
     assert loop.count == 3
 
 
