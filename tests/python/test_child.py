@@ -6,6 +6,7 @@ import ordinary_steps
 import pytest
 import torch
 from assertions import assert_mentions
+from divco._child.process import user_warnings
 from divco._core.errors import StepError, suggest_fix
 from forked_shards import Shard, run_shards
 from ordinary_steps import Base
@@ -101,12 +102,15 @@ class TestForms:
             Trial(Step.main)
         assert "dictionary" in suggest_fix(raised.value)
 
-    def test_a_result_that_is_no_number_is_refused(self):
+    def test_a_result_that_is_no_number_is_left_out_with_a_warning(self):
         class Step(Base):
             def train_step(self, batch):
                 return {"loss": super().train_step(batch), "a": "text"}
 
-        assert_refused(Step, "'a'", "str")
+        user_warnings.take()
+        [record] = Trial(Step.main).train(1).records
+        assert list(record["curves"]) == ["loss"]
+        assert_mentions(*user_warnings.take(), "no curve a", "str")
 
     def test_a_compiled_discriminator_trains(self):
         class Step(Base):

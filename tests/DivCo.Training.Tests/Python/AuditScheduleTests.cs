@@ -1,3 +1,4 @@
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Python;
 
 namespace DivCo.Training.Tests.Python;
@@ -14,6 +15,26 @@ public sealed class AuditScheduleTests
         );
 
     [Fact]
+    public void Tiny_epochs_get_twenty_audits_and_then_one_in_200_steps() =>
+        Assert.Equal(
+            [.. Enumerable.Range(1, 20).Select(epoch => 3 * epoch), 201, 402, 600],
+            ListAudited(3, epochs: 220)
+        );
+
+    [Theory]
+    [InlineData(200)]
+    [InlineData(777)]
+    public void Each_long_epoch_gets_an_audit(int epochSteps) =>
+        Assert.Equal(50, ListAudited(epochSteps, epochs: 50).Count());
+
+    [Fact]
     public void Shards_are_compared_after_their_first_step_and_then_ever_more_rarely() =>
         Assert.Equal([1, 2, 4, 8, 16], _steps.Where(AuditSchedule.IsCompared));
+
+    private static IEnumerable<int> ListAudited(int epochSteps, int epochs) =>
+        Enumerable
+            .Range(1, epochs)
+            .Select(epoch => new LatestValidation(epoch * epochSteps, epochSteps, new Dictionary<string, double>()))
+            .Where(AuditSchedule.IsAudited)
+            .Select(validation => validation.Step);
 }

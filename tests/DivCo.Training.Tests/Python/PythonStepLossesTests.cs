@@ -1,4 +1,3 @@
-using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Python;
@@ -38,7 +37,7 @@ public sealed class PythonStepLossesTests
             [_skipped, _skipped],
         ]);
         Assert.Equal(1, history.Skips.Total);
-        Assert.Equal(1, history.Losses["loss_run"]);
+        Assert.Equal(1, history.Losses["run"]);
     }
 
     [Fact]
@@ -50,30 +49,11 @@ public sealed class PythonStepLossesTests
             ]).Skips.Total
         );
 
-    [Theory]
-    [InlineData("loss", "train_loss")]
-    [InlineData("wrong", "train_wrong")]
-    [InlineData("train_accuracy", "train_accuracy")]
-    [InlineData("run", "loss_run")]
-    public void A_returned_value_is_a_curve_of_the_training(string returned, string metric)
-    {
-        Assert.Equal(metric, Assert.Single(ListLosses(Record(new() { [returned] = 1 }))).Key);
-        Assert.True(MetricNames.IsLoss(metric));
-    }
-
     [Fact]
-    public void Two_values_cannot_share_a_curve()
-    {
-        var record = Record(new() { ["loss"] = 1, ["train_loss"] = 2 });
-        var refusal = Assert.Throws<ChildException>(() => ListLosses(record));
-        Assert.Mentions(refusal.Message, "loss and train_loss", "rename");
-    }
-
-    [Fact]
-    public void A_curve_is_the_mean_of_the_shards_that_have_it()
+    public void A_curve_keeps_its_name_and_is_the_mean_of_the_shards_that_have_it()
     {
         var record = ChildRecord.Join([Record(new() { ["g"] = 1, ["VGG/conv 1"] = 8 }), Record(new() { ["g"] = 2 })]);
-        Assert.Equal([new("train_g", 1.5), new("train_VGG/conv 1", 8)], ListLosses(record).ToList());
+        Assert.Equal([new("g", 1.5), new("VGG/conv 1", 8)], ListLosses(record).ToList());
     }
 
     private static ChildRecord Record(Dictionary<string, double> curves, params OptimizerStep[] calls) =>

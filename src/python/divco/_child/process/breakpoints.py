@@ -31,6 +31,5 @@ def _pass(*_: object, **__: object) -> None:
         user_warnings.alert(
             f"doesn't stop at the breakpoint in {place}, because a worker has no terminal. Once the trial has trained "
             f"step {_step}, trial.replay({_step}) runs that step in your own process, and stops there; "
-            "trial is sweep[0] or another one. To debug sample or measure (in divco.Loop: validate), "
-            "call trial.load().sample or trial.load().measure"
+            "trial is sweep[0] or another one. To debug validate, call trial.load().validate()"
         )

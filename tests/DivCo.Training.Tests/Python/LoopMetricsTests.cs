@@ -1,0 +1,83 @@
+using DivCo.Protocol;
+using DivCo.Training.Python;
+
+namespace DivCo.Training.Tests.Python;
+
+public sealed class LoopMetricsTests
+{
+    private readonly List<string> _warnings = [];
+
+    [Fact]
+    public void Ordinary_names_stay_as_they_are()
+    {
+        var returned = Number("precision", "loss_g", "val/acc", "top 1", "train_loss", "größe");
+        Assert.Equal(returned, LoopMetrics.SelectCurves(returned, known: [], _warnings.Add));
+        Assert.Equal(returned, LoopMetrics.NameValidation(returned, curves: ["loss"], _warnings.Add));
+        Assert.Empty(_warnings);
+    }
+
+    [Fact]
+    public void An_impossible_name_is_left_out_with_a_warning()
+    {
+        var returned = Number("", "two\nlines", new string('a', 1000), "kept");
+        Assert.Equal(["kept"], LoopMetrics.SelectCurves(returned, known: [], _warnings.Add).Keys);
+        Assert.Equal(3, _warnings.Count);
+        Assert.All(_warnings, warning => Assert.Mentions(warning, "leaves out", "characters"));
+    }
+
+    [Fact]
+    public void Known_curves_go_on_when_there_is_no_room_for_new_ones()
+    {
+        var known = ListNames(LoopMetrics.MaxCount - 1);
+        var curves = LoopMetrics.SelectCurves(Number(known[0], "last", "excess", known[1]), known, _warnings.Add);
+        Assert.Equal([known[0], "last", known[1]], curves.Keys);
+        Assert.Mentions(Assert.Single(_warnings), $"first {LoopMetrics.MaxCount}");
+    }
+
+    [Fact]
+    public void A_validation_has_its_own_room()
+    {
+        var returned = Number([.. ListNames(LoopMetrics.MaxCount + 1).Select(name => $"val/{name}")]);
+        var metrics = LoopMetrics.NameValidation(returned, ListNames(LoopMetrics.MaxCount), _warnings.Add);
+        Assert.Equal(returned.Take(LoopMetrics.MaxCount), metrics);
+    }
+
+    [Fact]
+    public void A_metric_with_the_name_of_a_curve_gets_a_prefix_and_a_warning()
+    {
+        var metrics = LoopMetrics.NameValidation(Number("loss", "accuracy"), curves: ["loss"], _warnings.Add);
+        Assert.Equal(Number("val_loss", "accuracy"), metrics);
+        Assert.Mentions(Assert.Single(_warnings), "loss", "training", "validation", "val_loss");
+    }
+
+    [Fact]
+    public void A_renamed_metric_replaces_no_other()
+    {
+        var metrics = LoopMetrics.NameValidation(Number("loss", "val_loss"), curves: ["loss"], _warnings.Add);
+        Assert.Equal(Number("val_val_loss", "val_loss"), metrics);
+    }
+
+    [Theory]
+    [InlineData("accuracy")]
+    [InlineData("loss")]
+    [InlineData(MetricNames.RecentLoss)]
+    public void A_goal_may_come_from_the_validation_or_from_the_training(string goal) =>
+        Assert.Null(LoopMetrics.ExplainMissingGoal([goal], validation: ["accuracy"], curves: ["loss"]));
+
+    [Fact]
+    public void A_missing_goal_gets_the_names_and_the_nearest_one()
+    {
+        var message = LoopMetrics.ExplainMissingGoal(["loss", "acuracy"], ["error", "accuracy"], curves: ["loss"]);
+        Assert.Mentions(message!, "acuracy", "accuracy", "error", "training", "loss", "accuracy");
+    }
+
+    [Fact]
+    public void A_validation_without_numbers_is_named_as_such() =>
+        Assert.Mentions(LoopMetrics.ExplainMissingGoal(["fid"], validation: [], curves: [])!, "fid", "no number");
+
+    /// <summary>Gives each name its position as its value.</summary>
+    private static Dictionary<string, double> Number(params string[] names) =>
+        names.Index().ToDictionary(name => name.Item, name => (double)name.Index);
+
+    private static string[] ListNames(int count) => [.. Enumerable.Range(0, count).Select(index => $"class {index}")];
+}
