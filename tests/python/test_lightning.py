@@ -415,7 +415,7 @@ class TestValidation:
 
         first, second = run_shards(2, train)
         assert 3 <= first[0] < second[0]
-        assert (first[1], second[1]) == (0, 0)
+        assert (first[1], second[1]) == (1, 1)  # Lightning joins the metrics after the last batch
 
 
 @with_lightning
