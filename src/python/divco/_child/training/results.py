@@ -68,7 +68,7 @@ def _to_floats(values: Mapping[str, Tensor | float]) -> dict[str, float]:
     return {name: float(value) for name, value in values.items()}
 
 
-def _average(value: Tensor | float) -> Tensor:
+def _average(value: Tensor | numbers.Real) -> Tensor:
     if not isinstance(value, Tensor):
         return torch.tensor(float(value), dtype=torch.float32, device="cpu")
     return value.mean() if value.dtype == torch.float64 else value.float().mean()

@@ -83,7 +83,7 @@ class Validation:
 
     def run(self, step: int) -> dict[str, float]:
         """Validates after `step` completed steps. Only shard 0 returns metrics."""
-        module = self._step.module
+        module: Any = self._step.module
         position = self._positions.find_for_validation(step)
         sampler_epochs = self._patch_sampler_epochs(step)
         self._seed()
@@ -123,7 +123,7 @@ class Validation:
 
     def _is_due(self, step: int) -> bool:
         module = self._step.module
-        if not validates(module):
+        if not isinstance(module, Loop) or not validates(module):
             return False
         if module.validate_every is None and self._epoch_steps:
             return self._positions.ends_epoch(step - 1)

@@ -97,7 +97,8 @@ def _resize(images: Tensor, most: int) -> Tensor:
     """Shrinks images to `most` pixels on their longer side, or enlarges tiny ones by a whole factor."""
     longer = max(images.shape[2:])
     if longer > most:
-        return F.adaptive_avg_pool2d(images, [max(1, side * most // longer) for side in images.shape[2:]])
+        height, width = (max(1, side * most // longer) for side in images.shape[2:])
+        return F.adaptive_avg_pool2d(images, (height, width))
     factor = math.ceil(_LEGIBLE_SIDE / longer)
     return images.repeat_interleave(factor, dim=2).repeat_interleave(factor, dim=3)
 
