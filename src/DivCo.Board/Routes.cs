@@ -90,7 +90,6 @@ public static class Routes
         trial.MapGet("samples/{step}", TrialEndpoints.Picture);
         trial.MapGet("samples/{step}/thumbnail", TrialEndpoints.Thumbnail);
         trial.MapGet("samples/{step}/rows", TrialEndpoints.Rows);
-        trial.MapGet("samples/{step}/sounds/{sound:int}", TrialEndpoints.Sound);
         trial.MapGet("log", TrialEndpoints.Log);
         trial.MapPost("stop", (Api cluster, string id, int trial) => Act(trial, cluster.StopAsync($"{id}/{trial}")));
         trial.MapPost("resume", (Api cluster, string id, int trial) => Act(trial, cluster.Resume($"{id}/{trial}")));

@@ -86,7 +86,7 @@ internal static class TrialEndpoints
         CompressedJson.Send(call, await Steps(cluster, $"{id}/{trial}"));
 
     public static Task<IResult> Picture(HttpContext call, Api cluster, string id, int trial, string step) =>
-        SendSample(call, cluster, new() { TrialId = $"{id}/{trial}", Part = SamplePart.Picture }, step, "image/png");
+        SendSample(call, cluster, new() { TrialId = $"{id}/{trial}" }, step, "image/png");
 
     public static Task<IResult> Thumbnail(HttpContext call, Api cluster, string id, int trial, string step) =>
         SendSample(call, cluster, new() { TrialId = $"{id}/{trial}", Part = SamplePart.Thumbnail }, step, "image/webp");
@@ -99,17 +99,6 @@ internal static class TrialEndpoints
             step,
             "application/json"
         );
-
-    public static Task<IResult> Sound(HttpContext call, Api cluster, string id, int trial, string step, int sound)
-    {
-        var request = new DownloadSampleRequest
-        {
-            TrialId = $"{id}/{trial}",
-            Part = SamplePart.Sound,
-            Sound = sound,
-        };
-        return SendSample(call, cluster, request, step, "audio/wav");
-    }
 
     public static async Task Log(HttpContext call, Api cluster, string id, int trial)
     {
@@ -149,9 +138,7 @@ internal static class TrialEndpoints
         // The browser may keep the picture of a given step forever, but not the latest picture, which changes.
         var isForEver = DisplayText.FindStep(request.Name) == wanted;
         call.Response.Headers.CacheControl = isForEver ? "private, max-age=31536000, immutable" : "private, max-age=5";
-
-        // Without ranges, Safari plays no sound, and other browsers can't seek in it.
-        return Results.Bytes(part.Data.Memory, type, enableRangeProcessing: true);
+        return Results.Bytes(part.Data.Memory, type);
     }
 
     private static object History(IReadOnlyList<MetricsReport> reports, Trial trial) =>

@@ -217,7 +217,7 @@ internal static class CommandTree
             new Subcommand(
                 "generate",
                 Computes.Always,
-                "Generate or translate with a checkpoint. Writes images, audio or arrays, and one overview picture."
+                "Generate or translate images with the checkpoint of a built-in task. Also writes one overview picture."
             )
             {
                 Arguments.Checkpoint,
@@ -225,8 +225,6 @@ internal static class CommandTree
                 Arguments.InputHalf,
                 GenerateCommand.From,
                 GenerateCommand.Size,
-                GenerateCommand.Tile,
-                GenerateCommand.Overlap,
                 GenerateCommand.Condition,
                 GenerateCommand.Count,
                 GenerateCommand.Latent,
@@ -236,7 +234,6 @@ internal static class CommandTree
                 GenerateCommand.Seed,
                 GenerateCommand.Part,
                 Arguments.Inexact,
-                Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
                 Arguments.OutputDirectory,
@@ -245,7 +242,7 @@ internal static class CommandTree
             new Subcommand(
                 "export",
                 Computes.Always,
-                "Export the networks of a checkpoint for PyTorch and model hubs. For ONNX, run 'python -m divco.onnx' on the folder; for your own module, call divco.onnx.export(folder, module)."
+                "Export the networks of a checkpoint for PyTorch and model hubs. To convert a built-in task to ONNX, run 'python -m divco.onnx' on the folder."
             )
             {
                 Arguments.Checkpoint,
@@ -259,7 +256,7 @@ internal static class CommandTree
             new Subcommand(
                 "evaluate",
                 Computes.Always,
-                "Compare generated images with real ones, or two folders of images."
+                "Compare the images of a built-in task with real ones, or two folders of images."
             )
             {
                 Arguments.Checkpoint,
@@ -270,9 +267,7 @@ internal static class CommandTree
                 EvaluateCommand.Seed,
                 EvaluateCommand.Against,
                 EvaluateCommand.Real,
-                EvaluateCommand.Using,
                 Arguments.Inexact,
-                Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Dataset,
                 Arguments.Results,

@@ -7,7 +7,7 @@ public static class MetricNames
     /// Version of the metrics. Raise it if a metric of the same weights gets another value, so that cached statistics are computed again. Then adapt
     /// <see cref="AreOutdated"/>.
     /// </summary>
-    public const int Version = 13;
+    public const int Version = 14;
 
     /// <summary>Start of the name of a loss or of one of its terms, such as loss_g.</summary>
     public const string LossPrefix = "loss_";
@@ -188,9 +188,14 @@ public static class MetricNames
 
     /// <summary>Returns true if the metrics of a checkpoint can't be compared with those that this build computes.</summary>
     /// <param name="version">The <see cref="Version"/> with which their sweep began. 0 if it has noted none.</param>
-    /// <remarks>Version 13 has only changed the metrics of pairs, which have a <see cref="SpreadRatio"/>. A later one may have changed any.</remarks>
-    public static bool AreOutdated(int version, IEnumerable<string> names) =>
-        version > Version || (version < Version && names.Contains(SpreadRatio));
+    /// <remarks>
+    /// Version 13 has only changed the metrics of pairs, which have a <see cref="SpreadRatio"/>. Version 14 measures patches instead of whole
+    /// images. A later one may have changed any.
+    /// </remarks>
+    public static bool AreOutdated(int version, IEnumerable<string> names, V1.SweepSpec spec) =>
+        version > Version
+        || (version < 13 && names.Contains(SpreadRatio))
+        || (version < 14 && names.Contains(ImageDistance) && MayHavePatches(spec));
 
     /// <summary>Returns the heading of a metric's column. Image distance has an arrow, because lower is better.</summary>
     public static string Heading(string metric) => metric == ImageDistance ? "Image distance \u2193" : metric;
@@ -258,4 +263,7 @@ public static class MetricNames
 
     /// <summary>Returns true if a metric is the standard error of another one.</summary>
     public static bool IsError(string metric) => metric is ImageDistanceError or FrechetError or KernelError;
+
+    private static bool MayHavePatches(V1.SweepSpec spec) =>
+        spec.Trial?.Dataset?.Crop == "random" || spec.Parameters.ContainsKey("dataset.crop");
 }

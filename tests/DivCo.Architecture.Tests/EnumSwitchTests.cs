@@ -33,7 +33,7 @@ public sealed class EnumSwitchTests
     [InlineData("switch (norm) { case Norm.None: case Norm.Batch when isLarge: default: break; }", "Instance")]
     [InlineData("_ = (isLarge, reduction) switch { (true, Reduction.Sum) => 1, _ => 2 };", "Mean")]
     [InlineData(
-        "_ = part switch { SamplePart.Unspecified or SamplePart.Picture or SamplePart.Thumbnail or SamplePart.Rows or SamplePart.Sound => 1 };",
+        "_ = part switch { SamplePart.Unspecified or SamplePart.Thumbnail or SamplePart.Rows => 1 };",
         "discard"
     )]
     public void A_missing_arm_is_found(string code, string missing) =>

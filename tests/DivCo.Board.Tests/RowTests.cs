@@ -1,21 +1,14 @@
-using System.Net;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
-using DivCo.Protocol.V1;
 using DivCo.Training.Pictures;
 using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
 using Microsoft.AspNetCore.Builder;
-using SkiaSharp;
 
 namespace DivCo.Board.Tests;
 
-/// <summary>Cards, enlarged rows and sounds, with pictures that the training's code has drawn. All trials have the same data.</summary>
+/// <summary>Cards and enlarged rows, with pictures that the training's code has drawn. All trials have the same data.</summary>
 public sealed class RowTests(Chromium browser) : IAsyncLifetime
 {
-    private const int Rate = 8000;
-    private const string Prompt = "<b>一只猫</b> & a dog";
-
     /// <summary>Returns the grey level near the top left corner of each image that a selector finds.</summary>
     private const string ReadLevels = """
         selector => Promise.all([...document.querySelectorAll(selector)].map(async image => {
@@ -33,9 +26,8 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        WriteSweep("photos", (row, sample) => Fill(sample ?? row));
-        WriteSweep("voices", (_, sample) => Hum(seconds: sample is null ? 1 : 2));
-        WriteSweep("clips", (_, _) => Blink());
+        WriteSweep("photos", DrawSamples);
+        WriteSweep("loop", level => PictureSheet.EncodePng([(DrawSamples(level), ["samples"])]));
         _board = await BoardInBrowser.Serve(new ResultsReader(_folder), sessions: null, _folder);
     }
 
@@ -58,34 +50,15 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_generated_clip_plays_beside_the_real_one()
+    public async Task The_picture_of_a_loop_has_no_rows_so_a_click_opens_it()
     {
-        await using var page = await browser.Open("sweeps/voices/0", Address);
-        await page.Page.WaitForFunctionAsync(
-            "() => [...document.querySelectorAll('audio')].every(one => one.duration > 0)"
-        );
-        var seconds = await page.Page.EvaluateAsync<double[]>(
-            "[...document.querySelectorAll('.sound:has(canvas) audio')].map(one => one.duration)"
-        );
-        Assert.Equal([1, 2, 2], seconds);
-
-        var generated = page.Page.Locator("audio").Nth(1);
-        await generated.PressAsync("Space");
-        await page.Page.WaitForFunctionAsync("() => document.querySelectorAll('audio')[1].currentTime > 0.2");
-        Assert.Equal(2, await generated.EvaluateAsync<double>("one => one.seekable.end(0)"));
+        await using var page = await browser.Open("sweeps/loop/0", Address);
+        Assert.True(await page.Page.Locator("#sample").IsVisibleAsync());
+        Assert.True(await page.Page.Locator("#row-card").IsHiddenAsync());
         Assert.Empty(page.ConsoleMessages);
-        Assert.Empty(await page.Faults());
-    }
 
-    [Fact]
-    public async Task A_sound_comes_in_ranges_and_a_missing_one_is_not_found()
-    {
-        using var client = new HttpClient { BaseAddress = new($"{Address}/sweeps/voices/0/samples/20/sounds/") };
-        client.DefaultRequestHeaders.Range = new(0, 3);
-        var cancel = TestContext.Current.CancellationToken;
-        Assert.Equal("RIFF", await client.GetStringAsync(new Uri("0", UriKind.Relative), cancel));
-        using var missing = await client.GetAsync(new Uri("-1", UriKind.Relative), cancel);
-        Assert.Equal(HttpStatusCode.NotFound, missing.StatusCode);
+        await page.Page.Locator("#sample").ClickAsync();
+        await page.Page.WaitForURLAsync("**/sweeps/loop/0/samples/20");
     }
 
     [Fact]
@@ -134,69 +107,37 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
     private static int ChooseLevel(int trial, int step) => 100 + (50 * trial) + step;
 
     private static RowTensor Fill(int level) =>
-        RowTensor.FromFloats("image", [1, 32, 32], Enumerable.Repeat((level / 127.5f) - 1, 32 * 32).ToArray());
+        new("image", [1, 32, 32], [.. Enumerable.Repeat((level / 127.5f) - 1, 32 * 32)]);
 
-    [Fact]
-    public async Task A_video_plays_beside_its_prompt()
+    /// <summary>Returns a picture in which the data have the level of their row, and all samples this one.</summary>
+    private static byte[] DrawSamples(int level)
     {
-        await using var tab = await browser.Open("sweeps/clips/0", Address);
-        Assert.Equal(Prompt, await tab.Page.Locator("#panels blockquote").TextContentAsync());
-
-        var screen = tab.Page.Locator("#panels .screen").First;
-        HashSet<byte> levels = [];
-        using var deadline = new CancellationTokenSource(TimeSpan.FromMinutes(1));
-        while (!levels.IsSupersetOf([0, 255]))
+        var rows = Enumerable
+            .Range(0, 3)
+            .Select(row => new DataRow($"example {row}", _ => Fill(row)) { File = $"<b>città</b>/{row}.png" });
+        var picture = new SamplePicture(rows, ["image"]);
+        for (var row = 0; row < 3; row++)
         {
-            deadline.Token.ThrowIfCancellationRequested();
-            using var shot = SKBitmap.Decode(await screen.ScreenshotAsync());
-            levels.Add(shot.GetPixel(shot.Width / 2, shot.Height / 2).Red);
+            picture.AddDraw(row, [Fill(level)]);
         }
+
+        return picture.EncodePng();
     }
 
-    /// <summary>Returns a black frame and a white one.</summary>
-    private static RowTensor Blink() => RowTensor.FromFloats("video", [2, 1, 2, 2], [0, 0, 0, 0, 1, 1, 1, 1]);
-
-    private static RowTensor Hum(int seconds) =>
-        RowTensor.FromFloats(
-            "wave",
-            [seconds * Rate],
-            [.. Enumerable.Range(0, seconds * Rate).Select(time => MathF.Sin(time))]
-        );
-
-    /// <param name="create">Returns a row's tensor, given the row and the level of a sample. That is null for the data.</param>
-    private void WriteSweep(string id, Func<int, int?, RowTensor> create)
+    /// <param name="draw">Returns a picture whose samples have a level.</param>
+    private void WriteSweep(string id, Func<int, byte[]> draw)
     {
         var sweep = FakeSweep.UpdateSummary(FakeSweep.Create(id, 3, running: 0));
         var root = Directory.CreateDirectory(Path.Combine(_folder, id)).FullName;
         File.WriteAllText(Path.Combine(root, "sweep.json"), ResultsJson.Write(sweep));
-        var defaults = SweepDefaults.Apply(new SweepSpec { Name = id });
-        var config = TrainingConfig.Parse(defaults.Trial, path => path);
-        var rows = Enumerable
-            .Range(0, 3)
-            .Select(row => new DataRow("", $"example {row}")
-            {
-                Read = () => [create(row, null)],
-                FindFile = () => $"<b>città</b>/{row}.png",
-            });
-        foreach (
-            var (trial, step) in from trial in Enumerable.Range(0, 3)
-            from step in (int[])[10, 20]
-            select (trial, step)
-        )
+        for (var trial = 0; trial < 3; trial++)
         {
-            var picture = new SamplePicture(config, new Dictionary<string, int> { ["wave"] = Rate }, rows, fps: 3);
-            for (var row = 0; row < 3; row++)
-            {
-                picture.AddDraw(
-                    row,
-                    [create(row, ChooseLevel(trial, step))],
-                    id == "clips" ? [new("prompt", Prompt, IsSample: false)] : []
-                );
-            }
-
             var folders = new TrialFolders(Path.Combine(root, "trials", $"{trial}"));
             Directory.CreateDirectory(folders.Samples);
-            File.WriteAllBytes(folders.GetPicture(step), picture.EncodePng());
+            foreach (var step in (int[])[10, 20])
+            {
+                File.WriteAllBytes(folders.GetPicture(step), draw(ChooseLevel(trial, step)));
+            }
         }
     }
 }

@@ -128,7 +128,7 @@ public sealed class GenerateTests : IDisposable
     }
 
     [Fact]
-    public async Task A_tile_that_cannot_fit_into_memory_is_refused_before_any_file_is_written()
+    public async Task An_image_that_cannot_fit_into_memory_is_refused_before_any_file_is_written()
     {
         var checkpoint = new UntrainedCheckpoint("paired")
         {
@@ -136,9 +136,8 @@ public sealed class GenerateTests : IDisposable
         }.Write(At("model"));
         WriteImage("in/a.png", 32, 32);
         WriteImage("in/huge.png", 8000, 8000, isBlank: true);
-        Assert.Mentions(await Refuse(2, checkpoint, "--input", At("in"), "--tile", "8000"), "--tile", "--size input");
-        var refusal = await Refuse(1, checkpoint, "--input", At("in"), "--size", "input", "--tile", "8000");
-        Assert.Mentions(refusal, "huge.png", "8000", "GB", "GB", "--tile", "--size");
+        var refusal = await Refuse(1, checkpoint, "--input", At("in"), "--size", "input");
+        Assert.Mentions(refusal, "huge.png", "8000 x 8000", "GB", "GB", "--size model");
         Assert.False(Directory.Exists(At("refused")));
     }
 

@@ -65,29 +65,14 @@ public sealed class MalformedFileTests : IDisposable
     }
 
     [Fact]
-    public Task Sound()
-    {
-        var valid = WavFile.Encode(new(8000, Channels: 1, new float[20]));
-        var field = new TensorField("wave", [20], IsInteger: false);
-        return Mutate("clip.wav", FileMutations.OfBytes(valid, 200), path =>
-            InputSounds.Find([path], field, 8000, CancellationToken.None).LeftOut.SingleOrDefault()
-        );
-    }
-
-    [Fact]
     public Task Picture()
     {
-        PictureRow[] rows = [new("row 0", [new("wave", Draw: 0, CellKind.Sound, 0, 0, 8, 8, Sound: 0)])];
+        PictureRow[] rows = [new("row 0", [new("image", Draw: 0, 0, 0, 8, 8)])];
         var png = ImagePng.Encode(new float[3 * 8 * 8], 3, 8);
-        var valid = PictureFile.Encode(png, rows, [WavFile.Encode(new(8000, Channels: 1, new float[4]))]);
+        var valid = PictureFile.Encode(png, rows);
         return Mutate("step-000002.png", FileMutations.OfBytes(valid, 200), path =>
         {
             var picture = PictureFile.Parse(File.ReadAllBytes(path));
-            foreach (var cell in picture.Rows.SelectMany(row => row.Cells).Where(cell => cell.Sound is not null))
-            {
-                picture.DescribeSound(cell.Sound!.Value);
-            }
-
             try
             {
                 Thumbnail.Create(picture);

@@ -124,7 +124,7 @@ public sealed class OptionLimitTests : IDisposable
     private static void PlanEvaluation(int samples)
     {
         var modes = Training.Data.Modes.Create(32, 1, Training.Data.Split.Test);
-        var test = new Comparison(Training.Sampling.SampleProbe.ForBuiltIn(modes, isRandom: true, rows: 1), new(modes));
+        var test = new Comparison(new(modes), isRandom: true);
         Assert.Equal(samples, EvaluationPlan.Create(test, samples, seed: 0).Chunks.Sum(chunk => chunk.Rows));
         Assert.InRange((long)samples * ChildFeatures.MostFeatures * sizeof(float), 1, int.MaxValue);
     }
@@ -151,8 +151,6 @@ public sealed class OptionLimitTests : IDisposable
             ),
             "generate --seed" => (ulong.MaxValue, seed => Generate("--seed", $"{seed}", "--devices", "cpu:256")),
             "generate --truncation" => (1, factor => Generate("--truncation", $"{factor}")),
-            "generate --tile" => (1 << 28, tile => Translate("--tile", $"{tile}")),
-            "generate --overlap" => (1 << 28, RefuseOverlap),
             "generate --count" => (1_000_000, GenerateUntilInterrupted),
             "certs --days" => (3650, days => Run("certs", "--to", _folder, "--days", $"{days}")),
             "token --days" => (3650, days =>
@@ -175,32 +173,6 @@ public sealed class OptionLimitTests : IDisposable
 
     private Task Generate(params string[] options) =>
         Run(["generate", Checkpoint(), "--output-dir", Path.Combine(_folder, "out"), .. options]);
-
-    private async Task Translate(params string[] options) => await Run([.. await PrepareTranslation(), .. options]);
-
-    /// <summary>No tile has room for the largest overlap.</summary>
-    private async Task RefuseOverlap(decimal overlap)
-    {
-        var call = await Divco.RunAsync([
-            .. await PrepareTranslation(),
-            "--tile",
-            $"{overlap}",
-            "--overlap",
-            $"{overlap}",
-        ]);
-        Assert.Equal(2, call.Code);
-        Assert.Mentions(call.Error, "--overlap", $"{overlap}");
-    }
-
-    /// <summary>Returns a command that translates one generated image.</summary>
-    private async Task<string[]> PrepareTranslation()
-    {
-        await Generate("--condition", "0", "--count", "1");
-        var model = new UntrainedCheckpoint("paired").Write(Path.Combine(_folder, "translator"));
-        var image = Path.Combine(_folder, "out", "grid.png");
-        var folder = Path.Combine(_folder, "translated");
-        return ["generate", model, "--input", image, "--size", "input", "--output-dir", folder];
-    }
 
     /// <summary>The first images appear long before the last ones exist, and Ctrl-C leaves only complete files.</summary>
     private async Task GenerateUntilInterrupted(decimal count)

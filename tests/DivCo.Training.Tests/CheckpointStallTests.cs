@@ -121,7 +121,7 @@ public sealed class CheckpointStallTests(ITestOutputHelper output)
         using var replica = folder.Replica(config, expected[0].Name);
         var judge = new Judge(new(replica.Dataset), heldOut: null, TestContext.Current.CancellationToken);
         var sampler = new BuiltInSampler(replica.EnsureState().Task, replica.EnsureState().Generating);
-        var (png, diversity) = judge.PreparePicture(sampler, config)();
+        var (png, diversity) = judge.PreparePicture(sampler, config.Seed)();
         Assert.Equal(diversity.Metrics["diversity"], folder.Written[0].Metrics["diversity"]);
         Assert.Equal(png, pictures[0]);
 

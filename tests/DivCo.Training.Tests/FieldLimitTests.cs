@@ -26,7 +26,7 @@ public sealed class FieldLimitTests
     private static readonly Dictionary<string, (string Fields, string Trial, Action<SweepSpec> Use)> _cases = new()
     {
         ["weights of losses"] = (
-            "trial.lambda_contra trial.lambda_ms trial.lambda_z trial.r1 trial.tau trial.radius trial.seed trial.validation_megapixels trial.validation_examples",
+            "trial.lambda_contra trial.lambda_ms trial.lambda_z trial.r1 trial.tau trial.radius trial.seed",
             "",
             Train
         ),

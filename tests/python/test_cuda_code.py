@@ -208,7 +208,7 @@ class TestWithoutGpu:
     def test_our_own_tensors_name_their_device(self):
         """The user may have set a default device."""
         factories = {f"torch.{factory.__name__}" for factory in placement._FACTORIES}
-        files = [file for file in pathlib.Path(divco.__path__[0]).glob("_*/**/*.py") if file.name != "resnet.py"]
+        files = list(pathlib.Path(divco.__path__[0]).glob("_*/**/*.py"))
         files = [file for file in files if file.parent.name != "_generators"]  # exported networks follow that default
         calls = [(file, node) for file in files for node in ast.walk(ast.parse(file.read_text()))]
         assert not [

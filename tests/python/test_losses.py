@@ -6,7 +6,6 @@ import pathlib
 import pytest
 import torch
 from divco import losses, metrics
-from divco._core.resnet import ResNet18
 from safetensors.torch import load_file
 from torch import nn
 from torch.nn import functional as F
@@ -173,13 +172,3 @@ def test_ssim_does_not_depend_on_autocast():
     with torch.autocast("cpu", torch.bfloat16):
         found = metrics.SSIM()(generated, real)
     assert_close(found, metrics.SSIM()(generated, real))
-
-
-@pytest.mark.slow  # the build extracts the network's weights
-def test_our_resnet_computes_what_onnx_runtime_computes_with_the_original_file():
-    network = ResNet18()
-    image = (torch.arange(3 * 224 * 224) % 251 / 125 - 1).view(1, 3, 224, 224)
-    found = torch.stack([maps[0, :, 2, 3].mean() for maps in network(image)])
-    assert_close(found, torch.tensor([2.91595, 0.97038, 0.55818]), atol=2e-5, rtol=0)
-    grey = torch.rand(2, 1, 32, 32)
-    assert_close(network(grey), network(grey.expand(-1, 3, -1, -1)))

@@ -23,59 +23,25 @@ function loadPicture(address) {
   return pictures.get(address);
 }
 
-/** Returns a cell's part of the picture. A canvas would only get the first frame of a video. */
-function cutOut({ address, image }, cell, words) {
-  if (cell.kind !== 'video') {
-    const canvas = element('canvas', { width: cell.width, height: cell.height, role: 'img', ariaLabel: words });
-    canvas.getContext('2d').drawImage(image, -cell.x, -cell.y);
-    return canvas;
-  }
-  const share = pixels => `${(100 * pixels) / cell.width}%`;
-  const whole = element('img', { src: address, alt: words });
-  Object.assign(whole.style, {
-    width: share(image.naturalWidth),
-    marginLeft: share(-cell.x),
-    marginTop: share(-cell.y),
-  });
-  const screen = element('div', { className: 'screen' }, whole);
-  screen.style.aspectRatio = cell.width / cell.height;
-  return screen;
-}
-
-/** Returns the figure of one tensor or string, with a player if it's a sound. */
+/** Returns the figure of one image, which it cuts out of the picture. */
 function createFigure(picture, cell, hasDraws) {
-  const words = [cell.name, cell.kind === 'detail' ? ', detail' : '', hasDraws ? `, draw ${cell.draw + 1}` : ''].join(
-    '',
-  );
-  const content =
-    cell.kind === 'text'
-      ? element('blockquote', { textContent: cell.text, dir: 'auto' })
-      : element('div', { className: 'frame' }, cutOut(picture, cell, words));
-  const figure = element(
+  const words = hasDraws ? `${cell.name}, draw ${cell.draw + 1}` : cell.name;
+  const canvas = element('canvas', { width: cell.width, height: cell.height, role: 'img', ariaLabel: words });
+  canvas.getContext('2d').drawImage(picture.image, -cell.x, -cell.y);
+  return element(
     'figure',
-    { className: hasDraws ? `${cell.kind} draw` : cell.kind },
-    content,
+    { className: hasDraws ? 'draw' : '' },
+    element('div', { className: 'frame' }, canvas),
     element('figcaption', { textContent: words }),
   );
-  if (cell.sound !== null)
-    figure.append(
-      element('audio', {
-        controls: true,
-        preload: 'metadata',
-        src: `${picture.address}/sounds/${cell.sound}`,
-        ariaLabel: words,
-      }),
-    );
-  return figure;
 }
 
-/** Returns the figures of a row's data or of its samples. A real tensor gets the same height in its panel as the sample with its name. */
+/** Returns the figures of a row's data or of its samples. A real image gets the same height in its panel as the sample with its name. */
 function createFigures(picture, row, isData) {
   const cells = row.cells.filter(cell => (cell.draw === null) === isData),
     hasDraws = cells.some(cell => cell.draw > 0);
-  const hasSample = cell => row.cells.some(other => other.draw !== null && other.name === cell.name),
-    isDetail = cell => cell.kind === 'detail';
-  const sorted = cells.toSorted((a, b) => hasSample(b) - hasSample(a) || isDetail(b) - isDetail(a));
+  const hasSample = cell => row.cells.some(other => other.draw !== null && other.name === cell.name);
+  const sorted = cells.toSorted((a, b) => hasSample(b) - hasSample(a));
   const figures = sorted.map(cell => createFigure(picture, cell, hasDraws));
   return figures.length > 0 ? figures : [element('p', { className: 'none', textContent: 'nothing to show' })];
 }
@@ -99,6 +65,7 @@ function addZoom(place) {
 /**
  * Fills the card of RowCard.razor. Each panel has a trial's id, a title, its steps with pictures, and the step to show.
  * After you change a panel, call `draw`. `open` shows the row at a height of the first panel's picture.
+ * A loop's picture has no rows, so the card stays hidden.
  */
 export function rowCard(panels) {
   const card = document.getElementById('row-card'),
@@ -108,7 +75,7 @@ export function rowCard(panels) {
   let rows = [],
     latest = 0;
 
-  /** Returns a box with a heading. Its figures are only replaced if `content` has changed, so that its sounds play on. */
+  /** Returns a box with a heading. Its figures are only replaced if `content` has changed. */
   function fillBox(key, title, content, create) {
     if (!boxes.has(key))
       boxes.set(key, element('div', { className: 'panel' }, element('h3', { textContent: title }), element('div')));
@@ -178,16 +145,7 @@ export function rowCard(panels) {
     card.scrollIntoView({ block: 'nearest' });
   }
 
-  const listPlayers = () => [...place.querySelectorAll('audio')];
-  place.addEventListener(
-    'play',
-    event =>
-      listPlayers()
-        .filter(player => player !== event.target)
-        .forEach(player => player.pause()),
-    true,
-  );
   choice.onchange = draw;
   addZoom(place);
-  return { draw, open, isPlaying: () => listPlayers().some(player => !player.paused) };
+  return { draw, open, hasRows: () => rows.length > 0 };
 }

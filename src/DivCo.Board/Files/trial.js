@@ -198,7 +198,7 @@ find('play').onclick = async () => {
 };
 
 picture.parentElement.onclick = event => {
-  if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+  if (event.ctrlKey || event.metaKey || event.shiftKey || !card.hasRows()) return;
   event.preventDefault();
   const box = picture.getBoundingClientRect(),
     isKey = event.detail === 0;
@@ -214,8 +214,7 @@ on('samples', now => {
   view.hidden = steps.length === 0;
   samples.hidden &&= steps.length === 0;
   samples.lastElementChild.hidden = steps.length > 0;
-  // A new checkpoint must not interrupt a sound.
-  if (wasLast && !card.isPlaying()) show(steps.length - 1);
+  if (wasLast) show(steps.length - 1);
   else card.draw();
 });
 on('history', more => {

@@ -350,16 +350,6 @@ internal static class Arguments
             CustomParser = result => Parse(result, name, min, max),
         };
 
-    /// <summary>Creates an option with one length for all axes, or one for each.</summary>
-    internal static Option<int[]> Lengths(string name, string description, int min) =>
-        new(name)
-        {
-            Description = description,
-            HelpName = "length",
-            AllowMultipleArgumentsPerToken = true,
-            CustomParser = result => [.. result.Tokens.Select(token => Parse(token.Value, result, name, min, 1 << 28))],
-        };
-
     internal static Option<ulong?> Seed(string description) =>
         Number("--seed", description, "seed", ulong.MinValue, ulong.MaxValue);
 

@@ -1,6 +1,5 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Pictures;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Output;
@@ -158,7 +157,7 @@ internal static class SweepOutcome
     private static IEnumerable<string> ListNextSteps(Sweep sweep, NextCommands commands)
     {
         var best = sweep.Status.Trials.FirstOrDefault(trial => trial.Id == sweep.Status.Best);
-        if (best is not null && ShowsSamples(best.Sample))
+        if (best is not null && File.Exists(best.Sample))
         {
             yield return $"Samples:  {Display.FormatPath(best.Sample)}";
         }
@@ -182,18 +181,4 @@ internal static class SweepOutcome
 
     /// <summary>Returns true if a trial's log may have a traceback that no line has shown. A preemption is an incident too, but leaves no warning.</summary>
     private static bool HasHadFailure(Trial trial) => trial is { IncidentCount: > 0, Warning: not "" };
-
-    /// <summary>Returns false if a picture isn't on this machine, or only has examples of the data, because the module can't sample.</summary>
-    private static bool ShowsSamples(string picture)
-    {
-        try
-        {
-            var cells = PictureFile.Parse(File.ReadAllBytes(picture)).Rows.SelectMany(row => row.Cells).ToList();
-            return cells.Count == 0 || cells.Exists(cell => cell.Draw is not null);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)
-        {
-            return false;
-        }
-    }
 }

@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
 using System.Numerics;
 using DivCo.Protocol;
-using DivCo.Training.Pictures;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using static DivCo.Cluster.Results.TensorBoardSummary.Types;
@@ -19,7 +18,6 @@ internal sealed class EventFile
     private readonly string _path;
     private readonly MemoryStream _records = new();
     private bool _begun;
-    private bool _hasPicture;
 
     public EventFile(string folder)
     {
@@ -33,44 +31,13 @@ internal sealed class EventFile
         AddEvent(step, at, ordered.Select(metric => new Entry { Tag = metric.Key, Number = (float)metric.Value }));
     }
 
-    /// <summary>Adds a picture of samples, and its sounds. Those of the data don't change, so only the first picture adds them.</summary>
-    public void AddPicture(int step, DateTimeOffset at, byte[] file)
+    public void AddPicture(int step, DateTimeOffset at, byte[] png)
     {
-        var picture = PictureFile.Parse(file);
-        var png = picture.Png;
-        int ReadHeader(int offset) => png.Length >= 24 ? BinaryPrimitives.ReadInt32BigEndian(png.Span[offset..]) : 0;
-        var image = new Image { Channels = 3, Png = ByteString.CopyFrom(png.Span) };
+        int ReadHeader(int offset) => png.Length >= 24 ? BinaryPrimitives.ReadInt32BigEndian(png.AsSpan(offset)) : 0;
+        var image = new Image { Channels = 3, Png = ByteString.CopyFrom(png) };
         image.Width = ReadHeader(16);
         image.Height = ReadHeader(20);
         AddEvent(step, at, new Entry { Tag = "samples", Image = image });
-
-        // TensorBoard groups tags by their text before the first slash.
-        var sounds =
-            from row in picture.Rows.Index()
-            from cell in row.Item.Cells
-            where cell.Sound is not null && (cell.Draw is not null || !_hasPicture)
-            let kind = cell.Draw is null ? "data" : $"sample {cell.Draw}"
-            select (
-                Number: cell.Sound!.Value,
-                Tag: $"{row.Index}: {row.Item.Name.Replace('/', ' ')}/{cell.Name} {kind}"
-            );
-        foreach (var (number, tag) in sounds.DistinctBy(sound => sound.Number))
-        {
-            if (picture.DescribeSound(number) is var (rate, channels, length))
-            {
-                var audio = new Audio
-                {
-                    SampleRate = rate,
-                    Channels = channels,
-                    Length = length,
-                    File = ByteString.CopyFrom(picture.Sounds[number].Span),
-                    ContentType = "audio/wav",
-                };
-                AddEvent(step, at, new Entry { Tag = tag, Audio = audio });
-            }
-        }
-
-        _hasPicture = true;
     }
 
     /// <summary>Adds a trial's settings, for TensorBoard's table of hyperparameters.</summary>

@@ -104,11 +104,8 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
         var picture = PictureFile.Parse(file);
         return request.Part switch
         {
-            SamplePart.Picture => (".png", picture.Png),
             SamplePart.Thumbnail => (".webp", Thumbnail.Create(picture)),
             SamplePart.Rows => (".json", picture.EncodeRows()),
-            SamplePart.Sound when (uint)request.Sound < picture.Sounds.Count => (".wav", picture.Sounds[request.Sound]),
-            SamplePart.Sound => throw new InvalidDataException($"the picture has no audio clip {request.Sound}"),
             SamplePart.Unspecified => (".png", file),
             _ => throw new InvalidDataException($"this server doesn't know the part {request.Part} of a picture"),
         };

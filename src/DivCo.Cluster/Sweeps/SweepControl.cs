@@ -139,7 +139,7 @@ internal static class SweepControl
         var checkpoints = state.Trials.SelectMany(trial => trial.Checkpoints);
         var areOutdated =
             state.MetricsVersion != MetricNames.Version
-            && checkpoints.Any(entry => MetricNames.AreOutdated(state.MetricsVersion, entry.Metrics.Keys));
+            && checkpoints.Any(entry => MetricNames.AreOutdated(state.MetricsVersion, entry.Metrics.Keys, state.Spec!));
         return areOutdated
             ? $"the sweep began with another definition of the metrics than this build's version {MetricNames.Version}, so its values can't be ranked against new ones; "
                 + $"to measure its checkpoints again and go on, repeat its command with resume=\"{id}\" (--resume-id {id})"

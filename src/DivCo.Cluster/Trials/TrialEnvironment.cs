@@ -18,7 +18,7 @@ internal sealed class TrialEnvironment(
     TimeProvider time
 )
 {
-    private readonly WorkerRoster _workers = new(metrics, grains, silos, time);
+    private readonly WorkerRoster _workers = new(grains, silos, time);
     private readonly CheckpointScan _scan = new(folders, time, claim);
     private readonly string _trial = id.ToString();
     private PoolAnswer? _answer;

@@ -28,9 +28,6 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>True if the user's code has raised an exception or broken a rule.</summary>
     internal bool IsCodeError => Fault is ChildFault.Refused or ChildFault.Raised;
 
-    /// <summary>True if the user's code might have succeeded with an input of another size.</summary>
-    internal bool MayDependOnSize => (IsCodeError || Fault == ChildFault.OutOfMemory) && !IsMissing && !IsBadRow;
-
     /// <summary>Returns a refusal that <see cref="IsMissing"/>.</summary>
     public static ChildException Missing(string message, Exception? inner = null) =>
         new(ChildFault.Refused, message, inner) { IsMissing = true };

@@ -49,6 +49,10 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     /// <summary>True if divco draws the images itself, as plain shapes.</summary>
     internal bool IsSynthetic => Name is Modes.DatasetName or Fills.DatasetName;
 
+    /// <summary>True if images keep their own scale, and some have another size than the part that the model sees.</summary>
+    internal bool HasPatches =>
+        Packed is { Form.Size: null } packed && packed.Index.Rows.Any(row => row.Size != packed.Form.Patch);
+
     /// <summary>Kind of data in the set: labelled images, pairs or two domains.</summary>
     internal abstract DatasetKind Kind { get; }
 
@@ -73,10 +77,6 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
 
     /// <summary>Like <see cref="NameRow"/>, but null if the row has only its number.</summary>
     internal virtual string? FindFile(int stream, int index) => Packed?.FindFile(index);
-
-    /// <summary>Returns the tensors of a row that training crops at their own scale, without that crop. Resized images aren't among them.</summary>
-    /// <param name="index">A row of the <see cref="BatchSource"/>.</param>
-    internal virtual IEnumerable<WholeTensor> ListWhole(int index) => [];
 
     /// <summary>Returns a line for each held-out row that equals one of these rows. It compares all rows.</summary>
     internal IEnumerable<string> FindRepeatedRows(Dataset heldOut)

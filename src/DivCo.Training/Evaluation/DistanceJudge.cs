@@ -1,6 +1,5 @@
-using System.Runtime.InteropServices;
 using DivCo.Protocol;
-using DivCo.Training.Data.Packs;
+using DivCo.Training.Data;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Sampling;
@@ -12,7 +11,7 @@ namespace DivCo.Training.Evaluation;
 /// everything is computed in fixed batches. So the same weights always get the same values.
 /// </summary>
 /// <param name="heldOut">Null if there are no held-out rows.</param>
-internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepMemo? memo, CancellationToken abort)
+internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, CancellationToken abort)
 {
     /// <summary>More classes would get too few real images each to be recognised.</summary>
     private const int MostClasses = 32;
@@ -21,25 +20,12 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
 
     private static readonly DatasetMemo<Reference> _shared = new();
 
-    /// <summary>The descriptions of a Python step's child. Other trials only get them through <see cref="DescribeReal"/>.</summary>
-    private readonly Dictionary<string, Reference> _own = [];
-
-    /// <summary>Returns the reason why <c>fit_gap</c> can't be measured, as far as the probe shows it. Null if there is none.</summary>
-    public static string? FindFitBlocker(Comparison comparison) =>
-        comparison switch
-        {
-            { Probe.Inputs.Count: 0 } => "needs samples that read a label or an input",
-            { Fit: FitKind.None } => "needs images a and b of one shape",
-            { Classes.Conditions: 1 } => "needs two classes or more",
-            _ => null,
-        };
-
     /// <summary>Returns the comparison with the held-out rows, or with the training rows if those are too few.</summary>
-    public Comparison ChooseComparison(SampleProbe probe)
+    public Comparison ChooseComparison(Sampler sampler)
     {
-        var comparison = new Comparison(probe, heldOut ?? training);
+        var comparison = new Comparison(heldOut ?? training, sampler.IsRandom);
         var fewest = Enumerable.Range(0, comparison.Names.Count).Min(comparison.CountReal);
-        return fewest >= ImageDistance.LeastHeldOut ? comparison : new(probe, training);
+        return fewest >= ImageDistance.LeastHeldOut ? comparison : new(training, sampler.IsRandom);
     }
 
     /// <summary>Makes and describes the samples.</summary>
@@ -47,24 +33,25 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
     /// <returns>A function that computes the metrics, and no longer needs the sampler.</returns>
     public Func<MetricSet> Prepare(Sampler sampler, ulong seed, bool isLast = false)
     {
-        var comparison = ChooseComparison(sampler.Probe);
-        var hasRounds = isLast && comparison is { Fit: FitKind.Label, Form.ArePhotos: true, Probe.IsRandom: true };
+        var comparison = ChooseComparison(sampler);
+        var hasRounds = isLast && comparison is { Fit: FitKind.Label, Form.ArePhotos: true, IsRandom: true };
         Direction[][] rounds =
         [
             .. from round in Enumerable.Range(0, hasRounds ? SampleCounts.LastRounds : 1)
             select comparison.Names.Select((name, direction) => Generate(name, direction, round)).ToArray(),
         ];
-        return PrepareComparison(comparison, rounds);
+        var directions = rounds.SelectMany(round => round);
+        var badRow = directions.Select(one => FindBadRow(comparison, one)).FirstOrDefault(row => row is not null);
+        return () => Compare(comparison, rounds).Blame(badRow);
 
         Direction Generate(string name, int direction, int round)
         {
             var sources = GetReference(sampler, comparison, comparison.GetSource(name));
-            var samples = comparison.HasInputs
+            var samples = comparison.Classes is null
                 ? Repeat(comparison, sources, direction)
                 : Spread(comparison, sources, round);
-            var request = new SampleRequest(seed, SampleRequest.Judged) { Names = [name] };
             var draws = samples.Select(sample => comparison.CreateDraw(sample.Condition, sample.Number));
-            var images = sampler.Sample(draws, request).Select(result => comparison.GetImage(result.Tensors, name));
+            var images = sampler.Sample(draws, new(seed, [name])).Select(result => result[name].Values);
             return new(
                 Describe(sampler, comparison, images),
                 samples,
@@ -72,15 +59,6 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
                 GetReference(sampler, comparison, name)
             );
         }
-    }
-
-    /// <summary>Returns a function that computes the metrics of described images, and no longer needs the sampler.</summary>
-    /// <param name="rounds">Independent sets of samples. Their metrics are averaged.</param>
-    public Func<MetricSet> PrepareComparison(Comparison comparison, params Direction[][] rounds)
-    {
-        var directions = rounds.SelectMany(round => round);
-        var badRow = directions.Select(one => FindBadRow(comparison, one)).FirstOrDefault(row => row is not null);
-        return () => Compare(comparison, rounds).Blame(badRow);
     }
 
     /// <summary>Gives each of some inputs the same number of samples. The first samples of all inputs come first.</summary>
@@ -100,7 +78,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
     private static Sample[] Spread(Comparison comparison, Reference sources, int round)
     {
         var count = SampleCounts.WithoutInputs;
-        if (!comparison.Probe.IsRandom)
+        if (!comparison.IsRandom)
         {
             // More samples would be repeats. An error needs two.
             count = Math.Clamp(sources.Rows.Length, 2, count);
@@ -117,27 +95,14 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
         ];
     }
 
-    /// <summary>Returns each row's attributes, or a one-hot vector for its class. Null unless all rows have labels of one form, and some differ.</summary>
-    private static float[][]? FindLabels(DataRows data, int[] rows)
+    /// <summary>Returns a one-hot vector for the class of each row. Null if all have the same.</summary>
+    private static float[][]? FindLabels(LabelledImages images, int[] rows)
     {
-        var tensors = rows.Chunk(MostDescribed)
-            .SelectMany(batch => data.Read(batch, [DataRow.Label]))
-            .SelectMany(row => row)
-            .ToList();
-        var labels = tensors.ConvertAll(tensor => tensor.ToFloats());
-        var haveOneForm = labels.Count == rows.Length && labels.TrueForAll(label => label.Length == labels[0].Length);
-        if (!haveOneForm || labels.TrueForAll(label => label.SequenceEqual(labels[0])))
-        {
-            return null;
-        }
+        var labels = Array.ConvertAll(rows, images.Label);
+        var classes = labels.Distinct().ToArray();
+        return classes.Length == 1 ? null : Array.ConvertAll(labels, Encode);
 
-        if (!tensors[0].Field.IsInteger || labels[0].Length > 1)
-        {
-            return [.. labels];
-        }
-
-        var classes = labels.Select(label => label[0]).Distinct().ToArray();
-        return [.. labels.Select(label => Array.ConvertAll(classes, one => one == label[0] ? 1f : 0f))];
+        float[] Encode(int label) => Array.ConvertAll(classes, one => one == label ? 1f : 0f);
     }
 
     /// <summary>Returns the metric and its parts. The fit is missing if it can't be measured.</summary>
@@ -149,7 +114,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
         var first = directions[0];
         if (comparison.Fit == FitKind.Target)
         {
-            var energy = ImageDistance.MeasureTargetFit(first.Draws, first.SourceImages, comparison.ReadsImage);
+            var energy = ImageDistance.MeasureTargetFit(first.Draws, first.SourceImages);
             return ImageDistance.ReportPairs(realism, energy);
         }
 
@@ -161,13 +126,12 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
                 first.Real.Images,
                 labels
             ),
-            FitKind.Input when directions.Length == 1 => MeasureInputFit(first),
             FitKind.Input => ImageDistance.MeasureDomainFit(
                 Array.ConvertAll(directions, one => one.Generated),
                 Array.ConvertAll(directions, MeasureInputFit),
                 Array.ConvertAll(directions, one => one.Real.Images)
             ),
-            FitKind.None or FitKind.Label or FitKind.Target => null,
+            FitKind.Label or FitKind.Target => null,
         };
         return ImageDistance.Report(realism, fit);
 
@@ -185,6 +149,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
         return first is { } row ? comparison.Rows.Describe(row, comparison.Rows != training) : null;
     }
 
+    /// <param name="rounds">Independent sets of samples. Their metrics are averaged.</param>
     private MetricSet Compare(Comparison comparison, Direction[][] rounds)
     {
         var metrics = ImageDistance.AverageReports(Array.ConvertAll(rounds, round => Measure(comparison, round)));
@@ -192,7 +157,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
 
         // For the input of a training row, a copy of its target is the right answer.
         var mayCopy = comparison.Fit == FitKind.Target && comparison.Rows == training;
-        if (!mayCopy && TrainingCopies.Measure(generated, new(comparison.Probe, training), abort) is { } share)
+        if (!mayCopy && TrainingCopies.Measure(generated, new(training, comparison.IsRandom), abort) is { } share)
         {
             metrics[MetricNames.CopiedShare] = share;
         }
@@ -200,7 +165,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
         Dictionary<string, string> leftOut = [];
         if (!metrics.ContainsKey(MetricNames.FitGap))
         {
-            leftOut[MetricNames.FitGap] = FindFitBlocker(comparison) ?? "needs labels of one shape that differ";
+            leftOut[MetricNames.FitGap] = "needs two classes or more";
         }
 
         var against = CountText.Format(
@@ -222,60 +187,23 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
 
         // Pairs take only the targets of the sampled inputs. Among further targets, a generator would gain by straying from its inputs.
         var most = comparison.Fit == FitKind.Target ? SampleCounts.Inputs : SampleCounts.Real / comparison.Names.Count;
-        var isByClass = comparison.Fit == FitKind.Label || comparison.Classes is not null;
         var key = $"{name} {comparison.Form} {comparison.Fit} {most} {data == training}";
-        if (sampler.Features.IsSharedByTrials)
-        {
-            return _shared.GetOrCompute(data.Dataset!, key, Read, abort);
-        }
-
-        return _own.TryGetValue(key, out var known) ? known : _own[key] = Read();
+        return _shared.GetOrCompute(data.Dataset, key, Read, abort);
 
         Reference Read()
         {
-            var rows = isByClass
-                ? data.ChooseByClass(most, MostClasses)
-                : RealImages.Choose(data.CountDifferent(name), most, seed: 0);
-            var images = DescribeReal(sampler, comparison, comparison.ReadReal(name, rows));
-            return new(rows, images, comparison.Fit == FitKind.Label ? FindLabels(data, rows) : null);
+            var classes = comparison.Classes;
+            var rows = classes is null
+                ? RealImages.Choose(data.CountDifferent(name), most, seed: 0)
+                : data.ChooseByClass(most, MostClasses);
+
+            // The other workers may have these descriptions already, so they can't help.
+            var images = Describe(sampler.Alone, comparison, comparison.ReadReal(name, rows));
+            return new(rows, images, classes is null ? null : FindLabels(classes, rows));
         }
     }
 
-    /// <summary>Describes real images without the other workers, which may have them already. Batches that the sweep knows aren't computed again.</summary>
-    /// <remarks>
-    /// A step's code and settings may change the kernels of its child. So each trial computes the first batch of each size itself, and only
-    /// shares the others with trials that got the same bits for it.
-    /// </remarks>
-    public ImageDescription[] DescribeReal(Sampler sampler, Comparison comparison, IEnumerable<float[]> images)
-    {
-        if (memo is null || sampler.Features.IsSharedByTrials)
-        {
-            return Describe(sampler.Alone, comparison, images);
-        }
-
-        Dictionary<int, Digest> proofs = [];
-        return [.. images.Chunk(comparison.CountBatch(MostDescribed)).SelectMany(FindOrDescribe)];
-
-        ImageDescription[] FindOrDescribe(float[][] batch)
-        {
-            if (!proofs.TryGetValue(batch.Length, out var proof))
-            {
-                var first = Describe(sampler.Alone, comparison, batch);
-                proofs[batch.Length] = Hash(first.SelectMany(image => new[] { image.Features, image.Layout }));
-                return first;
-            }
-
-            var key = Digest.Of($"{comparison.Form} {sampler.Features.HardwareClass} {proof} {Hash(batch)}");
-            var described = memo.Find<ImageDescription[]>(key) ?? Describe(sampler.Alone, comparison, batch);
-            memo.Add(key, described, described.Sum(image => image.Bytes));
-            return described;
-        }
-
-        static Digest Hash(IEnumerable<float[]> arrays) =>
-            Digest.Of(string.Concat(arrays.Select(values => Digest.Of(MemoryMarshal.AsBytes(values.AsSpan())))));
-    }
-
-    public ImageDescription[] Describe(Sampler sampler, Comparison comparison, IEnumerable<float[]> images)
+    private ImageDescription[] Describe(Sampler sampler, Comparison comparison, IEnumerable<float[]> images)
     {
         var results = sampler.Share(images.Chunk(comparison.CountBatch(MostDescribed)), DescribeBatch);
         return [.. results.Select(result => Unpack(result.Tensors))];
@@ -284,8 +212,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
         {
             abort.ThrowIfCancellationRequested();
             var described = sampler.Features.Describe(
-                comparison.Image,
-                comparison.Form.ArePhotos,
+                comparison.Form,
                 Comparison.Join(batch)
             );
             var thumbnails = batch.Select(image => ImageDescription.CreateThumbnail(image, comparison.Form.Size));
@@ -293,25 +220,25 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, SweepM
         }
 
         static SampleResult Pack(params float[][] parts) =>
-            new(Array.ConvertAll(parts, part => RowTensor.FromFloats("", [part.Length], part)));
+            new(Array.ConvertAll(parts, part => new RowTensor("", [part.Length], part)));
 
         static ImageDescription Unpack(IReadOnlyList<RowTensor> parts) =>
-            new(parts[0].ToFloats(), parts[1].ToFloats(), parts[2].ToFloats());
+            new(parts[0].Values, parts[1].Values, parts[2].Values);
     }
 
     /// <summary>An image to generate.</summary>
     /// <param name="Number">Distinguishes the samples of the condition.</param>
     /// <param name="Source">Position of the real image that provides the condition.</param>
-    internal sealed record Sample(int Condition, int Number, int Source);
+    private sealed record Sample(int Condition, int Number, int Source);
 
     /// <summary>Real images with their rows.</summary>
     /// <param name="Labels">Null unless the fit is measured by labels.</param>
-    internal sealed record Reference(int[] Rows, ImageDescription[] Images, float[][]? Labels);
+    private sealed record Reference(int[] Rows, ImageDescription[] Images, float[][]? Labels);
 
     /// <summary>The generated images with one name.</summary>
     /// <param name="Sources">The real images that provide their conditions.</param>
     /// <param name="Real">The real images that they should look like.</param>
-    internal sealed record Direction(ImageDescription[] Generated, Sample[] Samples, Reference Sources, Reference Real)
+    private sealed record Direction(ImageDescription[] Generated, Sample[] Samples, Reference Sources, Reference Real)
     {
         /// <summary>The source of each condition.</summary>
         public ImageDescription[] SourceImages =>

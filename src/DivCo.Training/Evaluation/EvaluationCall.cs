@@ -6,11 +6,10 @@ using DivCo.Training.Sampling;
 namespace DivCo.Training.Evaluation;
 
 /// <summary>A unit of work in an evaluation. It generates a batch of images for one direction, and computes the values that the metrics need.</summary>
-/// <param name="Number">Position among all calls. It selects the random numbers of a Python step.</param>
 /// <param name="IsPairs">
 /// True to compare the images of one condition with each other and with the correct images for it. False to compare images with real ones.
 /// </param>
-internal sealed record EvaluationCall(int Number, IReadOnlyList<SampleChunk> Chunks, bool IsPairs)
+internal sealed record EvaluationCall(IReadOnlyList<SampleChunk> Chunks, bool IsPairs)
 {
     /// <summary>Number of images.</summary>
     public int Rows => Chunks.Sum(chunk => chunk.Rows);
@@ -29,12 +28,12 @@ internal sealed record EvaluationCall(int Number, IReadOnlyList<SampleChunk> Chu
             .SelectMany(chunks => Pack(chunks, chunk => chunk.Rows, EvaluationPlan.Rows));
         List<EvaluationCall> calls =
         [
-            .. batches.Select((chunks, number) => new EvaluationCall(number, chunks, IsPairs: false)),
+            .. batches.Select(chunks => new EvaluationCall(chunks, IsPairs: false)),
         ];
         var ofEach = CountConditionImages(plan, shape);
         foreach (var condition in plan.PairConditions.Where(_ => shape.BytesPerConditionImage > 0))
         {
-            calls.Add(new(calls.Count, [new(condition, First: 0, ofEach)], IsPairs: true));
+            calls.Add(new([new(condition, First: 0, ofEach)], IsPairs: true));
         }
 
         return calls;

@@ -46,7 +46,7 @@ internal sealed record EvaluationPlan(IReadOnlyList<SampleChunk> Chunks, IReadOn
         {
             // Both directions of translation get the same number of images, even if the domains differ in size.
             var images = (samples + counts.Count - 1 - direction) / counts.Count;
-            if (!test.Probe.IsRandom)
+            if (!test.IsRandom)
             {
                 // More images would be repeats, but some metrics need a few.
                 images = Math.Min(images, (LeastImages + conditions - 1) / conditions * conditions);

@@ -13,9 +13,6 @@ namespace DivCo.Training.Evaluation;
 /// </summary>
 public sealed class Evaluator : IDisposable
 {
-    /// <summary>The reason why a sampler can't be evaluated, unless its probe has an image.</summary>
-    public const string NoImage = "needs a sample with the name and the shape [C, H, W] of an image in the batch";
-
     private readonly EvaluationSettings _settings;
     private readonly Comparison _training;
     private readonly Comparison _test;
@@ -25,7 +22,7 @@ public sealed class Evaluator : IDisposable
     private IReadOnlyList<RealStatistics>? _real;
 
     /// <summary>Opens the networks.</summary>
-    /// <param name="sampler">A sampler of the trial, which generates an image of the data. It isn't kept.</param>
+    /// <param name="sampler">A sampler of the trial. It isn't kept.</param>
     /// <param name="training">Training rows. They define the bins of NDB and JSD.</param>
     /// <param name="test">The rows that provide the conditions.</param>
     /// <param name="cacheFolder">Folder of the real images' features. Several processes can share it.</param>
@@ -36,8 +33,8 @@ public sealed class Evaluator : IDisposable
         ArgumentException.ThrowIfNullOrEmpty(cacheFolder);
         settings.Check();
         _settings = settings;
-        _training = new(sampler.Probe, training);
-        _test = new(sampler.Probe, test);
+        _training = new(training, sampler.IsRandom);
+        _test = new(test, sampler.IsRandom);
         _cache = new(cacheFolder);
         var plan = EvaluationPlan.Create(_test, settings.Samples, settings.Seed);
         _nets = new EvaluationNets(settings, _training, sampler.Features);
@@ -101,7 +98,7 @@ public sealed class Evaluator : IDisposable
     /// <inheritdoc cref="Evaluate(Sampler, int, BatchRunner)" path="/exception"/>
     public EvaluationResult EvaluateReal(Sampler sampler, BatchRunner runner) =>
         EvaluateStandIns(
-            new StandInSampler(sampler, RealImages.CreateStandIns(_training, _test, _settings.Seed)),
+            new StandInSampler(_test.Rows.Dataset, sampler.Features, RealImages.CreateStandIns(_training, _test, _settings.Seed)),
             EvaluationPlan.Create(_test, _settings.Samples, _settings.Seed),
             runner
         );
@@ -138,7 +135,7 @@ public sealed class Evaluator : IDisposable
     {
         if (images.Calls.Count == 0)
         {
-            var data = _test.Rows.Dataset?.Name ?? "the module's Dataset";
+            var data = _test.Rows.Dataset.Name;
             throw new EvaluationException(
                 $"none of the metrics {string.Join(", ", _settings.Metrics)} exists for {(step is null ? "real images of " : "")}{data}: mode_coverage and mode_hits exist only for {Modes.DatasetName} and "
                     + $"{Fills.DatasetName}, l1_error and l1_best_of_20 only for pairs of images; choose other metrics"

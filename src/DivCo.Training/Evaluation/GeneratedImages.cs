@@ -84,9 +84,9 @@ internal sealed class GeneratedImages
     {
         // Without random numbers, one image stands for all.
         var chunk = call.Chunks[0];
-        var draws = ListDraws(chunk).Take(sampler.Probe.IsRandom ? chunk.Rows : 1);
+        var draws = ListDraws(chunk).Take(sampler.IsRandom ? chunk.Rows : 1);
         var condition = chunk.Condition;
-        var target = Shape.HasErrors ? Test.ReadReal(Test.Image.Name, [Test.GetRow(condition)]).Single() : [];
+        var target = Shape.HasErrors ? Test.ReadReal(DataRow.Target, [Test.GetRow(condition)]).Single() : [];
         List<float[]> vectors = [];
         List<double> errors = [];
         List<int> greys = [];
@@ -118,8 +118,7 @@ internal sealed class GeneratedImages
     private IEnumerable<float[]> Generate(EvaluationCall call, IEnumerable<Draw> draws, Sampler sampler)
     {
         var name = Test.Names[GetDirection(call)];
-        var request = new SampleRequest(_seed, SampleRequest.FirstEvaluated + call.Number) { Names = [name] };
-        return sampler.Sample(draws, request).Select(sample => Test.GetImage(sample.Tensors, name));
+        return sampler.Sample(draws, new(_seed, [name])).Select(sample => sample[name].Values);
     }
 
     private int FindMode(float[] image, int condition) =>

@@ -3,7 +3,7 @@ using System.Text;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Sampling;
+using DivCo.Training.Pictures;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Evaluation;

@@ -10,11 +10,10 @@ namespace DivCo.Training.Evaluation;
 /// failure. One thread at a time may use it.
 /// </summary>
 /// <param name="subject">The start of error messages.</param>
-/// <param name="module">Null for a built-in network.</param>
 /// <param name="createOpening">Returns the first message, for the module's file and whether that is code.</param>
 internal sealed class ModuleProcess(
     string subject,
-    ModuleFile? module,
+    ModuleFile module,
     ChildHost host,
     Func<SafeFileHandle?, bool, ChildRequest> createOpening
 ) : IDisposable
@@ -55,8 +54,8 @@ internal sealed class ModuleProcess(
 
     private PythonChild Start(CancellationToken cancel)
     {
-        using var file = module?.Path is { } path ? Copy(path) : null;
-        var isCode = module?.Path is not null && !UploadFields.IsWeights(module.Path);
+        using var file = module.Path is { } path ? Copy(path) : null;
+        var isCode = module.Path is not null && !UploadFields.IsWeights(module.Path);
         var child = PythonChild.Start(host with { Title = "its Python" }, cancel);
         try
         {

@@ -66,13 +66,12 @@ public static class ModuleTest
 
     /// <summary>Returns the Python, the package or the file that this machine lacks for a module. Null if the test finds no lack.</summary>
     /// <param name="path">The module's field below <c>trial</c>.</param>
-    /// <param name="dataset">Null if a Python step has its own Dataset.</param>
-    /// <remarks>Other errors don't count: a step's tensors may have other shapes than the test's, and the real call reports a real error.</remarks>
+    /// <remarks>Other errors don't count, because the real call reports them.</remarks>
     public static string? FindLack(
         string path,
         ModuleFile module,
         TrainingConfig config,
-        Dataset? dataset,
+        Dataset dataset,
         ChildHost host,
         CancellationToken cancel
     )
@@ -81,7 +80,7 @@ public static class ModuleTest
         deadline.CancelAfter(_lackDeadline);
         try
         {
-            Call(path, module, config, () => dataset?.ConditionShape ?? [], host, deadline.Token);
+            Call(path, module, config, () => dataset.ConditionShape, host, deadline.Token);
             return null;
         }
         catch (EvaluationException e) when (e.InnerException is ChildException { IsMissing: true })
@@ -126,10 +125,7 @@ public static class ModuleTest
         var image = model.ImageSize.Shape(model.Channels);
         var isUnpaired = config.Task == Tasks.Unpaired;
         var condition = isUnpaired ? image : getConditionShape();
-        List<MetricInput> inputs = [Create("generated", image), Create("condition", condition)];
-
-        // A Python step draws its own latents.
-        inputs.AddRange(config.Step is null ? [Create(Sampler.Latents, [model.LatentDim])] : []);
+        List<MetricInput> inputs = [Create("generated", image), Create("condition", condition), Create(Sampler.Latents, [model.LatentDim])];
         return isUnpaired ? inputs : [.. inputs, Create("real", image)];
 
         static MetricInput Create(string name, long[] shape) =>

@@ -5,10 +5,7 @@ using DivCo.Training.Hardware;
 
 namespace DivCo.Training.Evaluation;
 
-/// <summary>
-/// Statistics of the real images of one direction. They are computed once and kept in the <see cref="FeatureCache"/>, unless the images come from
-/// a Python step's Dataset: nothing identifies all of those.
-/// </summary>
+/// <summary>Statistics of the real images of one direction. They are computed once and kept in the <see cref="FeatureCache"/>.</summary>
 internal sealed class RealStatistics
 {
     private readonly FeatureCache _cache;
@@ -114,15 +111,10 @@ internal sealed class RealStatistics
     private T[] GetOrCompute<T>(Comparison images, int[] rows, string subject, int length, Func<T[]> compute)
         where T : unmanaged
     {
-        if (images.Rows.Dataset is not { } data)
-        {
-            return compute();
-        }
-
         string[] key =
         [
             $"{MetricNames.Version} {subject}",
-            FeatureCache.Describe(data),
+            FeatureCache.Describe(images.Rows.Dataset),
             $"{images.Names[_direction]} {images.Form} {rows.Length} {_seed}",
             ChildHardware.DescribeClass(gpu: null),
         ];

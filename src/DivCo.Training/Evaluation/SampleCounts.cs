@@ -5,7 +5,7 @@ namespace DivCo.Training.Evaluation;
 /// <summary>The numbers of images for the default metric. An input gets several samples, because one can't show whether the latent matters.</summary>
 internal static class SampleCounts
 {
-    /// <summary>Number of samples for labels, or without a condition.</summary>
+    /// <summary>Number of samples for labels.</summary>
     public const int WithoutInputs = 160;
 
     /// <summary>
@@ -24,6 +24,6 @@ internal static class SampleCounts
     public static int CountDraws(Comparison comparison, int inputs = Inputs)
     {
         var usual = comparison.Fit == FitKind.Target ? EnergyScore.LeastDraws : 2;
-        return comparison.Probe.IsRandom ? usual * Inputs / inputs : 1;
+        return comparison.IsRandom ? usual * Inputs / inputs : 1;
     }
 }

@@ -3,7 +3,7 @@ using DivCo.Training.Data.Packs;
 namespace DivCo.Training.Evaluation;
 
 /// <summary>Recent results that the trials of a sweep share within this process. Any thread may use it, and nobody may change a result.</summary>
-/// <param name="sweep">Identifies the sweep. Other sweeps never get its results, because a user's code has computed them.</param>
+/// <param name="sweep">Identifies the sweep. Other sweeps never get its results, because they may have other metrics.</param>
 public sealed class SweepMemo(string sweep)
 {
     /// <summary>The limit for all sweeps together. The oldest results go first.</summary>

@@ -7,13 +7,10 @@ namespace DivCo.Training.Evaluation;
 
 /// <summary>Settings for evaluating a trial while it trains, on its own workers. They must be the same on all workers.</summary>
 /// <param name="Every">Number of steps between evaluations, which happen at checkpoints. The last step is always evaluated.</param>
-/// <param name="Test">The test split. Null if a Python step has its own Dataset.</param>
+/// <param name="Test">The test split.</param>
 /// <param name="CacheFolder">Folder of the real images' features. Several processes can share it.</param>
-public sealed record TrialEvaluation(int Every, EvaluationSettings Settings, Dataset? Test, string CacheFolder)
+public sealed record TrialEvaluation(int Every, EvaluationSettings Settings, Dataset Test, string CacheFolder)
 {
-    /// <summary>The reason why a Python step with its own Dataset isn't evaluated.</summary>
-    internal const string NoHeldOutRows = "needs validation examples; give divco.Data the argument validation";
-
     internal static FieldDefault EveryDefault =>
         new("checkpoint.every")
         {
@@ -52,7 +49,7 @@ public sealed record TrialEvaluation(int Every, EvaluationSettings Settings, Dat
     )]
     public static TrialEvaluation? Parse(
         TrialSpec trial,
-        Func<Dataset?> test,
+        Func<Dataset> test,
         string cacheFolder,
         Func<string, string> locate
     )

@@ -1,8 +1,8 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
+using DivCo.Training.Evaluation;
 using DivCo.Training.Loop;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using DivCo.Training.Torch;
 
@@ -43,6 +43,9 @@ public sealed class BuiltInReplica : Replica
 
     public override long Updates => _state.Updates;
 
+    /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>
+    internal Evaluator? Evaluator { get; set; }
+
     internal override SkipHistory KnownSkips => _state.KnownSkips;
 
     private protected override int UpdatesPerStep => _state.Task.Updates.Count;
@@ -60,6 +63,13 @@ public sealed class BuiltInReplica : Replica
         TorchRuntime.EnterThread();
         return new StepRunner(EnsureState(), run.Communicator, run.ActivationMemory, run.CopiesDirectly);
     }
+
+    internal override RunMeasurement OpenMeasurement(
+        TrainingRun run,
+        CheckpointResults? results,
+        PauseExchange exchange,
+        CancellationToken abort
+    ) => new SampleMeasurement(this, run, results, exchange, abort);
 
     /// <summary>Returns the state. If it has no weights yet, draws the initial ones first.</summary>
     internal TrainingState EnsureState()
@@ -95,13 +105,11 @@ public sealed class BuiltInReplica : Replica
         return copy;
     }
 
+    /// <summary>Calls <paramref name="use"/> with a sampler. That leaves no trace in the training.</summary>
+    /// <param name="checkpoint">The weights to use, on any thread. Null for those of the current state, only on the device's own thread.</param>
+    /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
     /// <remarks>The weights of a checkpoint take up the device's memory only during this call.</remarks>
-    internal override T UseSampler<T>(
-        WrittenCheckpoint? checkpoint,
-        DataRow example,
-        Func<Sampler, T> use,
-        CancellationToken abort
-    )
+    internal T UseSampler<T>(WrittenCheckpoint? checkpoint, Func<BuiltInSampler, T> use)
     {
         var task = _state.Task;
         if (checkpoint is null)
@@ -123,7 +131,8 @@ public sealed class BuiltInReplica : Replica
         }
     }
 
-    internal override T ComputeResult<T>(Func<T> compute)
+    /// <summary>Computes a result of a checkpoint, on any thread.</summary>
+    internal T ComputeResult<T>(Func<T> compute)
     {
         TorchRuntime.EnterThread();
         return Device.ComputeExactly(compute);
@@ -174,6 +183,7 @@ public sealed class BuiltInReplica : Replica
 
     private protected override void FreeDevice()
     {
+        Evaluator?.Dispose();
         _state.Dispose();
         Device.ReleaseMemory();
     }

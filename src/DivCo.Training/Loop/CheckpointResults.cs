@@ -1,18 +1,11 @@
 using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Evaluation;
-using Figures = (
-    System.Collections.Generic.IReadOnlyDictionary<string, double> Metrics,
-    System.Collections.Generic.IReadOnlyDictionary<string, string> LeftOut
-);
 
 namespace DivCo.Training.Loop;
 
 /// <summary>
-/// Adds results to saved checkpoints and reports them: a picture of sample images, the metrics of these samples, and an evaluation. It runs on rank 0,
-/// on a thread of its own. Unless the ranks have made the samples together, it makes them from the weights on disk. The results are the same.
+/// Adds the results of a <see cref="RunMeasurement"/> to saved checkpoints, and reports them. It runs on rank 0, on a thread of its own.
 /// </summary>
 /// <remarks>
 /// Checkpoints are reported in the order of the calls, and only those for recovery lack sample metrics. So a sweep's decisions don't depend on failures.
@@ -21,38 +14,48 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
 {
     private readonly JobThread _thread = new("checkpoint results");
     private readonly CancellationTokenSource _leaving = CancellationTokenSource.CreateLinkedTokenSource(runAbort);
+    private readonly List<IDisposable> _tools = [];
 
-    /// <summary>The maker of this rank's samples. The training thread may use it while no job is unfinished.</summary>
-    public CheckpointSamples Samples => field ??= new(run, _leaving.Token);
+    /// <summary>Cancelled when the run ends.</summary>
+    public CancellationToken Leaving => _leaving.Token;
 
     /// <summary>Total time that the training thread has waited for jobs.</summary>
     public TimeSpan Waited { get; private set; }
 
-    /// <inheritdoc cref="TrainingRun.NotEvaluated"/>
-    public string? NotEvaluated { get; set; } = run.NotEvaluated;
+    /// <summary>Disposes something that jobs use, once the last one has ended. That may be after the end of the run.</summary>
+    public void DisposeAfterJobs(IDisposable tool) => _tools.Add(tool);
 
-    /// <summary>Adds the picture and the sample metrics to a checkpoint if it lacks them, and reports the checkpoint.</summary>
+    /// <summary>Queues a job that adds a result to a checkpoint, and reports the checkpoint. If the disk is full, the job is retried.</summary>
     /// <param name="saved">Completes when the checkpoint is on disk.</param>
-    /// <param name="made">The samples of its state. Null to make them from its files.</param>
-    /// <returns>The checkpoint with these results.</returns>
-    public Task<WrittenCheckpoint?> AddSamples(Task<WrittenCheckpoint?> saved, FinishSamples? made = null) =>
-        Enqueue(saved, checkpoint =>
+    /// <returns>The checkpoint with the result. Null if it's gone or damaged.</returns>
+    public Task<WrittenCheckpoint?> Add(Task<WrittenCheckpoint?> saved, Func<WrittenCheckpoint, WrittenCheckpoint> add) =>
+        _thread.Enqueue(() =>
         {
-            if (!checkpoint.HasSampleMetrics || !File.Exists(PicturePath(checkpoint.Manifest.Step)))
+            Leaving.ThrowIfCancellationRequested();
+            if (saved.WaitAsync(Leaving).GetAwaiter().GetResult() is not { } checkpoint)
             {
-                checkpoint = WriteSamples(checkpoint, made ?? Samples.MakeAlone(checkpoint));
+                return null;
             }
 
-            return NotEvaluated is { } reason && checkpoint.Evaluation is null
-                ? WriteEvaluation(
-                    checkpoint,
-                    (new Dictionary<string, double>(), new Dictionary<string, string> { ["evaluation"] = reason })
-                )
-                : checkpoint;
+            try
+            {
+                checkpoint = Write(() => add(checkpoint));
+            }
+            catch (CheckpointException e) when (e.Fault is CheckpointFault.Missing or CheckpointFault.Damaged)
+            {
+                run.CheckpointUnreadable(e);
+                return null;
+            }
+
+            run.CheckpointWritten(checkpoint);
+            return checkpoint;
         });
 
+    /// <summary>Queues a job that belongs to no checkpoint.</summary>
+    public void Enqueue(Action job) => _thread.Enqueue(job);
+
     /// <summary>Reports a checkpoint as it is, after the results of all earlier ones.</summary>
-    public void ReportWithoutSamples(Task<WrittenCheckpoint?> saved) => Enqueue(saved, checkpoint => checkpoint);
+    public void ReportWithoutSamples(Task<WrittenCheckpoint?> saved) => Add(saved, checkpoint => checkpoint);
 
     /// <summary>Reports a checkpoint as it is, and waits for that. Call it if a failure ends the trial, so that no later run would report it.</summary>
     public void ReportBeforeFailure(Task<WrittenCheckpoint?> saved, CancellationToken abort)
@@ -63,7 +66,7 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
 
     /// <summary>Adds metrics to a checkpoint unless it has been measured, and reports the checkpoint.</summary>
     public void AddMetrics(Task<WrittenCheckpoint?> saved, IReadOnlyDictionary<string, double> metrics) =>
-        Enqueue(saved, checkpoint =>
+        Add(saved, checkpoint =>
             checkpoint.HasSampleMetrics
                 ? checkpoint
                 : CheckpointFolder.AddSampleMetrics(checkpoint, metrics, claim: run.Checkpoints.Claim)
@@ -77,34 +80,21 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
             return step;
         });
 
-    /// <summary>Adds the metrics of an evaluation to a checkpoint, and reports the checkpoint again.</summary>
-    /// <param name="sampled">The result of <see cref="AddSamples"/>.</param>
-    /// <param name="compute">Computes the metrics, on the thread of this class.</param>
-    public void AddEvaluation(
-        Task<WrittenCheckpoint?> sampled,
-        Func<WrittenCheckpoint, CancellationToken, Figures> compute
-    ) => Enqueue(sampled, checkpoint => WriteEvaluation(checkpoint, compute(checkpoint, _leaving.Token)));
+    public bool HasPicture(int step) => File.Exists(PicturePath(step));
 
-    /// <summary>Writes the picture of the trial's start, and reports its metrics if it has any.</summary>
-    /// <param name="compute">Runs on the thread of this class.</param>
-    public void ReportStart(int step, Func<CancellationToken, StartResult> compute) =>
-        _thread.Enqueue(() =>
+    /// <summary>Writes a result unless the run has ended or the GPU has run short of memory. If the disk is full, retries only the write.</summary>
+    public T Write<T>(Func<T> write)
+    {
+        Leaving.ThrowIfCancellationRequested();
+        run.Replica.ThrowIfUnreliable();
+        return run.Output.WriteWithRetry(WriteIfOwn, Leaving);
+
+        T WriteIfOwn()
         {
-            var start = compute(_leaving.Token);
-            var report = Write(() =>
-            {
-                if (start.Png is { } png)
-                {
-                    WritePicture(PicturePath(step), png);
-                }
-
-                return new StepReport(step, start.Metrics);
-            });
-            if (report.Metrics.Count > 0)
-            {
-                run.StartMeasured!(report);
-            }
-        });
+            run.Checkpoints.RequireClaim();
+            return write();
+        }
+    }
 
     /// <summary>Waits until at most <paramref name="unfinished"/> jobs are left. There is no timeout: large networks need minutes on a CPU.</summary>
     public void Wait(int unfinished, CancellationToken abort) => Wait(unfinished, Timeout.InfiniteTimeSpan, abort);
@@ -133,85 +123,8 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
     {
         Cancel();
         _thread.Dispose();
-        Samples.Dispose();
+        _tools.ForEach(tool => tool.Dispose());
         _leaving.Dispose();
-    }
-
-    /// <summary>Queues a job that adds a result. It returns null if the checkpoint is gone or damaged.</summary>
-    private Task<WrittenCheckpoint?> Enqueue(
-        Task<WrittenCheckpoint?> before,
-        Func<WrittenCheckpoint, WrittenCheckpoint> add
-    ) =>
-        _thread.Enqueue(() =>
-        {
-            _leaving.Token.ThrowIfCancellationRequested();
-            if (before.WaitAsync(_leaving.Token).GetAwaiter().GetResult() is not { } checkpoint)
-            {
-                return null;
-            }
-
-            try
-            {
-                using var measuring = new MeasuringScope(checkpoint.Manifest.Step);
-                checkpoint = Write(() => run.Replica.ComputeResult(() => add(checkpoint)));
-            }
-            catch (CheckpointException e) when (e.Fault is CheckpointFault.Missing or CheckpointFault.Damaged)
-            {
-                run.CheckpointUnreadable(e);
-                return null;
-            }
-            catch (ChildException e) when (e.Fault == ChildFault.Refused)
-            {
-                // A refusal ends the trial, so no later run would report its weights.
-                run.CheckpointWritten(checkpoint);
-                throw;
-            }
-
-            run.CheckpointWritten(checkpoint);
-            return checkpoint;
-        });
-
-    private WrittenCheckpoint WriteEvaluation(WrittenCheckpoint checkpoint, Figures figures) =>
-        Write(() =>
-            CheckpointFolder.AddEvaluation(
-                checkpoint,
-                figures.Metrics,
-                figures.LeftOut,
-                run.Evaluation?.Test?.PixelsSha256,
-                run.Checkpoints.Claim
-            )
-        );
-
-    private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint, FinishSamples finish)
-    {
-        var test = run.GetHeldOut(_leaving.Token);
-        var (png, sets) = finish();
-        var badRows = sets.SelectMany(set => set.BadRows).ToDictionary();
-        return Write(() =>
-        {
-            WritePicture(PicturePath(checkpoint.Manifest.Step), png);
-            return CheckpointFolder.AddSampleMetrics(
-                checkpoint,
-                MetricSet.Merge(sets),
-                test?.PixelsSha256,
-                run.Checkpoints.Claim,
-                badRows
-            );
-        });
-    }
-
-    /// <summary>Writes a result unless the run has ended or the GPU has run short of memory. If the disk is full, retries only the write.</summary>
-    private T Write<T>(Func<T> write)
-    {
-        _leaving.Token.ThrowIfCancellationRequested();
-        run.Replica.ThrowIfUnreliable();
-        return run.Output.WriteWithRetry(WriteIfOwn, _leaving.Token);
-
-        T WriteIfOwn()
-        {
-            run.Checkpoints.RequireClaim();
-            return write();
-        }
     }
 
     private string PicturePath(int step) => Path.Combine(run.SamplesFolder, TrialFolders.NamePicture(step));

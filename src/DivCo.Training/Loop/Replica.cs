@@ -1,8 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Loop;
@@ -63,9 +61,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     public bool IsBetweenSteps => Updates % UpdatesPerStep == 0;
 
-    /// <summary>The step after which a kept start is measured at the latest. It's the first one after which the training reads its losses.</summary>
-    public int StartKeptUntil => Math.Min(SkipLimit.CheckEvery, Math.Min(Config.ReportEvery, Config.CheckpointEvery));
-
     /// <inheritdoc cref="CheckpointManifest.Proofs"/>
     internal IReadOnlyList<TrainedProof> Proofs { get; private set; } = [];
 
@@ -81,17 +76,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>The skips that are known without waiting. Those of a GPU arrive with <see cref="ReadHistory"/>.</summary>
     internal abstract SkipHistory KnownSkips { get; }
 
-    /// <summary>Number of checkpoints whose results may be unfinished before the training waits, so that checkpoints don't pile up on disk.</summary>
-    internal virtual int ResultsBacklog => 2;
-
     /// <summary>True if the state is so large that the training should wait, rather than have copies of two steps on the host.</summary>
     internal virtual bool KeepsOneCopy => false;
 
     /// <summary>True if the next step begins with an audit, which copies the state.</summary>
     internal virtual bool IsAuditDue => false;
-
-    /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>
-    internal Evaluator? Evaluator { get; set; }
 
     /// <summary>The skips that this replica has reported and examined as rank 0.</summary>
     internal Explainer Explainer { get; } = new();
@@ -236,13 +225,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         Proofs = trailer.Proofs;
     }
 
-    /// <summary>Keeps the state if it's untrained, and if it can still be measured after some steps. Returns true if the replica has a kept start.</summary>
-    public virtual bool TryKeepStart() => false;
-
     public void Dispose()
     {
-        EndResults();
-        DropStart();
+        ReplaceResults(null);
         FreeDevice();
         GC.SuppressFinalize(this);
     }
@@ -299,12 +284,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Returns the part of a run that measures its checkpoints. Call it after <see cref="OpenSteps"/>.</summary>
     /// <param name="results">Null on all ranks but 0.</param>
-    internal virtual RunMeasurement OpenMeasurement(
+    internal abstract RunMeasurement OpenMeasurement(
         TrainingRun run,
         CheckpointResults? results,
         PauseExchange exchange,
         CancellationToken abort
-    ) => new SampleMeasurement(run, results, exchange, abort);
+    );
 
     /// <summary>Checks that the rest of the training depends only on what a checkpoint holds. Every rank calls it before a checkpoint.</summary>
     internal virtual void Audit(bool isLast, CancellationToken abort) { }
@@ -352,44 +337,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Like <see cref="Copy"/>, but runs no rehearsal of a Python step.</summary>
     internal virtual ICheckpointContent CopyWithoutProof() => Copy();
 
-    /// <summary>Returns the training rows, and the held-out ones if there are any.</summary>
-    /// <param name="heldOut">The test split of a folder. Null if there is none, or if a Python step has its own Dataset.</param>
-    internal virtual (DataRows Training, DataRows? HeldOut) OpenRows(Dataset? heldOut) =>
-        (new(Dataset!), heldOut is null ? null : new(heldOut));
-
-    /// <summary>Calls <paramref name="use"/> with a sampler. That leaves no trace in the training.</summary>
-    /// <param name="checkpoint">The weights to use, on any thread. Null for those of the current state, only on the device's own thread.</param>
-    /// <param name="example">The row with which to probe a Python step.</param>
-    /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
-    internal virtual T UseSampler<T>(
-        WrittenCheckpoint? checkpoint,
-        DataRow example,
-        Func<Sampler, T> use,
-        CancellationToken abort
-    ) => throw new NotSupportedException();
-
-    /// <summary>Like <see cref="UseSampler"/>, with the kept start. Without one, the current state is the start.</summary>
-    internal virtual T UseStartSampler<T>(DataRow example, Func<Sampler, T> use, CancellationToken abort) =>
-        UseSampler(checkpoint: null, example, use, abort);
-
-    /// <summary>Describes all that <see cref="UseStartSampler"/> depends on, besides the settings, the hardware and the <see cref="Dataset"/>.</summary>
-    internal virtual string IdentifyStart() => Sha256();
-
-    internal virtual void DropStart() { }
-
-    /// <summary>Computes a result of a checkpoint on a background thread.</summary>
-    internal virtual T ComputeResult<T>(Func<T> compute) => compute();
-
     /// <summary>Throws if the device may have computed other bits than usual, so that nothing from it may be saved.</summary>
     internal virtual void ThrowIfUnreliable() { }
-
-    /// <summary>Waits until no run computes results of checkpoints, and frees the networks of the evaluation.</summary>
-    private protected void EndResults()
-    {
-        ReplaceResults(null);
-        Evaluator?.Dispose();
-        Evaluator = null;
-    }
 
     /// <summary>Returns the error for a checkpoint that was just loaded, if the training no longer computes what it did. Otherwise null.</summary>
     private protected virtual Exception? FindChange(string folder, CheckpointManifest manifest) =>

@@ -17,6 +17,9 @@ internal sealed class RunCheckpoints(
     CancellationToken abort
 )
 {
+    /// <summary>Number of checkpoints whose results may be unfinished before the training waits, so that checkpoints don't pile up on disk.</summary>
+    private const int ResultsBacklog = 2;
+
     /// <summary>Total time that the steps have waited for checkpoints and their results.</summary>
     public TimeSpan Waited => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
 
@@ -82,7 +85,7 @@ internal sealed class RunCheckpoints(
             var saved = recorder?.Save(metrics.ReadLatest(), abort);
             Replica.UnsavedTime = TimeSpan.Zero;
             Measure(saved, due.IsLast);
-            exchange.WaitForResults(Replica.ResultsBacklog, abort);
+            exchange.WaitForResults(ResultsBacklog, abort);
         }
         else if (due.Recovery)
         {

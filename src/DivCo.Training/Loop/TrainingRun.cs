@@ -82,9 +82,6 @@ public sealed record TrainingRun
     /// </summary>
     public Action<StepReport>? StartMeasured { get; init; }
 
-    /// <summary>True if the trial has recorded the metrics that an earlier run gave to <see cref="StartMeasured"/>.</summary>
-    public bool HasStartMetrics { get; init; }
-
     /// <summary>Null to share no results with other trials.</summary>
     public SweepMemo? Memo { get; init; }
 

@@ -2,7 +2,6 @@ using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Hardware;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Pictures;
@@ -87,28 +86,6 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
             : new InputImages(images, leftOut);
     }
 
-    /// <summary>Returns a row in which an image file is each of <paramref name="fields"/>.</summary>
-    /// <param name="isScaled">True to crop or scale the image as in training.</param>
-    /// <exception cref="InvalidDataException">The file isn't a usable image.</exception>
-    public static DataRow CreateRow(
-        InputImage image,
-        IReadOnlyList<TensorField> fields,
-        TrainingConfig config,
-        bool isScaled
-    )
-    {
-        ReadTensor(fields[0]);
-        return new(image.Name, Path.GetFileName(image.Name)) { Read = () => [.. fields.Select(ReadTensor)] };
-
-        RowTensor ReadTensor(TensorField field)
-        {
-            var model = config.Model with { ImageSize = new((int)field.Shape[1], (int)field.Shape[2]) };
-            var format = FindFormat(field, config)!;
-            var pixels = Read(image, format, config with { Model = model }, isScaled);
-            return RowTensor.FromFloats(field.Name, pixels.Size.Shape(format.ModelChannels), pixels.ToValues());
-        }
-    }
-
     /// <summary>Returns a data set without images, for a model that only translates given ones. With two domains, its first condition is of A, and its last of B.</summary>
     public static Dataset CreatePlaceholder(TrainingConfig config) =>
         config.Task == Tasks.Unpaired ? new NoDomains(config.Model) : new NoPairs(config.Model);
@@ -118,18 +95,6 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
         ofInputs && config.Task == Tasks.Paired
             ? config.Dataset.InputFormat ?? new(config.Model.InputChannels)
             : config.Dataset.Format ?? new(config.Model.Channels);
-
-    /// <summary>Returns the format in which a tensor is read and written as an image. Null if it isn't one of the trial's images.</summary>
-    internal static PixelFormat? FindFormat(TensorField field, TrainingConfig config)
-    {
-        if (config.Task == Tasks.Tensors || field is not { IsInteger: false, Shape: [var channels, > 0, > 0] })
-        {
-            return null;
-        }
-
-        var format = GetFormat(config, ofInputs: field.Name == "input");
-        return format.ModelChannels == channels ? format : null;
-    }
 
     /// <summary>Reads an image as training does.</summary>
     /// <param name="isScaled">True to bring it to the model's size. If the model was trained on patches, that's the middle patch.</param>

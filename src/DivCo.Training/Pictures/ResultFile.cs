@@ -1,10 +1,9 @@
-using System.Text;
 using DivCo.Training.Data;
 using Sdcb.SimdCodecs.Png;
 
 namespace DivCo.Training.Pictures;
 
-/// <summary>Encodes and writes generated images and arrays.</summary>
+/// <summary>Encodes and writes generated images.</summary>
 internal static class ResultFile
 {
     /// <summary>Writes a new file, and creates its folder. It never replaces a file.</summary>
@@ -32,17 +31,5 @@ internal static class ResultFile
             3 => PngWriter.EncodeRgb8(bytes, width, height),
             _ => PngWriter.Encode(bytes, width, height),
         };
-    }
-
-    /// <summary>Encodes an array in version 1.0 of NumPy's format, whose header ends at a multiple of 64 bytes.</summary>
-    /// <param name="type">NumPy's code of the type, such as f4.</param>
-    public static byte[] EncodeArray(string type, long[] shape, ReadOnlySpan<byte> values)
-    {
-        const int PrefixBytes = 10;
-        var sides = shape is [var only] ? $"{only}," : string.Join(", ", shape);
-        var header = $"{{'descr': '<{type}', 'fortran_order': False, 'shape': ({sides})}}";
-        var length = ((PrefixBytes + header.Length + 64) / 64 * 64) - PrefixBytes;
-        var text = Encoding.ASCII.GetBytes(header.PadRight(length - 1) + "\n");
-        return [0x93, .. "NUMPY"u8, 1, 0, (byte)length, (byte)(length >> 8), .. text, .. values];
     }
 }

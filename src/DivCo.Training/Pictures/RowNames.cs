@@ -93,21 +93,6 @@ internal sealed class RowNames
             .Select(letters => new string(letters))
             .TakeLast(lines);
 
-    /// <summary>Breaks a string into lines between its words. If it doesn't fit, the last line ends with dots.</summary>
-    public static RowNames WrapWords(string text, int letters, int mostLines)
-    {
-        var rest = string.Join(' ', text.Split(default(char[]), StringSplitOptions.RemoveEmptyEntries));
-        List<string> lines = [];
-        while (rest.Length > letters && lines.Count < mostLines - 1)
-        {
-            var end = rest.LastIndexOf(' ', letters) is > 0 and var space ? space : letters;
-            lines.Add(rest[..end]);
-            rest = rest[end..].TrimStart();
-        }
-
-        return new([.. lines, rest], letters);
-    }
-
     /// <summary>Replaces characters that the font doesn't have, and shortens long names.</summary>
     private static string Plain(string name, int mostLetters)
     {

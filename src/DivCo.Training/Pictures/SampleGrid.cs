@@ -130,7 +130,7 @@ public static class SampleGrid
     }
 
     /// <summary>Returns the colour of a channel or a label. Steps of the golden angle keep any number of them apart.</summary>
-    internal static SKColor ChooseHue(int number) => SKColor.FromHsv((ushort)number * 137.508f % 360, 100, 100);
+    private static SKColor ChooseHue(int number) => SKColor.FromHsv((ushort)number * 137.508f % 360, 100, 100);
 
     private static SKBitmap Draw(
         ReadOnlySpan<float> images,

@@ -18,12 +18,10 @@ public static class Thumbnail
     {
         using var full = Decode(picture.Png.Span);
         var rows = ChooseCells(picture.Rows);
-        if (rows.Count == 0)
+        var isWhole = rows.Count == 0;
+        if (isWhole)
         {
-            rows =
-            [
-                [SKRect.Create(full.Width, full.Height)],
-            ];
+            rows.Add([SKRect.Create(full.Width, full.Height)]);
         }
 
         var (lines, columns) = ChooseGrid(rows[0][0].Size, rows.Sum(row => row.Count));
@@ -37,15 +35,12 @@ public static class Thumbnail
         using var canvas = new SKCanvas(card);
         canvas.Clear(new(SampleGrid.GutterLevel, SampleGrid.GutterLevel, SampleGrid.GutterLevel));
         var tile = new SKSize((float)Width / columns, (float)Height / lines);
-
-        // Other cells are cropped to fill their tiles, but a cropped plot would hide modes.
-        var isPlot = picture.Rows is [{ Cells: [{ Kind: CellKind.Points }, ..] }, ..];
         foreach (var (position, cell) in tiles.Take(lines * columns).Index())
         {
             var (line, column) = Math.DivRem(position, columns);
             var place = SKRect.Create(new SKPoint(column * tile.Width, line * tile.Height), tile);
             place.Inflate(-1, -1);
-            place = isPlot ? place.AspectFit(cell.Size) : place;
+            place = isWhole ? place.AspectFit(cell.Size) : place; // other cells are cropped to fill their tiles
             var sampling = new SKSamplingOptions(SKFilterMode.Linear, SKMipmapMode.Linear);
             canvas.DrawImage(full, cell.AspectFit(place.Size), place, sampling);
         }
@@ -64,19 +59,17 @@ public static class Thumbnail
             : SKImage.FromBitmap(bitmap);
     }
 
-    /// <summary>Returns the cells of the most telling sample in each row. Without samples, they are those of the data.</summary>
+    /// <summary>Returns the samples of each row. Between two domains, they are those of one direction.</summary>
     private static List<List<SKRect>> ChooseCells(IReadOnlyList<PictureRow> rows)
     {
-        var best = rows.SelectMany(row => row.Cells).MinBy(cell => (cell.Draw is null, cell.Kind));
+        var name = rows.SelectMany(row => row.Cells).FirstOrDefault(cell => cell.Draw is not null)?.Name;
         return
         [
             .. from row in rows
-            let cells = row.Cells.Where(cell => Identify(cell) == Identify(best!))
+            let cells = row.Cells.Where(cell => cell.Draw is not null && cell.Name == name)
             where cells.Any()
             select cells.Select(cell => SKRect.Create(cell.X, cell.Y, cell.Width, cell.Height)).ToList(),
         ];
-
-        static (string, CellKind, bool) Identify(PictureCell cell) => (cell.Name, cell.Kind, cell.Draw is null);
     }
 
     /// <summary>Returns the finest grid that the cells fill. Large cells get fewer lines.</summary>

@@ -5,10 +5,8 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
-using DivCo.Training.Evaluation;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
@@ -230,7 +228,7 @@ public sealed class PythonReplica : Replica
     {
         if (!_state.IsInitial)
         {
-            EndResults();
+            ReplaceResults(null);
             _state.Dispose();
             _state = Start(CancellationToken.None);
         }

@@ -36,9 +36,6 @@ internal sealed class PythonStep : IDisposable
     /// <summary>Null unless the step is known to carry unsaved state.</summary>
     public CarriedState? Carried { get; private set; }
 
-    /// <summary>The form of the training's batches, for a step whose own Dataset may be unopened. Null for dictionaries.</summary>
-    public BatchForm? Form { get; set; }
-
     /// <summary>Starts a child, and runs the user's code there until the step exists.</summary>
     /// <param name="loadsData">False to leave the step's own Dataset unopened.</param>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>

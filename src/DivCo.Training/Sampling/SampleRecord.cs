@@ -1,8 +1,6 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
 
 namespace DivCo.Training.Sampling;
 
@@ -11,19 +9,15 @@ internal static class SampleRecord
 {
     public const int MaxBytes = 1 << 30;
 
-    private static readonly JsonSerializerOptions _json = new()
-    {
-        NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals,
-        TypeInfoResolver = UntrustedJson.WithoutNulls,
-    };
+    private static readonly JsonSerializerOptions _json = new() { TypeInfoResolver = UntrustedJson.WithoutNulls };
 
     /// <returns>Null if the record would have more than <see cref="MaxBytes"/>.</returns>
     public static byte[]? Encode(IReadOnlyList<SampleResult> samples)
     {
-        var header = JsonSerializer.SerializeToUtf8Bytes(samples.Select(Describe), _json);
-        var values = samples.SelectMany(sample => sample.Tensors.Select(tensor => tensor.Bytes));
-        List<byte[]> parts = [BitConverter.GetBytes(header.Length), header, .. values];
-        var length = parts.Sum(part => part.LongLength);
+        var entries = samples.Select(sample => sample.Tensors.Select(tensor => new Entry(tensor.Name, tensor.Shape)));
+        var header = JsonSerializer.SerializeToUtf8Bytes(entries, _json);
+        var tensors = samples.SelectMany(sample => sample.Tensors).ToList();
+        var length = sizeof(int) + header.Length + tensors.Sum(tensor => sizeof(float) * tensor.Values.LongLength);
         if (length > MaxBytes)
         {
             return null;
@@ -31,7 +25,9 @@ internal static class SampleRecord
 
         var record = new byte[length];
         using var stream = new MemoryStream(record);
-        parts.ForEach(part => stream.Write(part));
+        stream.Write(BitConverter.GetBytes(header.Length));
+        stream.Write(header);
+        tensors.ForEach(tensor => stream.Write(MemoryMarshal.AsBytes(tensor.Values.AsSpan())));
         return record;
     }
 
@@ -40,38 +36,27 @@ internal static class SampleRecord
     {
         var end = 0;
         var header = Take(BitConverter.ToInt32(Take(sizeof(int))));
-        var samples = UntrustedJson.Parse<List<SampleEntry>>(header, _json);
-        return samples.ConvertAll(sample => new SampleResult([.. sample.Tensors.Select(ReadTensor)], sample.Measures)
-        {
-            Strings = sample.Strings,
-        });
+        var samples = UntrustedJson.Parse<List<List<Entry>>>(header, _json);
+        return samples.ConvertAll(entries => new SampleResult(entries.ConvertAll(ReadTensor)));
 
-        RowTensor ReadTensor(FieldEntry entry)
+        RowTensor ReadTensor(Entry entry)
         {
-            var field = new TensorField(entry.Name, entry.Shape, entry.IsInteger);
-            return new(field, Take(field.Bytes));
+            var bytes = Take(entry.Shape.Aggregate((long)sizeof(float), (product, side) => product * side));
+            return new(entry.Name, entry.Shape, MemoryMarshal.Cast<byte, float>(bytes).ToArray());
         }
 
-        byte[] Take(int count)
+        byte[] Take(long count)
         {
             if (count < 0 || count > record.Length - end)
             {
                 throw new InvalidDataException($"the samples of another worker lack {count} bytes after byte {end}");
             }
 
-            end += count;
-            return record[(end - count)..end];
+            var start = end;
+            end += (int)count;
+            return record[start..end];
         }
     }
 
-    private static SampleEntry Describe(SampleResult sample) =>
-        new(
-            [.. sample.Tensors.Select(one => new FieldEntry(one.Field.Name, one.Field.Shape, one.Field.IsInteger))],
-            sample.Strings,
-            sample.Measures
-        );
-
-    private sealed record SampleEntry(FieldEntry[] Tensors, IReadOnlyList<RowString> Strings, Measures Measures);
-
-    private sealed record FieldEntry(string Name, long[] Shape, bool IsInteger);
+    private sealed record Entry(string Name, long[] Shape);
 }

@@ -17,8 +17,6 @@ public static class SettingChanges
         "evaluation",
         "metrics",
         "report_every",
-        "validation_megapixels",
-        "validation_examples",
     ];
 
     /// <summary>The groups of a sweep's fields that make it another search.</summary>

@@ -44,7 +44,6 @@ public sealed class SweepDefaultsTests
                 "origin",
                 "reconstruction",
                 "start_from",
-                "validation_examples",
             ],
             ParameterPath
                 .In(complete)

@@ -8,7 +8,7 @@ namespace DivCo.Training.Tests.Evaluation;
 internal static class Comparisons
 {
     public static Comparison For(Dataset data, bool isRandom = true) =>
-        new(SampleProbe.ForBuiltIn(data, isRandom, rows: 1), new DataRows(data));
+        new(new DataRows(data), isRandom);
 
     /// <inheritdoc cref="RealImages.CreateStandIns"/>
     public static StandIn CreateStandIns(Dataset training, Dataset test, ulong seed) =>

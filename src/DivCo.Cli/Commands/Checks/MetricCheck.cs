@@ -18,9 +18,7 @@ internal static class MetricCheck
     public static SweepFile Run(SweepFile file, bool isThorough, CancellationToken cancel)
     {
         var complete = SweepDefaults.Apply(file.Spec);
-
-        // Only its step knows the shapes of a trial with tensors.
-        var trials = CheckedTrials.Select(complete).Where(trial => trial.Task != Tasks.Tensors);
+        var trials = CheckedTrials.Select(complete);
         var checks = trials.SelectMany(ListModules, (trial, module) => (Trial: trial, module.Path, module.Value));
         HashSet<string> failed = [];
         foreach (var (trial, path, value) in checks.Where(check => !failed.Contains(check.Value)))

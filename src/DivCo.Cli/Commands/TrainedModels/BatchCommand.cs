@@ -1,10 +1,8 @@
 using System.CommandLine;
 using DivCo.Cli.Connection;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
-using DivCo.Training.Children;
 using DivCo.Training.Hardware;
 using DivCo.Training.Offline;
 using DivCo.Training.Settings;
@@ -62,10 +60,9 @@ internal static class BatchCommand
                 CpuInstructions.Select(trained?.Manifest.HardwareClass);
             }
 
-            var host = PythonStepInference.CreateHost(DeviceChoice.Cpu(1), cancel) with
+            var host = PythonStepCheck.CreateHost(gpu: null, instructions: null, trial.Sweep.Spec.Resources) with
             {
-                DataloaderWorkers = 0,
-                MayFork = ChildHost.AllowsForks(trial.Sweep.Spec.Resources),
+                Kill = cancel,
             };
             return StepBatch.Write(file, config, host, step, trained, differences.Add);
         }

@@ -24,7 +24,7 @@ internal static class EvaluateCommand
 
     public static readonly Option<int> Samples = Arguments.Count(
         "--samples",
-        "Images to generate; also the most whole examples, and examples for your measure or validate. Without this option, these are those of the training",
+        "Images to generate",
         EvaluationSettings.MaxSamples,
         EvaluationSettings.UsualSamples,
         EvaluationSettings.MinSamples
@@ -43,7 +43,7 @@ internal static class EvaluateCommand
     };
     public static readonly Option<string[]> Metrics = new("--metrics")
     {
-        Description = "Metrics to compute, also those of your measure or validate (default: all)",
+        Description = "Metrics to compute (default: all)",
         HelpName = "name",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -59,12 +59,6 @@ internal static class EvaluateCommand
     public static readonly Option<bool> Real = new("--real")
     {
         Description = "Evaluate real images of the dataset instead of generated ones, as a baseline",
-    };
-    public static readonly Option<string?> Using = new("--using")
-    {
-        Description =
-            "Your module as it is now, such as train.py:main, to sample and measure with (default: the code that has trained)",
-        HelpName = "step",
     };
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
@@ -99,18 +93,13 @@ internal static class EvaluateCommand
             HasChosenMetrics = arguments.IsGiven(Metrics),
             HasChosenSamples = arguments.IsGiven(Samples),
         };
-        return await Inference.RunAsync(arguments, terminal, EvaluateBuiltIn, EvaluateStep, cancel);
+        const string AdviceForLoops =
+            "its metrics are those of its function validate, which trial.load().validate() calls again in Python. "
+            + "Or save its images in a folder, and compare that with real ones: divco evaluate FOLDER --against REAL";
+        return await Inference.RunAsync(arguments, terminal, Evaluate, AdviceForLoops, cancel);
 
-        void EvaluateBuiltIn(Inference inference)
+        void Evaluate(Inference inference)
         {
-            if (arguments.GetValue(Using) is { } step)
-            {
-                throw new CommandException(
-                    ExitCode.Usage,
-                    $"{Using.Name} {step}: only for your own module, but the trial has trained a built-in task; remove the option"
-                );
-            }
-
             var checkpoint = inference.Checkpoint;
             var sizes = checkpoint.Config.Model;
             var rows = sizes.CountRowsPerCall(Evaluator.Rows);
@@ -124,22 +113,9 @@ internal static class EvaluateCommand
             var test = evaluation.OpenConditions(training, () => new(checkpoint.OpenDataset(Split.Test)));
             using var model = checkpoint.CreateModel(images, inference.Device);
             var sampler = new BuiltInSampler(model) { Printed = terminal.WriteNotice };
-            Report(evaluation.Run(sampler, model.Step, checkpoint.Config, training, test, runner));
-        }
-
-        void EvaluateStep(PythonStepInference inference)
-        {
-            var training = inference.OpenRows(Train);
-            var test = evaluation.OpenConditions(training, () => inference.OpenRows(Test));
-            var step = inference.Checkpoint.Manifest.Step;
-            var result = inference.Use(test.Get(0), measures: !isReal, sampler =>
-                evaluation.Run(sampler, step, inference.Checkpoint.Config, training, test, inference.CreateRunner())
-            );
-            Report(result);
-        }
-
-        void Report(EvaluationResult result) =>
+            var result = evaluation.Run(sampler, model.Step, checkpoint.Config, training, test, runner);
             Write(result, isReal ? "real images" : $"step {result.Step}", against, terminal);
+        }
     }
 
     private static string FormatMetric(KeyValuePair<string, double> metric) =>

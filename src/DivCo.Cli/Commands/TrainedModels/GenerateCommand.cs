@@ -6,7 +6,6 @@ using DivCo.Training.Data;
 using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
@@ -17,7 +16,7 @@ namespace DivCo.Cli.Commands;
 internal static class GenerateCommand
 {
     private const int MaxCount = 1_000_000;
-    internal const int UsualCount = 16;
+    private const int UsualCount = 16;
     private const int MaxNamed = 5;
 
     public static readonly Option<string[]> Condition = new("--condition")
@@ -30,7 +29,7 @@ internal static class GenerateCommand
     public static readonly Option<string[]> Input = new("--input")
     {
         Description =
-            "Image, WAV file, or folder with its subfolders to translate; can be repeated. Only for the tasks paired and unpaired, and for your own module",
+            "Image, or folder with its subfolders to translate; can be repeated. Only for the tasks paired and unpaired",
         HelpName = "path",
         AllowMultipleArgumentsPerToken = true,
     };
@@ -44,18 +43,8 @@ internal static class GenerateCommand
     public static readonly Option<string?> Size = new Option<string?>("--size")
     {
         Description =
-            "input: translate each input at its own size, in tiles if necessary; model: crop or scale it to the model's size (default: model if the training scaled its images)",
+            "input: translate each input at its own size; model: crop or scale it to the model's size (default: model if the training scaled its images)",
     }.AcceptOnlyFromAmong("input", "model");
-    public static readonly Option<int[]> Tile = Arguments.Lengths(
-        "--tile",
-        "Size of the tiles in pixels or values of the input, for all axes or for each (default: your module's tiling, or what the memory allows)",
-        min: 1
-    );
-    public static readonly Option<int[]> Overlap = Arguments.Lengths(
-        "--overlap",
-        "Margin at each inner edge of a tile whose results are discarded; it should cover the network's reach (default: an eighth of a tile, at most the training's size)",
-        min: 0
-    );
     public static readonly Option<int> Count = Arguments.Count(
         "--count",
         "Images per condition (default: 16; with --input, 1)",
@@ -109,7 +98,7 @@ internal static class GenerateCommand
             from other in rule.Others
             where arguments.IsGiven(rule.Option) && arguments.IsGiven(other)
             select $"{other.Name}: cannot be combined with {rule.Option.Name}; remove one of them",
-            .. FindWithoutInput(arguments, From, Arguments.InputHalf),
+            .. FindWithoutInput(arguments, From, Size, Arguments.InputHalf),
         ];
         return errors.Length > 0
             ? throw new CommandException(ExitCode.Usage, errors)
@@ -117,41 +106,14 @@ internal static class GenerateCommand
                 arguments,
                 terminal,
                 inference => Generate(inference, arguments, terminal),
-                inference => PythonStepGeneration.Run(inference, arguments, terminal),
+                adviceForLoops: "to generate with it, call its networks in Python: trial.load() returns them with their trained weights",
                 cancel
             );
     }
 
     /// <summary>Returns true if inputs get the model's size. By default, the model sees things at the scale of its training.</summary>
-    /// <exception cref="CommandException">An option is about tiles, but inputs of the model's size need none.</exception>
-    internal static bool ScalesInputs(ParseResult arguments, TrainingConfig config)
-    {
-        var wereScaled = config.Task != Tasks.Tensors && !config.Dataset.HasPatches;
-        var scales = arguments.GetValue(Size) is { } size ? size == "model" : wereScaled;
-        string[] errors =
-        [
-            .. from option in (Option[])[Tile, Overlap]
-            where scales && arguments.IsGiven(option)
-            select $"{option.Name}: inputs get the model's size, so they need no tiles; remove the option, or keep their size with --size input",
-        ];
-        return errors.Length > 0 ? throw new CommandException(ExitCode.Usage, errors) : scales;
-    }
-
-    internal static TileOptions ReadTileOptions(ParseResult arguments) =>
-        new(arguments.GetValue(Tile) ?? [], arguments.GetValue(Overlap) ?? []);
-
-    /// <summary>Returns an action that prints its first few lines as notices, and none twice.</summary>
-    internal static Action<string> LimitNotices(Terminal terminal)
-    {
-        HashSet<string> printed = [];
-        return line =>
-        {
-            if (printed.Count < MaxNamed && printed.Add(line))
-            {
-                terminal.WriteNotice(line);
-            }
-        };
-    }
+    private static bool ScalesInputs(ParseResult arguments, TrainingConfig config) =>
+        arguments.GetValue(Size) is { } size ? size == "model" : !config.Dataset.HasPatches;
 
     private static IEnumerable<string> FindWithoutInput(ParseResult arguments, params Option[] options) =>
         from option in options
@@ -172,23 +134,14 @@ internal static class GenerateCommand
             ? Data(checkpoint, arguments.GetValue(Part)!)
             : InputImages.CreatePlaceholder(config);
         using var model = checkpoint.CreateModel(dataset, inference.Device);
-        var generator = new ImageGenerator(model, arguments.GetValue(Seed) ?? config.Seed)
-        {
-            Tiles = ReadTileOptions(arguments),
-            MostPixels = inference.CountFittingPixels(),
-        };
+        var generator = new ImageGenerator(model, arguments.GetValue(Seed) ?? config.Seed);
         var direction = arguments.GetValue(From) == "B" ? generator.Conditions - 1 : 0;
         var conditions = inputs?.Images.Select(image => new ImageCondition(direction, image.Name, image)).ToList()
             ?? ConditionNames.Resolve(arguments.GetValue(Condition) ?? [], generator);
         var (count, latents) = ChooseLatents(arguments, generator, config, conditions);
         var truncation = (float)(arguments.GetValue(Truncation) ?? 1);
 
-        // 2. Check that the largest image, or its tile, fits into memory.
-        if (inputs is not null && generator.FindTileErrors() is [_, ..] errors)
-        {
-            throw new CommandException(ExitCode.Usage, [.. errors]);
-        }
-
+        // 2. Check that the largest image fits into memory.
         var size = generator.ImageSize;
         var others = inputs?.Images.Where(image => image.Size is { } own && own != (size.Width, size.Height)).ToList()
             ?? [];
@@ -197,7 +150,7 @@ internal static class GenerateCommand
                 ? inference.FitIntoMemory(
                     Math.Max(generator.CountPixels(largest), size.Pixels),
                     $"{input.Path}, with {largest.Width} x {largest.Height} pixels,",
-                    "name a smaller --tile, or use --size model"
+                    "scale it down, cut it into parts, or use --size model"
                 )
                 : inference.FitIntoMemory(
                     (long)config.Model.CountRowsPerCall(generator.Rows) * size.Pixels,
@@ -206,15 +159,6 @@ internal static class GenerateCommand
         if (others.Count > 0 && scales)
         {
             terminal.WriteNotice(DescribeScaling(others.Count, size, config));
-        }
-
-        var notice = LimitNotices(terminal);
-        foreach (var image in others.Where(_ => !scales))
-        {
-            if (generator.DescribeTiles(image.Size!.Value) is { } tiles)
-            {
-                notice($"translating {image.Name} in {tiles}");
-            }
         }
 
         // 3. Write the files.
@@ -254,11 +198,6 @@ internal static class GenerateCommand
 
     private static void CheckInputOptions(ParseResult arguments, TrainingConfig config)
     {
-        if (FindWithoutInput(arguments, Size, Tile, Overlap).ToArray() is [_, ..] errors)
-        {
-            throw new CommandException(ExitCode.Usage, errors);
-        }
-
         if (arguments.IsGiven(Input) && arguments.IsGiven(Condition))
         {
             throw new CommandException(
@@ -285,7 +224,7 @@ internal static class GenerateCommand
     }
 
     /// <exception cref="CommandException">No input is usable.</exception>
-    internal static void ReportLeftOut(List<string> reasons, int usable, Terminal terminal)
+    private static void ReportLeftOut(List<string> reasons, int usable, Terminal terminal)
     {
         reasons.Take(MaxNamed).ToList().ForEach(reason => terminal.WriteNotice($"left out: {reason}"));
         if (reasons.Count > MaxNamed)
@@ -300,12 +239,12 @@ internal static class GenerateCommand
     }
 
     /// <summary>Returns the classes of a checkpoint. Null if the trial has none.</summary>
-    internal static LabelledImages? CreateLabels(OfflineCheckpoint checkpoint) =>
+    private static LabelledImages? CreateLabels(OfflineCheckpoint checkpoint) =>
         checkpoint.Manifest.ClassNames is { } names
             ? LabelledImages.WithoutImages(names, checkpoint.Config.Model.Channels, checkpoint.Config.Model.ImageSize)
             : null;
 
-    internal static InputImages FindInputs(
+    private static InputImages FindInputs(
         string[] paths,
         ParseResult arguments,
         OfflineCheckpoint checkpoint,
@@ -338,7 +277,7 @@ internal static class GenerateCommand
             );
     }
 
-    internal static string DescribeScaling(int inputs, ImageSize trained, TrainingConfig config)
+    private static string DescribeScaling(int inputs, ImageSize trained, TrainingConfig config)
     {
         var change = config.Dataset switch
         {

@@ -25,19 +25,19 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
     private long WeightBytes => Checkpoint.Manifest.Files[CheckpointFolder.WeightsFile].Bytes;
 
     /// <summary>Opens the device and the checkpoint that a command names, and calls <paramref name="use"/>.</summary>
-    /// <param name="useStep">Called instead if the trial has its own step. That needs no libtorch.</param>
+    /// <param name="adviceForLoops">The second half of the error for a trial that has trained a loop.</param>
     public static async Task<ExitCode> RunAsync(
         ParseResult arguments,
         Terminal terminal,
         Action<Inference> use,
-        Action<PythonStepInference> useStep,
+        string adviceForLoops,
         CancellationToken cancel
     )
     {
         var isOnGpu = false;
         try
         {
-            return await OfflineCheckpoint.UseAsync(arguments, terminal, TestAndUse, cancel);
+            return await OfflineCheckpoint.UseAsync(arguments, terminal, TestAndUse, cancel, refuseLoop: RefuseLoop);
         }
         catch (GpuOutOfMemoryException e)
         {
@@ -56,16 +56,16 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
             );
         }
 
+        CommandException RefuseLoop() =>
+            new(
+                ExitCode.Usage,
+                $"{arguments.CommandResult.Command.Name} is only for the built-in tasks, but {arguments.GetValue(Arguments.Checkpoint)} has trained your own loop; {adviceForLoops}"
+            );
+
         void TestAndUse(OfflineCheckpoint checkpoint)
         {
             // With the instructions of the training, images and metrics have the bits that the trial has reported.
             CpuInstructions.Select(checkpoint.Manifest.HardwareClass);
-            if (checkpoint.Config.Step is not null)
-            {
-                PythonStepInference.Run(checkpoint, arguments, terminal, useStep, cancel);
-                return;
-            }
-
             var (device, runner) = OpenDeviceAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
             isOnGpu = device != ComputeDevice.Cpu;
             use(new Inference(checkpoint.LocateImages(arguments.GetValue(Arguments.Dataset)), device, runner));
@@ -109,8 +109,4 @@ internal sealed record Inference(OfflineCheckpoint Checkpoint, ComputeDevice Dev
         BatchRunner.CheckMemory(weights + batch, memory, work, advice);
         return Runner with { Threads = (int)Math.Clamp((memory - weights) / 2 / batch, 1, Runner.Threads) };
     }
-
-    /// <summary>Returns the number of pixels that one thread can generate at once in half of the device's memory.</summary>
-    public long CountFittingPixels() =>
-        (MemoryBytes - WeightBytes) / 2 / ImageGenerator.EstimateBytesPerPixel(Checkpoint.Config);
 }

@@ -20,16 +20,11 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manifest, TrainingConfig Config)
 {
-    public const string NoHeldOutWarning = "warning: the data has no validation examples; using training examples";
-
     private const string TrialName = CheckpointFolder.TrialFile;
     private const int MaxTrialBytes = 1 << 20;
 
     /// <summary>Null unless <see cref="Config"/> has defaults in place of another version's settings.</summary>
     public string? VersionWarning { get; private init; }
-
-    /// <summary>The resources of the checkpoint's sweep, if the user has named its trial. Otherwise null.</summary>
-    public Protocol.V1.Resources? Resources { get; private init; }
 
     private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
 
@@ -39,9 +34,6 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <summary>The folder with a copy of the step's configs, if a server has sent the checkpoint. Otherwise null.</summary>
     private SweepFolder? DownloadedReads { get; init; }
 
-    /// <summary>The value of <c>trial.module</c>, with the hash of the bundle. Empty for a built-in task.</summary>
-    private string StepName { get; init; } = "";
-
     private Protocol.V1.TrialSpec? Trial { get; init; }
 
     private Action<string>? Warn { get; init; }
@@ -50,13 +42,15 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         Config.Dataset.Path is null ? "" : "; to name the folder of the images that it was trained on, use --dataset";
 
     /// <summary>Opens the checkpoint that a command or <paramref name="name"/> names, and calls <paramref name="use"/>. Downloads or recomputes it first, if necessary.</summary>
+    /// <param name="refuseLoop">Returns the error for the checkpoint of a loop. Null if the command takes those too.</param>
     public static async Task<ExitCode> UseAsync(
         ParseResult arguments,
         Terminal terminal,
         Action<OfflineCheckpoint> use,
         CancellationToken cancel,
         string? name = null,
-        bool onlyWeights = false
+        bool onlyWeights = false,
+        Func<CommandException>? refuseLoop = null
     )
     {
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
@@ -67,13 +61,19 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 temporary,
                 arguments,
                 terminal,
+                refuseLoop,
                 cancel
             );
             var (folder, sweep, listed, reads) = place;
             return await Computation.RunAsync(
                 () =>
                 {
-                    var checkpoint = Open(folder, sweep, onlyWeights) with { Resources = place.Resources };
+                    var checkpoint = Open(folder, sweep, onlyWeights);
+                    if (refuseLoop is not null && checkpoint.Config.Step is not null)
+                    {
+                        throw refuseLoop();
+                    }
+
                     if (listed is not null && checkpoint.Manifest.StateSha256 != listed.StateSha256)
                     {
                         throw new CommandException(
@@ -192,7 +192,6 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             };
             return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset })
             {
-                StepName = trial.Module,
                 Trial = trial,
                 VersionWarning = unknown is null
                     ? null
@@ -210,23 +209,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     public OfflineCheckpoint LocateCode(bool trustsCode)
     {
         var stored = DownloadedReads ?? Sweep ?? SweepFolder.Containing(Folder);
-        var bundle = SweepTrust.RequireStep(new(Trial!) { Module = StepName }, stored, Folder, trustsCode);
-
-        // Other code reads its files as they are now.
-        var sweep = StepName == Trial!.Module ? stored : null;
-        return this with { Config = Config with { Step = Config.Step! with { File = bundle, Sweep = sweep } } };
-    }
-
-    /// <summary>Returns this checkpoint with the bundle of another step, which gets the trial's arguments.</summary>
-    /// <param name="step">A file and a name in it, or a step that the user has packed.</param>
-    /// <exception cref="CommandException">The step can't be packed.</exception>
-    public async Task<OfflineCheckpoint> ReplaceCodeAsync(string step, bool trustsCode, CancellationToken cancel)
-    {
-        var answer = UploadFields.IsUpload(step)
-            ? new(step)
-            : await CodePacker.PackAsync($"trial.{PythonStepFields.Path}", step, Environment.CurrentDirectory, cancel);
-        var packed = answer.Value ?? throw new CommandException(ExitCode.Usage, $"{step}: {answer.Error}");
-        return (this with { StepName = packed }).LocateCode(trustsCode);
+        var bundle = SweepTrust.RequireStep(Trial!, stored, Folder, trustsCode);
+        return this with { Config = Config with { Step = Config.Step! with { File = bundle, Sweep = stored } } };
     }
 
     /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>
@@ -302,22 +286,6 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         }
     }
 
-    /// <summary>Returns the rows for the samples of a user's step.</summary>
-    /// <param name="split">test or train. Null for the held-out rows, or the training rows if there are none.</param>
-    /// <inheritdoc cref="OpenDataset" path="/exception"/>
-    public Dataset OpenRows(string? split)
-    {
-        try
-        {
-            return OpenDataset(split == "train" ? Split.Train : Split.Test);
-        }
-        catch (DatasetException e) when (e.IsWithoutTestImages && split is null)
-        {
-            Warn?.Invoke(NoHeldOutWarning);
-            return OpenDataset(Split.Train);
-        }
-    }
-
     /// <exception cref="CheckpointException">The file has changed since it was verified.</exception>
     public TrainingSnapshot LoadWeights() => CheckpointFolder.LoadWeights(Folder, Manifest);
 
@@ -333,6 +301,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         string temporary,
         ParseResult arguments,
         Terminal terminal,
+        Func<CommandException>? refuseLoop,
         CancellationToken cancel
     )
     {
@@ -359,15 +328,20 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         using var connection = results is null
             ? NearestServer.Connect(arguments, cancel, address.Sweep)
             : ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
+
+        // Refuse before a long download or recomputation.
+        var sweep = await connection.GetSweepAsync(address.Sweep, cancellationToken: cancel);
+        if (refuseLoop is not null && sweep.Spec is { } spec && TrainingWay.Of(spec) == TrainingWay.Python)
+        {
+            throw refuseLoop();
+        }
+
         if (await AnyStep.FindUnsavedAsync(connection, address, arguments, terminal, cancel) is var (trial, step))
         {
             using (trial)
             {
                 var recomputed = (await AnyStep.OpenAsync(trial, step)).Path;
-                return new(recomputed, trial.Folder, Listed: null, await FetchReadsAsync(recomputed))
-                {
-                    Resources = trial.Sweep.Spec?.Resources,
-                };
+                return new(recomputed, trial.Folder, Listed: null, await FetchReadsAsync(recomputed));
             }
         }
 
@@ -375,10 +349,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         var folder = connection.Folder is null
             ? (await new Transfer(connection, terminal, cancel).DownloadAsync(chosen, temporary)).Path
             : chosen.Path;
-        return new(folder, SweepFolder.Containing(chosen.Path), chosen, await FetchReadsAsync(folder))
-        {
-            Resources = (await connection.GetSweepAsync(address.Sweep, cancellationToken: cancel)).Spec?.Resources,
-        };
+        return new(folder, SweepFolder.Containing(chosen.Path), chosen, await FetchReadsAsync(folder));
 
         async Task<SweepFolder?> FetchReadsAsync(string checkpoint) =>
             connection.Folder is null
@@ -397,9 +368,5 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         SweepFolder? Sweep,
         Protocol.V1.Checkpoint? Listed,
         SweepFolder? DownloadedReads = null
-    )
-    {
-        /// <summary>Null if the user has named the folder.</summary>
-        public Protocol.V1.Resources? Resources { get; init; }
-    }
+    );
 }

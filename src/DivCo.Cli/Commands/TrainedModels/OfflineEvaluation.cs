@@ -8,7 +8,7 @@ using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>The work of <c>divco evaluate</c> for a checkpoint, of a built-in task or of a Python step.</summary>
+/// <summary>The work of <c>divco evaluate</c> for the checkpoint of a built-in task.</summary>
 internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal terminal)
 {
     /// <summary>True to evaluate real images instead of generated ones.</summary>
@@ -17,7 +17,7 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
     /// <summary>True if the user has named the metrics. Otherwise there are all that can be measured.</summary>
     public required bool HasChosenMetrics { get; init; }
 
-    /// <summary>True if the user has named the number of samples. It then also sets the rows for <c>measure</c>, however large they are.</summary>
+    /// <summary>True if the user has named the number of samples.</summary>
     public required bool HasChosenSamples { get; init; }
 
     private bool HasOnlyEvaluatedMetrics => HasChosenMetrics && settings.Metrics.All(MetricNames.IsEvaluated);
@@ -46,7 +46,7 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
 
     /// <summary>Computes the metrics, and warns of those that are left out.</summary>
     /// <param name="step">The checkpoint's number of completed steps.</param>
-    /// <exception cref="CommandException">A named metric doesn't exist, or nothing can be measured.</exception>
+    /// <exception cref="EvaluationException">A named metric doesn't exist.</exception>
     public EvaluationResult Run(
         Sampler sampler,
         int step,
@@ -56,18 +56,10 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
         BatchRunner runner
     )
     {
-        var probe = sampler.Probe;
-
-        // Only its results show which metrics reduce_measures has.
-        var reduces = probe.Measure is { Reduces: true };
-        if (!reduces || HasOnlyEvaluatedMetrics)
-        {
-            Check(probe, probe.Measure?.Names ?? []);
-        }
-
+        CheckNames();
         var evaluated = settings with { Metrics = [.. settings.Metrics.Intersect(MetricNames.Evaluated)] };
         var result =
-            probe.HasImage && evaluated.Metrics.Count > 0
+            evaluated.Metrics.Count > 0
                 ? Evaluate(evaluated, sampler, step, training, test, runner)
                 : new EvaluationResult(IsReal ? null : step, Images: 0, Sets: []);
         if (HasOnlyEvaluatedMetrics)
@@ -75,80 +67,32 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
             return result;
         }
 
-        var megapixels = config.ValidationMegapixels;
-        var judge = new Judge(training, settings.Against == Split.Test ? test : null, runner.Abort)
+        var judge = new Judge(training, settings.Against == Split.Test ? test : null, runner.Abort);
+        var set = IsReal
+            ? judge.JudgeReal(sampler, settings.Seed)
+            : judge.PrepareMetrics(sampler, settings.Seed, isLast: !HasChosenSamples && step == config.Steps)();
+        WarnOfLeftOut(set.LeftOut);
+        if (set.BadRows.Count > 0)
         {
-            Megapixels = HasChosenSamples && megapixels > 0 ? double.PositiveInfinity : megapixels,
-        };
-        var rows = HasChosenSamples ? settings.Samples : config.ValidationExamples;
-        if (!IsReal && judge.DescribeSizes(sampler, rows) is { } sizes)
-        {
-            terminal.WriteNotice(sizes);
+            terminal.WriteNotice($"warning: {BadRowText.Describe(set.BadRows)}");
         }
 
-        var sets = IsReal
-            ? [judge.JudgeReal(sampler, settings.Seed)]
-            : judge.PrepareMetrics(sampler, settings.Seed, rows, isLast: !HasChosenSamples && step == config.Steps)();
-        if (reduces)
+        if (MetricNames.WarnOfCopies(set.Metrics) is { } warning)
         {
-            Check(probe, [.. sets.SelectMany(set => set.Metrics.Keys).Except(Judge.DistanceMetrics)]);
+            terminal.WriteNotice($"warning: the generator {warning}");
         }
 
-        if (probe.Measure?.Warning is { } ofMeans)
-        {
-            terminal.WriteNotice($"warning: {ofMeans}");
-        }
-
-        foreach (var set in sets)
-        {
-            WarnOfLeftOut(set.LeftOut);
-            if (set.BadRows.Count > 0)
-            {
-                terminal.WriteNotice($"warning: {BadRowText.Describe(set.BadRows)}");
-            }
-
-            if (MetricNames.WarnOfCopies(set.Metrics) is { } warning)
-            {
-                terminal.WriteNotice($"warning: the generator {warning}");
-            }
-        }
-
-        return result with
-        {
-            Images = result.Sets.Count > 0 ? result.Images : sets.Sum(set => set.Images),
-            Sets = [.. result.Sets, .. sets],
-        };
+        return result with { Images = result.Sets.Count > 0 ? result.Images : set.Images, Sets = [.. result.Sets, set] };
     }
 
-    private void Check(SampleProbe probe, IReadOnlyList<string> measures)
+    private void CheckNames()
     {
-        const string Advice =
-            "for other samples, compute metrics in your module's method measure (in divco.Loop: validate)";
-        List<string> known = [.. MetricNames.Evaluated, .. Judge.DistanceMetrics, .. measures];
+        List<string> known = [.. MetricNames.Evaluated, .. Judge.DistanceMetrics];
         if (settings.Metrics.Except(known).FirstOrDefault() is { } unknown)
         {
             throw new EvaluationException(
                 $"metrics contains \"{unknown}\"; allowed: {string.Join(", ", known)}{NearestKey.Suggest(unknown, known)}"
             );
-        }
-
-        if (probe.HasImage)
-        {
-            return;
-        }
-
-        var impossible = HasChosenMetrics ? settings.Metrics.Except(measures).FirstOrDefault() : null;
-        if (impossible is not null || !probe.HasMeasure)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"{impossible ?? "an evaluation"} {Evaluator.NoImage}; {Advice}"
-            );
-        }
-
-        if (!HasChosenMetrics)
-        {
-            terminal.WriteNotice($"metrics such as {MetricNames.Frechet} are left out: each {Evaluator.NoImage}");
         }
     }
 

@@ -68,9 +68,6 @@ internal abstract class DeviceTrial<TReplica>(
 
     public override string? Reading => _recomputing?.Describe(Time) ?? _images.Reading;
 
-    /// <summary>True if even the initial weights are worth measuring.</summary>
-    protected virtual bool MayBePretrained => false;
-
     /// <summary>Null until an action needs it, and after a failure.</summary>
     protected TReplica? Replica { get; private set; }
 
@@ -139,12 +136,6 @@ internal abstract class DeviceTrial<TReplica>(
     protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
     {
         var replica = GetOrCreateReplica(abort);
-        var step = source.Commit.Updates / Tasks.UpdatesPerStep(Ticket.Trial);
-        if (!Latest.HasStartMetrics && step <= replica.StartKeptUntil)
-        {
-            replica.TryKeepStart();
-        }
-
         return source.Member is null ? Load(replica, source, epoch, abort) : Receive(replica, source, epoch, abort);
     }
 
@@ -163,7 +154,6 @@ internal abstract class DeviceTrial<TReplica>(
         _skips = SkipList.Truncate(_skips, Updates, Tasks.UpdatesPerStep(Ticket.Trial));
         reports.EnqueueSkips(_skips);
 
-        var measuresStart = Ticket.Trial.HasOrigin || MayBePretrained;
         var replica = Replica!;
         var run = CreateRun(communicator) with
         {
@@ -176,8 +166,7 @@ internal abstract class DeviceTrial<TReplica>(
                     Grain.ReportWarning(warning).Ignore();
                 }
             },
-            StartMeasured = measuresStart ? reports.EnqueueStep : null,
-            HasStartMetrics = Latest.HasStartMetrics,
+            StartMeasured = Ticket.Trial.HasOrigin ? reports.EnqueueStep : null,
             Memo = new($"{TrialId.Parse(Ticket.TrialId).Sweep} {Ticket.Identity}"),
             Skipped = report =>
             {
@@ -550,7 +539,7 @@ internal abstract class DeviceTrial<TReplica>(
         var modules = ModuleTest.ListModules(config, _images.Evaluation?.Settings);
         foreach (var (path, module) in modules.Where(one => !owner.TestedModules.Contains((host.Python, one.Module))))
         {
-            if (ModuleTest.FindLack(path, module, config, dataset, host, cancel) is { } lack)
+            if (ModuleTest.FindLack(path, module, config, dataset!, host, cancel) is { } lack)
             {
                 throw ChildException.Missing(lack);
             }

@@ -49,8 +49,6 @@ internal sealed class PythonTrial(
     /// </summary>
     private CancellationToken _dismissed;
 
-    protected override bool MayBePretrained => true;
-
     public override bool MustRetire => _fault is not null;
 
     public override ChildMonitor Children { get; } = new();
@@ -283,7 +281,7 @@ internal sealed class PythonTrial(
         return string.Join('\n', lines);
     }
 
-    /// <summary>Returns true for an exception in the trial's first step, or in the metrics of its start. That's most likely a mistake that the user waits for.</summary>
+    /// <summary>Returns true for an exception in the trial's first step. That's most likely a mistake that the user waits for.</summary>
     private bool IsAtStart(ChildException failure)
     {
         var step = failure.MeasuredStep ?? Replica?.Step;

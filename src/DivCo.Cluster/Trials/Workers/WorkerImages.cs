@@ -34,7 +34,6 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
         {
             if (trial.HasModule)
             {
-                ReadEvaluation(trial, () => null);
                 return null;
             }
 
@@ -73,7 +72,7 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     }
 
     /// <summary>Reads the evaluation settings. If there are no test images, the trial trains without evaluation.</summary>
-    private void ReadEvaluation(TrialSpec trial, Func<Dataset?> openTest)
+    private void ReadEvaluation(TrialSpec trial, Func<Dataset> openTest)
     {
         try
         {

@@ -7,7 +7,7 @@ namespace DivCo.Cluster.Trials;
 /// The workers on a trial's devices. Requests go to all of them at once, each with a deadline. A worker that doesn't
 /// answer counts as missing and gets no other request until it answers. So a worker that hangs doesn't delay the others.
 /// </summary>
-internal sealed class WorkerRoster(TrialMetrics metrics, IGrainFactory grains, ActiveSilos silos, TimeProvider time)
+internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, TimeProvider time)
 {
     private static readonly TimeSpan _deadline = TimeSpan.FromSeconds(1);
 
@@ -86,7 +86,6 @@ internal sealed class WorkerRoster(TrialMetrics metrics, IGrainFactory grains, A
             Hangs = state.Retries.Hangs,
             UnmeasuredUntil = state.Retries.UnmeasuredUntil,
             HasRetried = state.Retries.Last is not null,
-            HasStartMetrics = metrics.Start is not null,
             Stop = state.MustHalt,
             Inexact = state.Order.Inexact,
             Trace = state.Trace,

@@ -41,9 +41,6 @@ public sealed record WorkerTicket(
     /// <summary>True if the trial has already retried a failure of its step in this run.</summary>
     public bool HasRetried { get; init; }
 
-    /// <summary>True if the trial has recorded the metrics of its start.</summary>
-    public bool HasStartMetrics { get; init; }
-
     /// <inheritdoc cref="TrialOrder.Inexact"/>
     public bool Inexact { get; init; }
 

@@ -15,16 +15,4 @@ internal static class DatasetRole
 
     /// <summary>Returns the names of the rows in some batches. Reads rows only while there is time.</summary>
     public sealed record NameRows(IReadOnlyList<DatasetBatch> Batches, double Seconds) : ChildRequest<List<string>>;
-
-    /// <summary>Returns the name of one row, such as its file, without its number. Empty if it has none.</summary>
-    public sealed record NameRow(int Index, bool IsHeldOut) : ChildRequest<string>;
-
-    /// <summary>Writes tensors of some rows. Each row is read alone, so rows may differ in their shapes.</summary>
-    /// <param name="Names">The tensors to write. Null for all.</param>
-    public sealed record ReadRows(
-        SafeFileHandle ResultsFile,
-        IReadOnlyList<int> Indexes,
-        bool IsHeldOut,
-        IReadOnlyList<string>? Names
-    ) : ChildRequest<List<WrittenRow>>;
 }

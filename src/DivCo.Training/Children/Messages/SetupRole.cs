@@ -65,38 +65,10 @@ internal static class SetupRole
     /// <param name="StepsPerEpoch">For parameters such as <c>epoch</c>. Null if a <c>batch_sampler</c> ends the epochs.</param>
     public sealed record Configure(int? StepsPerEpoch) : ChildRequest, IReplayed;
 
-    /// <summary>Gives a child with a step the <see cref="SamplingRole"/>, and pauses its training until <see cref="EndSampling"/>.</summary>
-    /// <param name="WeightsFile">A checkpoint's weights. Null for a check before the training.</param>
-    /// <param name="OptimizerFile">Its other file. Null if that has no state of the model.</param>
-    /// <param name="Frozen">The checksums of the tensors that the training hasn't changed. The file may lack them.</param>
-    /// <param name="Lost">The <see cref="CarriedState.Names"/> of the trial. The child refuses samples and metrics that read such state.</param>
-    /// <param name="Form">The form in which the step gets rows that the server sends. Null for dictionaries.</param>
-    public sealed record BeginSampling(
-        SafeFileHandle? WeightsFile,
-        SafeFileHandle? OptimizerFile,
-        StateEntries Entries,
-        IReadOnlyDictionary<string, string> Frozen,
-        IReadOnlyList<string> Lost,
-        int Step,
-        BatchForm? Form
-    ) : ChildRequest;
-
-    /// <summary>Gives the step its own state back. Fails if its checksum has changed.</summary>
-    public sealed record EndSampling : ChildRequest<EndedSampling>;
-
     /// <summary>Gives a new child the <see cref="FeaturesRole"/>.</summary>
-    /// <param name="File">The network's bundle or weights. Null for a built-in network.</param>
+    /// <param name="File">The network's bundle or weights.</param>
     /// <param name="IsCode">True if the file is a bundle. Otherwise, nothing in it is ever run.</param>
-    /// <param name="IsPerceptual">True for perceptual distances, and false for metrics that compare distributions.</param>
-    /// <param name="Resnet">Path of the built-in network's weights. Null for the fixed filters.</param>
-    public sealed record OpenFeatures(
-        SafeFileHandle? File,
-        bool IsCode,
-        ChildDevice Device,
-        bool IsPerceptual,
-        int Channels,
-        string? Resnet
-    ) : ChildRequest;
+    public sealed record OpenFeatures(SafeFileHandle File, bool IsCode, ChildDevice Device, int Channels) : ChildRequest;
 
     /// <summary>Gives a new child the <see cref="MetricRole"/>, on the CPU.</summary>
     /// <param name="File">Null for the built-in metric of this name.</param>
@@ -120,6 +92,3 @@ internal enum ChildDevice
     Cpu,
     Cuda,
 }
-
-/// <param name="Carried">Null if the child has found none so far.</param>
-internal sealed record EndedSampling(CarriedState? Carried);

@@ -120,27 +120,6 @@ internal sealed class PackedImages(
         ArrayPool<byte>.Shared.Return(buffer);
     }
 
-    /// <inheritdoc cref="Dataset.ListWhole"/>
-    /// <param name="names">The name of each image of the sample.</param>
-    private IEnumerable<WholeTensor> ListWhole(int number, params string[] names)
-    {
-        var row = index.Rows[number];
-        return Form.Size is null ? names.Select(Describe) : [];
-
-        WholeTensor Describe(string name, int part)
-        {
-            var shape = row.Size.Shape(Form.Formats[part].ModelChannels);
-            return new(new(name, shape, IsInteger: false), () => ReadPart(part));
-        }
-
-        byte[] ReadPart(int part)
-        {
-            var sample = new byte[index.Description.BytesOf(row)];
-            Read(number, sample);
-            return MemoryMarshal.AsBytes(Slice(sample, number, part).ToValues().AsSpan()).ToArray();
-        }
-    }
-
     /// <summary>Returns one image of a sample, whose bytes it shares.</summary>
     private Pixels Slice(byte[] sample, int number, int part)
     {
@@ -190,8 +169,6 @@ internal sealed class PackedImages(
             return images.Index.Rows[index].Label;
         }
 
-        internal override IEnumerable<WholeTensor> ListWhole(int index) => images.ListWhole(index, "image");
-
         private protected override void Copy(int index, Augmentation augmentation, Span<float> chw) =>
             images.Copy(index, augmentation, chw);
     }
@@ -204,8 +181,6 @@ internal sealed class PackedImages(
         public override int InputChannels => images.Request.InputChannels;
 
         private protected override PackedImages Packed => images;
-
-        internal override IEnumerable<WholeTensor> ListWhole(int index) => images.ListWhole(index, "input", "target");
 
         private protected override void Copy(
             int index,
@@ -232,11 +207,6 @@ internal sealed class PackedImages(
             FindFile(stream, index) ?? $"example {index} of {DomainNames[stream]}";
 
         internal override string? FindFile(int stream, int index) => images.FindFile(_samples[stream][index]);
-
-        internal override IEnumerable<WholeTensor> ListWhole(int index) =>
-            images
-                .ListWhole(_samples[0][index % CountA], "a")
-                .Concat(images.ListWhole(_samples[1][index % CountB], "b"));
 
         private protected override void Copy(int domain, int index, Augmentation augmentation, Span<float> chw) =>
             images.Copy(_samples[domain][index], augmentation, chw);

@@ -9,7 +9,7 @@ using DivCo.Training.Settings;
 namespace DivCo.Training.Evaluation.FeatureNets;
 
 /// <summary>
-/// A network in a child Python: InceptionV3, LPIPS, the user's own, or a built-in one for a process without libtorch. On the CPU, each thread that
+/// A network in a child Python: InceptionV3, LPIPS, or the user's own. On the CPU, each thread that
 /// calls it at the same time gets a child of its own, as far as the memory allows.
 /// </summary>
 internal sealed class ChildFeatures : IFeatureNet
@@ -30,26 +30,21 @@ internal sealed class ChildFeatures : IFeatureNet
     private readonly Func<ModuleProcess> _create;
 
     /// <summary>Opens a network, and tries it on such images at once.</summary>
-    /// <param name="file">Null for the built-in network.</param>
     /// <exception cref="EvaluationException">The network can't be used. The message names it, the problem and what to do.</exception>
     /// <exception cref="ChildException">The child has ended, or its device has failed.</exception>
-    public ChildFeatures(FeatureUse use, ModuleFile? file, FeatureInput form, ChildHost host)
+    public ChildFeatures(FeatureUse use, ModuleFile file, FeatureInput form, ChildHost host)
     {
-        var builtIn = form.ArePhotos ? "ResNet18" : "fixed filters";
-        var shown = file?.Name ?? builtIn;
-        var resnet = form.ArePhotos ? Path.Combine(AppContext.BaseDirectory, FeatureSource.ResNetFile) : null;
-        var isPerceptual = use == FeatureUse.Perceptual;
         _form = form;
         _kill = host.Kill;
         _create = () =>
-            new ModuleProcess($"{shown} cannot compare images", file, host, (content, isCode) =>
-                new SetupRole.OpenFeatures(content, isCode, host.Device, isPerceptual, form.Channels, resnet)
+            new ModuleProcess($"{file.Name} cannot compare images", file, host, (content, isCode) =>
+                new SetupRole.OpenFeatures(content!, isCode, host.Device, form.Channels)
             );
         _places = new(host.Gpu is null ? (int)Math.Max(1, HostMemory.Bytes / BytesPerChild) : 1);
         try
         {
-            Length = MeasureLength(use == FeatureUse.Distribution ? MostFeatures : MaxLength, shown);
-            Name = file is null ? builtIn : $"{file.Name} (file {HashFile(file.Path!)[..12]})";
+            Length = MeasureLength(use == FeatureUse.Distribution ? MostFeatures : MaxLength, file.Name);
+            Name = $"{file.Name} (file {HashFile(file.Path!)[..12]})";
         }
         catch
         {

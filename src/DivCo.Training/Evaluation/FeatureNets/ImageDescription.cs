@@ -12,14 +12,11 @@ internal sealed record ImageDescription(float[] Features, float[] Layout, float[
 {
     public const int ThumbnailSide = 16;
 
-    public int Bytes => sizeof(float) * (Features.Length + Layout.Length + Thumbnail.Length);
-
     /// <summary>
     /// Returns true if images of a data set get the <see cref="Torch.PhotoFeatures"/>, and false if they get the <see cref="Torch.FixedFilters"/>. The synthetic
     /// sets have only plain shapes, which the filters describe at a fraction of the cost.
     /// </summary>
-    /// <param name="data">Null for a step's own Dataset.</param>
-    public static bool ArePhotos(Dataset? data, int channels) => channels is 1 or 3 && data?.IsSynthetic != true;
+    public static bool ArePhotos(Dataset data) => data is { Channels: 1 or 3, IsSynthetic: false };
 
     /// <param name="image">[channels, H, W].</param>
     public static float[] CreateThumbnail(ReadOnlySpan<float> image, ImageSize size) =>

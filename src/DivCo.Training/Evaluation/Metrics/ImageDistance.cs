@@ -90,17 +90,12 @@ internal static class ImageDistance
     /// its latent. The penalty is 0 for all generators whose targets can be recognised, so among them the score stays proper.
     /// </remarks>
     /// <param name="draws">[draws][inputs].</param>
-    /// <param name="readsImage">False for inputs such as prompts. They may say too little about a layout to recognise even true samples.</param>
-    public static EnergyScore MeasureTargetFit(ImageDescription[][] draws, ImageDescription[] targets, bool readsImage)
+    public static EnergyScore MeasureTargetFit(ImageDescription[][] draws, ImageDescription[] targets)
     {
         var energy = EnergyScore.Measure(
             targets.Select((_, input) => Array.ConvertAll(draws, draw => draw[input].Layout)),
             Array.ConvertAll(targets, target => target.Layout)
         );
-        if (!readsImage)
-        {
-            return energy;
-        }
 
         // Pixels show a small given part, as in outpainting, which the network's wide view blurs.
         var byLayout = MeasureConfusion(draws, targets, image => image.Layout, Recognisable);

@@ -36,17 +36,18 @@ internal sealed class TrainingCopies
         }
     }
 
-    /// <summary>Returns the share of copies among generated images. Null for synthetic data, too many images, patches, or a Python step's Dataset.</summary>
+    /// <summary>Returns the share of copies among generated images. Null for synthetic data, too many images, or patches.</summary>
     public static double? Measure(ImageDescription[] generated, Comparison training, CancellationToken abort)
     {
         var count = training.Names.Sum(training.Rows.CountDifferent);
-        if (training.Rows.Dataset is not { IsSynthetic: false } data || count > MostImages)
+        var data = training.Rows.Dataset;
+        if (data.IsSynthetic || count > MostImages)
         {
             return null;
         }
 
         // A few middle patches say little about the others, and any patch of sky equals one of them.
-        if (training.Rows.FindGrid() is not null)
+        if (data.HasPatches)
         {
             return null;
         }

@@ -16,8 +16,6 @@ namespace DivCo.Training.Gan;
 /// <param name="seed">Seed of the latents. With the trial's own seed, the first sixteen random latents are those of its sample pictures.</param>
 public sealed class ImageGenerator(TrainedModel model, ulong seed)
 {
-    private const string Image = "image";
-
     /// <summary>Number of conditions. They are numbered from 0.</summary>
     public int Conditions => model.Task.Conditions;
 
@@ -39,11 +37,6 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
 
     public ImageSize ImageSize => model.Dataset.ImageSize;
 
-    public TileOptions Tiles { get; init; } = TileOptions.Default;
-
-    /// <summary>The most pixels that fit into memory. Larger inputs are translated in tiles.</summary>
-    public long MostPixels { get; init; } = long.MaxValue;
-
     /// <summary>
     /// Number of images in each call of the network. It's fixed, because another number would change the last bits of the result. An input often
     /// needs only one result, and can be large.
@@ -64,14 +57,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     }
 
     /// <summary>Returns the number of pixels that the generator computes at once for an input, including the padding.</summary>
-    public long CountPixels((int Width, int Height) size) =>
-        CreateTiler().ChooseTile([size.Height, size.Width]).Aggregate(1L, (pixels, side) => pixels * side);
-
-    /// <inheritdoc cref="Tiler.FindErrors"/>
-    public IReadOnlyList<string> FindTileErrors() => CreateTiler().FindErrors();
-
-    /// <inheritdoc cref="Tiler.Describe"/>
-    public string? DescribeTiles((int Width, int Height) size) => CreateTiler().Describe([size.Height, size.Width]);
+    public long CountPixels((int Width, int Height) size) => (long)Pad(size.Width) * Pad(size.Height);
 
     /// <summary>Draws independent latents from N(0, 1), [count, latent dim].</summary>
     /// <param name="first">Index of the first latent, among all latents of the condition.</param>
@@ -116,23 +102,26 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
             return Generate(condition, count, latents);
         }
 
-        var results = CreateTiler(count).Translate([ToTensor(input)], [input.Height, input.Width], GenerateTile);
-        return results[0].ToFloats();
-
-        RowTensor[] GenerateTile(IReadOnlyList<RowTensor> tile)
+        // The input is mirrored at its end up to the next size that the generator takes.
+        var padded = input.Extend(new(Pad(input.Height), Pad(input.Width)));
+        var images = GenerateAtOnce(condition, count, latents, padded);
+        var cropped = new float[count * Channels * input.Size.Pixels];
+        for (var line = 0; line < count * Channels * input.Height; line++)
         {
-            var images = GenerateAtOnce(condition, count, latents, tile[0]);
-            return [RowTensor.FromFloats(Image, [count * Channels, .. tile[0].Field.Shape[1..]], images)];
+            var (plane, y) = Math.DivRem(line, input.Height);
+            Array.Copy(images, ((plane * padded.Height) + y) * padded.Width, cropped, line * input.Width, input.Width);
         }
+
+        return cropped;
     }
 
     /// <param name="input">Null for the condition's own. Otherwise it has a size that the generator takes.</param>
-    private float[] GenerateAtOnce(int condition, int count, ReadOnlySpan<float> latents, RowTensor? input)
+    private float[] GenerateAtOnce(int condition, int count, ReadOnlySpan<float> latents, Pixels? input)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual((uint)condition, (uint)Conditions, nameof(condition));
         var task = model.Task;
-        var height = (int?)input?.Field.Shape[1] ?? ImageSize.Height;
-        var width = (int?)input?.Field.Shape[2] ?? ImageSize.Width;
+        var height = input?.Height ?? ImageSize.Height;
+        var width = input?.Width ?? ImageSize.Width;
         var length = Channels * height * width;
         var images = new float[checked(count * length)];
         for (var first = 0; first < count; first += Rows)
@@ -156,7 +145,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     {
         TorchRuntime.EnterThread();
         using var scope = NewDisposeScope();
-        var latent = model.Task.Device.Evaluate(() => model.Task.EncodeStyle(condition, Upload(ToTensor(image))));
+        var latent = model.Task.Device.Evaluate(() => model.Task.EncodeStyle(condition, Upload(image)));
         return latent is null ? null : ComputeDevice.Read<float>(latent);
     }
 
@@ -168,23 +157,19 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
         return model.Task.ConditionImage(condition) is { } image ? ComputeDevice.Read<float>(image) : null;
     }
 
-    private static RowTensor ToTensor(Pixels image) =>
-        RowTensor.FromFloats(Image, image.Size.Shape(image.Format.ModelChannels), image.ToValues());
-
     /// <summary>Copies an image to the device, as [1, C, H, W].</summary>
-    private Tensor Upload(RowTensor image)
+    private Tensor Upload(Pixels image)
     {
-        var host = new HostTensor<float>([1, .. image.Field.Shape]);
-        image.ToFloats().CopyTo(host.Values);
+        var host = new HostTensor<float>([1, .. image.Size.Shape(image.Format.ModelChannels)]);
+        image.ToValues().CopyTo(host.Values);
         return model.Task.Device.Upload(host);
     }
 
-    /// <param name="count">Number of results for each input. The tiler gets them as one image with all their channels.</param>
-    private Tiler CreateTiler(int count = 1)
+    /// <summary>Returns the next height or width that the generator takes.</summary>
+    private int Pad(int side)
     {
-        var grid = RowGrid.ForImages([new(Image, ImageSize.Shape(InputChannels), IsInteger: false)])!;
-        TensorField[] results = [new(Image, ImageSize.Shape(count * Channels), IsInteger: false)];
-        return new(SizeRule.ForBuiltIn(grid, grid.Tensors[0], results, model.Task.InputSides, MostPixels), Tiles);
+        var (least, multiple) = model.Task.InputSides!.Value;
+        return Math.Max(least, (side + multiple - 1) / multiple * multiple);
     }
 
     private static (double First, double Second) Weights(float[] from, float[] to, double share)

@@ -4,7 +4,6 @@ using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Hardware;
 using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Gan;

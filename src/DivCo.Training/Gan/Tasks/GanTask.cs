@@ -84,7 +84,7 @@ internal abstract class GanTask : IDisposable
 
     public int LatentDim => Config.Model.LatentDim;
 
-    /// <summary>The heights and widths of inputs that suit the generator. Null if it only takes the size of the training.</summary>
+    /// <summary>The heights and widths of inputs that suit the generator. Null if it takes no image.</summary>
     public virtual (int Least, int Multiple)? InputSides => null;
 
     /// <summary>Adds tensors to <see cref="State"/>, with all elements zero. Only for the constructors of a task and its networks.</summary>

@@ -9,9 +9,6 @@ namespace DivCo.Training.Settings;
 /// </summary>
 public sealed record TrainingConfig
 {
-    /// <summary>The default of <see cref="ValidationMegapixels"/>: about a dozen photos of 2040 x 1356 pixels.</summary>
-    public const double UsualMegapixels = 32;
-
     [Setting(
         "task",
         "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. Your own loop needs none; its task is called tensors.",
@@ -155,26 +152,6 @@ public sealed record TrainingConfig
         OtherNames = ["log_every", "log_interval", "logging_steps"]
     )]
     public required int ReportEvery { get; init; }
-
-    [Setting(
-        "validation_megapixels",
-        "Limit for the whole validation examples that each checkpoint's metrics use, in millions of pixels, voxels or audio samples. With 0, they use only the middle crop of each example.",
-        Min = 0,
-        Max = 1_000_000,
-        WhenAbsent = UsualMegapixels,
-        OtherNames = ["held_out_megapixels"]
-    )]
-    public double ValidationMegapixels { get; init; } = UsualMegapixels;
-
-    [Setting(
-        "validation_examples",
-        "Most validation examples for your loop's validate at each checkpoint; also the most whole examples.",
-        Min = 1,
-        Max = 1_000_000,
-        DefaultText = "all; 256 if they need samples, are whole or are training examples, unless a DataLoader gives them",
-        OtherNames = ["limit_val_batches", "max_eval_samples", "val_rows", "held_out_rows"]
-    )]
-    public int? ValidationExamples { get; init; }
 
     [Setting(
         "seed",

@@ -21,8 +21,6 @@ public static class PythonStepFields
     private static readonly string[] _groups =
     [
         "checkpoint",
-        "evaluation",
-        "metrics",
         EpochFields.LoaderGroup,
         ArgumentValue.Group,
     ];
@@ -76,7 +74,8 @@ public static class PythonStepFields
             ["start_from" or "origin"] =>
                 "to start from trained weights, call load_state_dict in main, as docs/continue.md shows",
             ["dataset", _] or ["model", "image_size" or "channels" or "input_channels"] => DataAdvice,
-            ["validation_examples"] => "your validate decides which examples it reads",
+            ["evaluation" or "metrics", ..] =>
+                "compute the metrics in the function validate of your loop, for example with torchmetrics, and return them",
             [.., "max_grad_norm"] => "call clip_grad_norm_ in your loop",
             [.., "ema_decay"] => "keep an average in your loop, such as torch.optim.swa_utils.AveragedModel",
             _ => $"to set or search a value of your own code, give main an argument, such as {path.Split('.')[^1]}",

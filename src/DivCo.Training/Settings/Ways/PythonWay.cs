@@ -82,6 +82,12 @@ internal sealed class PythonWay : TrainingWay
             }
         }
 
+        // An evaluation with settings is refused by their names.
+        if (complete.Trial.Evaluation?.CalculateSize() == 0)
+        {
+            yield return new("trial.evaluation", PythonStepFields.DescribeUnused("evaluation"));
+        }
+
         if (space.Corners.Any(trial => trial.Precision == "bf16"))
         {
             yield return new(

@@ -1,6 +1,4 @@
-using DivCo.Protocol;
 using DivCo.Training.Children;
-using DivCo.Training.Data;
 using DivCo.Training.Sampling;
 using static TorchSharp.torch;
 
@@ -22,23 +20,20 @@ public sealed class DeviceFeatureSource(ComputeDevice device) : FeatureSource
 
     internal override string HardwareClass => device.HardwareClass;
 
-    internal override bool IsSharedByTrials => true;
-
     internal override IFeatureNet Open(FeatureUse use, FeatureInput form) => new DeviceFeatures(use, form, device);
 
     /// <remarks>It always runs on the CPU, so it takes none of a GPU's memory.</remarks>
-    internal override (float[] Features, float[] Layout)[] Describe(TensorField field, bool arePhotos, float[] images)
+    internal override (float[] Features, float[] Layout)[] Describe(FeatureInput form, float[] images)
     {
         TorchRuntime.EnterThread();
-        var channels = (int)field.Shape[0];
-        var size = new ImageSize((int)field.Shape[1], (int)field.Shape[2]);
+        var (channels, size, arePhotos) = form;
 
         // With 160 images, the third stage adds time and bias, and didn't rank checkpoints better.
         using ILayoutNet net = arePhotos
             ? new PhotoFeatures(size, stages: 2, ComputeDevice.Cpu)
             : new FixedFilters(channels, size, ComputeDevice.Cpu, regions: 1);
         using var scope = NewDisposeScope();
-        var host = new HostTensor<float>([images.Length / (channels * size.Pixels), .. field.Shape]);
+        var host = new HostTensor<float>(form.GetShape(images));
         images.CopyTo(host.Values);
         var (features, layouts) = ComputeDevice.Cpu.Evaluate(() => net.Describe(host.Tensor));
         return [.. ReadRows(features).Zip(ReadRows(layouts))];

@@ -302,18 +302,9 @@ class Worker(messages.Child):
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._length_calls)
         self._state = StateFiles(self._training, state, self.device)
 
-    def open_features(
-        self,
-        *,
-        file: int | None,
-        is_code: bool,
-        device: messages.ChildDevice,
-        is_perceptual: bool,
-        channels: int,
-        resnet: str | None,
-    ) -> None:
+    def open_features(self, *, file: int, is_code: bool, device: messages.ChildDevice, channels: int) -> None:
         self.device = self._create_device(device)
-        self._features = FeatureNet(file, is_code, self.device, is_perceptual, channels, resnet)
+        self._features = FeatureNet(file, is_code, self.device, channels)
 
     def open_metric(self, *, file: int | None, is_code: bool, name: str) -> None:
         self._metric = Metric(file, is_code, name)

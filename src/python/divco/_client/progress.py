@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from divco._client.picture import remove_sounds
 from divco._core import arguments
 from divco._program import Json, Message, write_notice
 
@@ -59,7 +58,7 @@ class Progress:
                         f"{trial['sample'].rpartition('/')[2].removesuffix('.png')}"
                     },
                 )
-                self._draw("picture", {"image/png": base64.b64encode(remove_sounds(png)).decode()})
+                self._draw("picture", {"image/png": base64.b64encode(png).decode()})
 
     def _draw(self, name: str, content: Json) -> None:
         if name in self._outputs:

@@ -301,7 +301,7 @@ class Trial:
         return pandas.DataFrame(skips, columns=["step", "update", "examples", "bad_examples", "explanation"])
 
     def picture(self) -> Picture:
-        """Returns the samples of the last checkpoint. In a notebook, audio clips play beside the real ones."""
+        """Returns the samples of the last checkpoint."""
         return Picture(_fetch_picture(self._sweep._call("get", self.id), self._sweep._server))
 
     @suggest(step="at_step")

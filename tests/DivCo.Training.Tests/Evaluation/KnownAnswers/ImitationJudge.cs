@@ -13,7 +13,6 @@ internal sealed class ImitationJudge(Dataset training, Dataset? heldOut, Cancell
     {
         TorchRuntime.Initialise();
         return _judge
-            .PrepareMetrics(new StandInSampler(training, new DeviceFeatureSource(ComputeDevice.Cpu), images), seed: 0)()
-            .Single();
+            .PrepareMetrics(new StandInSampler(training, new DeviceFeatureSource(ComputeDevice.Cpu), images), seed: 0)();
     }
 }

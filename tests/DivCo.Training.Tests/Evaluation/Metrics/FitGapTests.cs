@@ -65,14 +65,12 @@ public sealed class FitGapTests
         Assert.InRange(scores.Select(score => score.Error).RootMeanSquare() / deviation, 0.93, 1.07);
     }
 
-    [Theory]
-    [InlineData(true, 4, 6)]
-    [InlineData(false, 0.9, 1.1)]
-    public void Only_an_ignored_image_gets_a_penalty(bool readsImage, double least, double most)
+    [Fact]
+    public void An_ignored_input_gets_a_penalty()
     {
         ImageDescription[][] draws = [.. Enumerable.Range(0, 4).Select(_ => Describe(DrawPoints(80)))];
-        var fit = ImageDistance.MeasureTargetFit(draws, Describe(DrawPoints(80)), readsImage);
-        Assert.InRange(fit.Score.Value, least, most);
+        var fit = ImageDistance.MeasureTargetFit(draws, Describe(DrawPoints(80)));
+        Assert.InRange(fit.Score.Value, 4, 6);
     }
 
     [Fact]
@@ -81,8 +79,7 @@ public sealed class FitGapTests
         var given = DrawPoints(80);
         var fit = ImageDistance.MeasureTargetFit(
             [Complete(), Complete(), Complete(), Complete()],
-            Complete(),
-            readsImage: true
+            Complete()
         );
         Assert.InRange(fit.Score.Value, 0.95, 1.05);
 

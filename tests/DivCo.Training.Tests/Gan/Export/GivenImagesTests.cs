@@ -5,7 +5,6 @@ using DivCo.Training.Gan.Paired;
 using DivCo.Training.Gan.Unpaired;
 using DivCo.Training.Hardware;
 using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
 using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Gan.Paired;
@@ -98,17 +97,6 @@ public sealed class GivenImagesTests : IDisposable
         var found = InputImages.Find([.. files.Select(_tree.File)], BatchRunner.Inline);
         Assert.Equal(["house/scan", "house-2/scan"], found.Images.Select(image => image.Name));
         Assert.Equal("scan", InputImages.Find([_tree.File(files[0])], BatchRunner.Inline).Images[0].Name);
-    }
-
-    [Fact]
-    public void Rows_keep_their_names_unless_two_results_would_share_one()
-    {
-        Assert.Equal(["cat", "a_b.1"], Choose("../../cat.tif", "a\nb.1.wav"));
-        Assert.Equal(["0000-1", "0001-1", "0002"], Choose("day/1.png", "night/1.png", null));
-        Assert.Equal(["0000-grid"], Choose("grid.png"));
-
-        static string[] Choose(params string?[] files) =>
-            ResultNames.Choose([.. Enumerable.Range(0, files.Length)], files.Length, row => files[row]);
     }
 
     public void Dispose() => _tree.Dispose();

@@ -2,7 +2,6 @@
 
 import inspect
 import os
-import pathlib
 from collections.abc import Callable
 from typing import Any
 
@@ -12,7 +11,6 @@ from torch import Tensor, nn
 from divco import features as published
 from divco import metrics
 from divco._bundle import bundle
-from divco._child.evaluation import image_features
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
 from divco._child.training.seeds import Generators
@@ -25,17 +23,11 @@ _BUILT_IN_METRICS = {"divco.metrics:PSNR": metrics.PSNR, "divco.metrics:SSIM": m
 class FeatureNet(messages.FeaturesRole):
     """A network for features. Its file is a bundle, or weights that `divco.features` has written."""
 
-    def __init__(
-        self, file: int | None, is_code: bool, device: Device, is_perceptual: bool, channels: int, resnet: str | None
-    ):
+    def __init__(self, file: int, is_code: bool, device: Device, channels: int):
         _prepare_process()
-        module = None if file is None else _load(file, is_code)
+        module = _load(file, is_code)
         device.start(is_exact=False)
         self._device = device
-        if module is None:
-            self._compute = _Frozen(_create_built_in(is_perceptual, channels, resnet, device.name), device)
-            return
-
         network = module.to(device.name).eval()
         if is_code:
             self._compute = _Frozen(network, device)
@@ -119,17 +111,6 @@ def _load(file: int, is_code: bool) -> nn.Module:
             return published.read(content)
         except ValueError as error:
             raise StepError(str(error)) from error
-
-
-def _create_built_in(is_perceptual: bool, channels: int, resnet: str | None, device: str) -> Callable[[Tensor], Tensor]:
-    """Returns the same network as DeviceFeatures.cs."""
-    if resnet is None:
-        filters = image_features.FixedFilters(channels, device, regions=2)
-        return lambda images: filters.describe(images)[0]
-    photos = image_features.PhotoFeatures(pathlib.Path(resnet), device, stages=3)
-    if is_perceptual:
-        return photos.compute_perceptual
-    return lambda images: photos.describe(images)[0]
 
 
 def _describe(value: Any) -> str:

@@ -1,4 +1,3 @@
-using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.RandomNumbers;
 using DivCo.Training.Sampling;
@@ -12,9 +11,6 @@ public sealed class BuiltInSampler : Sampler
 {
     private const int MostRows = 16;
 
-    /// <summary>The memory for one whole row or tile. It's fixed, so that metrics don't depend on the machine.</summary>
-    private const long TileBytes = 1L << 30;
-
     private readonly GanTask _task;
     private readonly IReadOnlyList<FlatTensors> _weights;
 
@@ -27,44 +23,38 @@ public sealed class BuiltInSampler : Sampler
     {
         _task = task;
         _weights = weights;
-        Probe = SampleProbe.ForBuiltIn(task.Dataset, task.LatentDim > 0, task.Config.Model.CountRowsPerCall(MostRows));
     }
-
-    public override SampleProbe Probe { get; }
 
     /// <summary>Called on a background thread with each line that a metric or a network for features prints.</summary>
     public Action<string> Printed { get; init; } = _ => { };
 
+    /// <summary>The most rows in one call of the generator.</summary>
+    internal int Rows => _task.Config.Model.CountRowsPerCall(MostRows);
+
+    internal override bool IsRandom => _task.LatentDim > 0;
+
     internal override FeatureSource Features => new DeviceFeatureSource(_task.Device) { Printed = Printed };
 
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request) =>
-        draws.Chunk(Probe.Rows).SelectMany(batch => SampleBatch(batch, request));
-
-    internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example)
-    {
-        var pixels = TileBytes / ImageGenerator.EstimateBytesPerPixel(_task.Config);
-        return SizeRule.ForBuiltIn(grid, input, Probe.Outputs, _task.InputSides, pixels);
-    }
+        draws.Chunk(Rows).SelectMany(batch => SampleBatch(batch, request));
 
     private List<SampleResult> SampleBatch(Draw[] draws, SampleRequest request)
     {
         TorchRuntime.EnterThread();
-        var rows = Array.ConvertAll(draws, draw => draw.Row.Read());
         var latents = Array.ConvertAll(draws, draw => DrawLatent(draw, request));
-        var outputs = Probe.Outputs.Where(output => request.Names?.Contains(output.Name) ?? true);
-        var columns = outputs.Select(output => Generate(output, rows, latents)).ToList();
-        if (request.Names?.Contains(Latents) == true)
-        {
-            columns.Add(Array.ConvertAll(latents, latent => RowTensor.FromFloats(Latents, [latent.Length], latent)));
-        }
-
+        var columns = request.Names.Select(Compute).ToList();
         return [.. draws.Select((_, row) => new SampleResult(columns.ConvertAll(column => column[row])))];
+
+        RowTensor[] Compute(string name) =>
+            name == Latents
+                ? Array.ConvertAll(latents, latent => new RowTensor(Latents, [latent.Length], latent))
+                : Generate(name, draws, latents);
     }
 
     private float[] DrawLatent(Draw draw, SampleRequest request)
     {
         var latent = new float[_task.LatentDim];
-        if (request.Series == SampleRequest.Shown)
+        if (request.IsShown)
         {
             _task.DrawFixedLatents(request.Seed, draw.Condition, draw.Number, latent);
         }
@@ -77,15 +67,14 @@ public sealed class BuiltInSampler : Sampler
         return latent;
     }
 
-    private RowTensor[] Generate(TensorField output, IReadOnlyList<RowTensor>[] rows, float[][] drawn)
+    private RowTensor[] Generate(string name, Draw[] draws, float[][] drawn)
     {
         using var scope = NewDisposeScope();
-        var source = DataRow.FindOtherDomain(output.Name) ?? Probe.Inputs[0];
-        var conditions = Array.ConvertAll(rows, row => row.First(tensor => tensor.Field.Name == source));
-        var shape = conditions[0].Field.Shape is [_, _, _] image ? image : _task.Dataset.ConditionShape;
-        var inputs = new HostTensor<float>([rows.Length, .. shape]);
-        var latents = new HostTensor<float>(rows.Length, _task.LatentDim);
-        Comparison.Join([.. conditions.Select(tensor => tensor.ToCondition(_task.Dataset))]).CopyTo(inputs.Values);
+        var source = DataRow.FindCondition(name);
+        var conditions = Array.ConvertAll(draws, draw => draw.Row.Read(source).Values);
+        var inputs = new HostTensor<float>([draws.Length, .. _task.Dataset.ConditionShape]);
+        var latents = new HostTensor<float>(draws.Length, _task.LatentDim);
+        Comparison.Join(conditions).CopyTo(inputs.Values);
         Comparison.Join(drawn).CopyTo(latents.Values);
         var images = _task.Device.Evaluate(() =>
             _task.GenerateEach(
@@ -96,12 +85,7 @@ public sealed class BuiltInSampler : Sampler
             )
         );
         var values = ComputeDevice.Read<float>(images.contiguous());
-        var length = values.Length / rows.Length;
-        return
-        [
-            .. rows.Select(
-                (_, row) => RowTensor.FromFloats(output.Name, images.shape[1..], values.AsSpan(row * length, length))
-            ),
-        ];
+        var shape = images.shape[1..];
+        return [.. values.Chunk(values.Length / draws.Length).Select(image => new RowTensor(name, shape, image))];
     }
 }

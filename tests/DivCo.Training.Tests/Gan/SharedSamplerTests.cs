@@ -1,11 +1,10 @@
 using DivCo.Training.Data;
 using DivCo.Training.Gan;
-using DivCo.Training.Loop;
 using DivCo.Training.Sampling;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
 
-namespace DivCo.Training.Tests.Loop;
+namespace DivCo.Training.Tests.Gan;
 
 public sealed class SharedSamplerTests
 {
@@ -48,7 +47,7 @@ public sealed class SharedSamplerTests
             var own = new BuiltInSampler(replica.EnsureState().Task, replica.EnsureState().Generating);
             var shared = new SharedSampler(own, run, new(run, results: null));
             var results = shared.Share(Enumerable.Range(0, 5), job => [CreateSample(job, communicator.Rank)]);
-            return results.SelectMany(result => result.Tensors[0].ToFloats()).ToList();
+            return results.SelectMany(result => result.Tensors[0].Values).ToList();
         });
         Assert.All(seen, values => Assert.Equal([0, 0, 1, 1, 2, 2, 3, 0, 4, 1], values));
     }
@@ -56,21 +55,14 @@ public sealed class SharedSamplerTests
     [Fact]
     public void A_record_keeps_a_NaN_and_is_refused_if_it_is_cut()
     {
-        var sample = CreateSample(1, 2) with
-        {
-            Measures = new(
-                new Dictionary<string, double> { ["psnr"] = double.NaN },
-                new Dictionary<string, int> { ["psnr"] = 7 }
-            ),
-        };
-        var record = SampleRecord.Encode([sample])!;
-        var decoded = SampleRecord.Decode(record)[0].Measures;
-        Assert.Equal(sample.Measures.Numbers, decoded.Numbers);
-        Assert.Equal(sample.Measures.BadPlaces, decoded.BadPlaces);
+        var record = SampleRecord.Encode([new([new("x", [1, 2], [float.NaN, 2])])])!;
+        var decoded = SampleRecord.Decode(record).Single()["x"];
+        Assert.Equal([1, 2], decoded.Shape);
+        Assert.Equal([float.NaN, 2], decoded.Values);
         Assert.All(Enumerable.Range(0, record.Length), length =>
             Assert.Throws<InvalidDataException>(() => SampleRecord.Decode(record[..length]))
         );
     }
 
-    private static SampleResult CreateSample(int job, int rank) => new([RowTensor.FromFloats("x", [2], [job, rank])]);
+    private static SampleResult CreateSample(int job, int rank) => new([new("x", [2], [job, rank])]);
 }

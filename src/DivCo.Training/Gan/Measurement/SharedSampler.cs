@@ -1,34 +1,28 @@
 using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
 using DivCo.Training.Sampling;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Training.Gan;
 
 /// <summary>
 /// A sampler whose batches the ranks of a run compute in turns. All ranks must make the same calls, and each gets all results. The rows and the random
 /// numbers of a batch don't depend on its rank, so the results are those of <paramref name="own"/> alone.
 /// </summary>
-internal sealed class SharedSampler(Sampler own, TrainingRun run, PauseExchange exchange) : Sampler
+internal sealed class SharedSampler(BuiltInSampler own, TrainingRun run, PauseExchange exchange) : Sampler
 {
-    public override SampleProbe Probe => own.Probe;
+    internal override bool IsRandom => own.IsRandom;
 
     internal override FeatureSource Features => own.Features;
 
     internal override Sampler Alone => own;
 
-    internal override int Workers => run.Communicator.Size;
-
     internal override IEnumerable<SampleResult> Sample(IEnumerable<Draw> draws, SampleRequest request) =>
-        Share(draws.Chunk(Probe.Rows).Index(), batch =>
-            [.. own.Sample(batch.Item, request with { Skipped = request.Skipped + (batch.Index * Probe.Rows) })]
-        );
+        Share(draws.Chunk(own.Rows), batch => [.. own.Sample(batch, request)]);
 
     internal override IEnumerable<SampleResult> Share<T>(
         IEnumerable<T> jobs,
         Func<T, IReadOnlyList<SampleResult>> compute
     ) => jobs.Chunk(run.Communicator.Size).SelectMany(round => ComputeRound(round, compute));
-
-    internal override SizeRule FindSizes(RowGrid grid, GridTensor input, DataRow example) =>
-        own.FindSizes(grid, input, example);
 
     /// <param name="jobs">The job of each rank. The last ranks may have none.</param>
     private IEnumerable<SampleResult> ComputeRound<T>(T[] jobs, Func<T, IReadOnlyList<SampleResult>> compute)
