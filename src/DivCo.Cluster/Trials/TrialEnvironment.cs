@@ -11,7 +11,6 @@ namespace DivCo.Cluster.Trials;
 internal sealed class TrialEnvironment(
     TrialId id,
     TrialFolders folders,
-    TrialMetrics metrics,
     SweepClaim? claim,
     IGrainFactory grains,
     ActiveSilos silos,

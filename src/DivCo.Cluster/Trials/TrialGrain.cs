@@ -198,7 +198,7 @@ internal sealed class TrialGrain(
         logged.Add(claim);
         _metrics?.Close();
         _metrics = await TrialMetrics.Open(_id, folders.Metrics, time, claim);
-        _environment = new TrialEnvironment(_id, folders, _metrics, claim, GrainFactory, silos, time);
+        _environment = new TrialEnvironment(_id, folders, claim, GrainFactory, silos, time);
         _lastDecision = null;
         _times = State.Times ?? TrialTimes.Begin(time.GetUtcNow(), hasTrained: State.StartedAt is not null);
         _times = GetTimes(_metrics.ReportedAt);

@@ -217,7 +217,6 @@ public sealed partial record PythonStepExport(
             ```
 
             {average}{state}{leftOut}
-            `divco.onnx.export(folder, module)` converts the networks to ONNX.
 
             """;
     }

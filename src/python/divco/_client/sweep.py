@@ -301,14 +301,14 @@ class Trial:
         return pandas.DataFrame(skips, columns=["step", "update", "examples", "bad_examples", "explanation"])
 
     def picture(self) -> Picture:
-        """Returns the samples of the last checkpoint."""
+        """Returns the latest samples. For a loop, these are the images that its `validate` has returned."""
         return Picture(_fetch_picture(self._sweep._call("get", self.id), self._sweep._server))
 
     @suggest(step="at_step")
     def generate(self, folder: AnyPath | None = None, *, at_step: int | str | None = None, **options: Any) -> Picture:
-        """Generates samples on this machine, and returns an overview of them, like `picture`.
+        """Generates images of a built-in task on this machine, and returns an overview of them.
 
-        With `folder`, a new or empty one, also keeps each sample as a file.
+        With `folder`, a new or empty one, also keeps each image as a file. For a loop, call the networks of `load()`.
 
         `options` are those of `divco generate`, such as `condition="cats"`, `count=100`, `input="photo.jpg"` or
         `**{"from": "B"}`.
@@ -320,25 +320,14 @@ class Trial:
             return Picture(pathlib.Path(result["grid"]).read_bytes())
 
     @suggest(step="at_step")
-    def evaluate(
-        self, *, at_step: int | str | None = None, using: Any = None, data: Any = None, **options: Any
-    ) -> dict[str, float]:
-        """Measures a checkpoint on this machine, and returns the metrics by name. The trial's own stay as they are.
+    def evaluate(self, *, at_step: int | str | None = None, **options: Any) -> dict[str, float]:
+        """Measures a checkpoint of a built-in task on this machine, and returns the metrics by name.
 
-        Args:
-            using: Your module as it is now, for example with another `sample` or `measure`, in any form that `run`
-                takes. By default, the code runs that was packed for the trial.
-            data: The Dataset for `using`, if the trial had one. By default, the one that `run` got for this object, or
-                else the loop's own.
-            options: Those of `divco evaluate`, such as `metrics=["psnr"]` or `against="train"`.
+        The trial's own metrics stay as they are. For a loop, call `load().validate()`.
 
-        Raises RuntimeError if `using` has other trained tensors than the checkpoint.
+        `options` are those of `divco evaluate`, such as `metrics=["frechet_distance"]` or `against="train"`.
         """
-        if using is not None:
-            using = pack_step(using, self._sweep._data if data is None else data)
-        elif data is not None:
-            raise ValueError("data= needs using=; give it your module")
-        result = self._sweep._call("evaluate", self._address(at_step), *to_options(using=using, **options))
+        result = self._sweep._call("evaluate", self._address(at_step), *to_options(**options))
         return read_metrics({"metrics": result["figures"]})
 
     @suggest(step="at_step")
@@ -347,7 +336,7 @@ class Trial:
     ) -> list[pathlib.Path]:
         """Writes the networks for PyTorch into a new or empty folder, and returns the files.
 
-        `divco.load_export(folder, module)` loads them, and `divco.onnx.export` converts them to ONNX.
+        `divco.load_export(folder, module)` loads them. `divco.onnx.export` converts a built-in task to ONNX.
         """
         return self._export(folder, at_step, inexact, trust_code)
 
