@@ -84,7 +84,9 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
             ?? throw new RpcException(
                 new Status(
                     StatusCode.NotFound,
-                    $"{id} has no picture {(request.Name == "" ? "yet" : $"'{request.Name}'")}"
+                    request.Name == ""
+                        ? $"{id} has no picture yet; a loop only gets one if its validate returns images"
+                        : $"{id} has no picture '{request.Name}'"
                 )
             );
         try

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any
 
 from divco._client.batch_and_replay import Batch, Replay, read_batch
 from divco._client.callbacks import Callback, Delivery, check_callback
-from divco._client.modules import pack_step
 from divco._client.picture import Picture
 from divco._client.progress import (
     Progress,
@@ -492,7 +491,7 @@ def follow(
 
 def _fetch_picture(trial: Json, server: str | None) -> bytes:
     if not trial["sample"]:
-        raise LookupError(f"{trial['id']} has no picture yet")
+        raise LookupError(f"{trial['id']} has no picture yet; a loop only gets one if its validate returns images")
     if server is None:
         return pathlib.Path(trial["sample"]).read_bytes()
     with tempfile.TemporaryDirectory() as folder:
