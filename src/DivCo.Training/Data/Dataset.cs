@@ -51,7 +51,7 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
 
     /// <summary>True if images keep their own scale, and some have another size than the part that the model sees.</summary>
     internal bool HasPatches =>
-        Packed is { Form.Size: null } packed && packed.Index.Rows.Any(row => row.Size != packed.Form.Patch);
+        Packed is { Form.Size: null } packed && packed.Index.Rows.Any(row => row.Size != ImageSize);
 
     /// <summary>Kind of data in the set: labelled images, pairs or two domains.</summary>
     internal abstract DatasetKind Kind { get; }

@@ -170,9 +170,9 @@ def run(
         started = follow(
             None, progress, "run", *sweep, *to_options(results=results), switches=switches, callback=callback
         )
-        return Sweep._of_started(results / started, None, devices, progress, python_data)._keep_callback(callback)
+        return Sweep._of_started(results / started, None, devices, progress)._keep_callback(callback)
     started = call("submit", *sweep, switches=switches)["id"]
-    submitted = Sweep._of_started(started, server, None, progress, python_data)._keep_callback(callback)
+    submitted = Sweep._of_started(started, server, None, progress)._keep_callback(callback)
     return submitted.wait() if wait else submitted
 
 

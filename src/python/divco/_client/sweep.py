@@ -54,11 +54,10 @@ class Sweep:
             self._get()
 
     @classmethod
-    def _of_started(cls, sweep: AnyPath, server: str | None, devices: str | None, progress: bool, data: Any) -> Sweep:
-        """Opens a sweep that the program has just reported, without asking it again. `data` is its Dataset, or None."""
+    def _of_started(cls, sweep: AnyPath, server: str | None, devices: str | None, progress: bool) -> Sweep:
+        """Opens a sweep that the program has just reported, without asking it again."""
         opened = cls.__new__(cls)
         opened._locate(sweep, server, devices, progress)
-        opened._data = data
         return opened
 
     def _locate(self, sweep: AnyPath, server: str | None, devices: str | None, progress: bool) -> None:
@@ -66,7 +65,6 @@ class Sweep:
         self._server = server
         self._devices = devices
         self._progress = progress
-        self._data: Any = None
         self._callback: Callback | None = None
         self._place = to_options(server=server) or to_options(results=self._folder.parent)
         self.id = self._folder.name

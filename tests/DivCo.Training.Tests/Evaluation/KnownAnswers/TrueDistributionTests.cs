@@ -6,7 +6,7 @@ using Values = System.Collections.Generic.IReadOnlyDictionary<string, double>;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 
-/// <summary>No generator may beat one that draws exactly as the data do. test_known_answers.py tests the same for Python steps.</summary>
+/// <summary>No generator may beat one that draws exactly as the data do.</summary>
 public sealed class TrueDistributionTests
 {
     private const string Truth = "the truth";
