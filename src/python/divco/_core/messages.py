@@ -22,27 +22,16 @@ Name = Literal[
     "validate",
     "watch_state",
     "list_batches",
-    "name_row",
     "name_rows",
-    "read_rows",
     "write_batches",
     "compute_features",
     "measure_rows",
     "connect_route",
     "poll_route",
     "prove_route",
-    "check_measures",
-    "describe_images",
-    "measure_batch",
-    "measure_sample",
-    "probe_sample",
-    "reduce_measures",
-    "sample",
-    "begin_sampling",
     "checksum_tensors",
     "configure",
     "describe_python",
-    "end_sampling",
     "expect",
     "join",
     "list_reads",
@@ -248,32 +237,10 @@ class ChecksRole(Protocol):
     def watch_state(self) -> None: ...
 
 
-class RowString(TypedDict):
-    name: str
-    value: str
-    is_sample: bool
-
-
-class WrittenRow(TypedDict):
-    tensors: list[TensorEntry]
-    strings: list[RowString]
-
-
 class DatasetRole(Protocol):
     def list_batches(self, *, first: int, count: int) -> list[DatasetBatch]: ...
 
-    def name_row(self, *, index: int, is_held_out: bool) -> str: ...
-
     def name_rows(self, *, batches: list[DatasetBatch], seconds: float) -> list[str]: ...
-
-    def read_rows(
-        self,
-        *,
-        results_file: File,
-        indexes: list[int],
-        is_held_out: bool,
-        names: list[str] | None,
-    ) -> list[WrittenRow]: ...
 
     def write_batches(self, *, file: File, batches: list[DatasetBatch]) -> list[str]: ...
 
@@ -304,115 +271,11 @@ class RouteRole(Protocol):
     def prove_route(self, *, file: File) -> None: ...
 
 
-@final
-class ServedRows(TypedDict):
-    tensors: list[TensorEntry]
-    count: int
-
-
-@final
-class LoadedRows(TypedDict):
-    indexes: list[int]
-    is_held_out: bool
-    later: list[list[int]]
-    parts: list[TensorEntry]
-
-
-SampledRows = ServedRows | LoadedRows
-
-
-class Measures(TypedDict):
-    numbers: dict[str, float]
-    bad_places: dict[str, int]
-
-
-class MeasureProbe(TypedDict):
-    names: list[str] | None
-    needs_samples: bool
-    rows: int
-    has_loader: bool
-    keeps_state: bool
-    accumulator: str | None
-
-
-class Tiling(TypedDict):
-    multiple: list[int]
-    largest: list[int]
-    of: str | None
-
-
-class ProbedSample(TypedDict):
-    batch: list[TensorForm]
-    outputs: list[TensorForm]
-    inputs: list[str]
-    sized: list[str]
-    is_random: bool
-    measure: MeasureProbe | None
-    rows: int
-    passes: int | None
-    tiling: Tiling | None
-    sample_rate: float | None
-    sample_rates: dict[str, float]
-    strings: list[str]
-    fps: float | None
-
-
-class SamplingRole(Protocol):
-    def check_measures(self, *, is_thorough: bool) -> None: ...
-
-    def describe_images(
-        self,
-        *,
-        rows_file: File,
-        results_file: File,
-        images: TensorEntry,
-        weights_folder: str | None,
-    ) -> list[WrittenRow]: ...
-
-    def measure_batch(self, *, rows_file: File, batch: SampledRows, seed: int, number: int) -> Measures: ...
-
-    def measure_sample(
-        self,
-        *,
-        rows_file: File,
-        results_file: File,
-        batch: SampledRows,
-        outputs: list[TensorEntry],
-        number: int,
-    ) -> Measures: ...
-
-    def probe_sample(self, *, rows_file: File, batch: SampledRows, count: int, measures: bool) -> ProbedSample: ...
-
-    def reduce_measures(self) -> Measures: ...
-
-    def sample(
-        self,
-        *,
-        rows_file: File,
-        results_file: File,
-        batch: SampledRows,
-        count: int,
-        seed: int,
-        series: int,
-        first: int,
-        names: list[str] | None,
-    ) -> list[WrittenRow]: ...
-
-
-class StateEntries(TypedDict):
-    weights: list[TensorEntry]
-    optimizer: list[TensorEntry]
-
-
 class StepPython(TypedDict):
     program: str
     pytorch: str
     cuda: str | None
     nccl_problem: str | None
-
-
-class EndedSampling(TypedDict):
-    carried: CarriedState | None
 
 
 ReadKind = Literal["file", "data_file", "declared", "variable"]
@@ -485,25 +348,11 @@ class PythonStepDefinition(TypedDict):
 
 
 class SetupRole(Protocol):
-    def begin_sampling(
-        self,
-        *,
-        weights_file: File | None,
-        optimizer_file: File | None,
-        entries: StateEntries,
-        frozen: dict[str, str],
-        lost: list[str],
-        step: int,
-        form: BatchForm | None,
-    ) -> None: ...
-
     def checksum_tensors(self) -> str: ...
 
     def configure(self, *, steps_per_epoch: int | None) -> None: ...
 
     def describe_python(self, *, gpus: int) -> StepPython: ...
-
-    def end_sampling(self) -> EndedSampling: ...
 
     def expect(self, *, reads: list[StepRead], results: str | None, refusals: dict[str, str]) -> None: ...
 
@@ -532,22 +381,18 @@ class SetupRole(Protocol):
         cudnn_workspace_mib: int | None,
     ) -> PythonStepDefinition: ...
 
-    def open_features(
-        self,
-        *,
-        file: File | None,
-        is_code: bool,
-        device: ChildDevice,
-        is_perceptual: bool,
-        channels: int,
-        resnet: str | None,
-    ) -> None: ...
+    def open_features(self, *, file: File, is_code: bool, device: ChildDevice, channels: int) -> None: ...
 
     def open_metric(self, *, file: File | None, is_code: bool, name: str) -> None: ...
 
     def read_again(self, *, bundle_file: File) -> list[str]: ...
 
     def test_gpu(self) -> None: ...
+
+
+class StateEntries(TypedDict):
+    weights: list[TensorEntry]
+    optimizer: list[TensorEntry]
 
 
 class ComparedState(TypedDict):
@@ -649,9 +494,6 @@ class Child(SetupRole, Protocol):
     def route(self) -> RouteRole: ...
 
     @property
-    def sampling(self) -> SamplingRole: ...
-
-    @property
     def state(self) -> StateRole: ...
 
     @property
@@ -670,27 +512,16 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "validate": lambda child: child.checks.validate,
     "watch_state": lambda child: child.checks.watch_state,
     "list_batches": lambda child: child.dataset.list_batches,
-    "name_row": lambda child: child.dataset.name_row,
     "name_rows": lambda child: child.dataset.name_rows,
-    "read_rows": lambda child: child.dataset.read_rows,
     "write_batches": lambda child: child.dataset.write_batches,
     "compute_features": lambda child: child.features.compute_features,
     "measure_rows": lambda child: child.metric.measure_rows,
     "connect_route": lambda child: child.route.connect_route,
     "poll_route": lambda child: child.route.poll_route,
     "prove_route": lambda child: child.route.prove_route,
-    "check_measures": lambda child: child.sampling.check_measures,
-    "describe_images": lambda child: child.sampling.describe_images,
-    "measure_batch": lambda child: child.sampling.measure_batch,
-    "measure_sample": lambda child: child.sampling.measure_sample,
-    "probe_sample": lambda child: child.sampling.probe_sample,
-    "reduce_measures": lambda child: child.sampling.reduce_measures,
-    "sample": lambda child: child.sampling.sample,
-    "begin_sampling": lambda child: child.begin_sampling,
     "checksum_tensors": lambda child: child.checksum_tensors,
     "configure": lambda child: child.configure,
     "describe_python": lambda child: child.describe_python,
-    "end_sampling": lambda child: child.end_sampling,
     "expect": lambda child: child.expect,
     "join": lambda child: child.join,
     "list_reads": lambda child: child.list_reads,
