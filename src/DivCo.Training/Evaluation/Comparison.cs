@@ -94,11 +94,7 @@ internal sealed class Comparison
 
     /// <param name="number">Distinguishes the samples of the condition.</param>
     public Draw CreateDraw(int condition, int number) =>
-        new(
-            Classes is null ? Rows.Get(GetRow(condition)) : DataRow.ForClass(Classes, condition),
-            condition,
-            number
-        );
+        new(Classes is null ? Rows.Get(GetRow(condition)) : DataRow.ForClass(Classes, condition), condition, number);
 
     /// <summary>Returns the real images of rows. They are read as they are taken.</summary>
     public IEnumerable<float[]> ReadReal(string name, IEnumerable<int> rows) =>

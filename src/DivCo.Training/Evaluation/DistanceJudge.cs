@@ -211,10 +211,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         IReadOnlyList<SampleResult> DescribeBatch(float[][] batch)
         {
             abort.ThrowIfCancellationRequested();
-            var described = sampler.Features.Describe(
-                comparison.Form,
-                Comparison.Join(batch)
-            );
+            var described = sampler.Features.Describe(comparison.Form, Comparison.Join(batch));
             var thumbnails = batch.Select(image => ImageDescription.CreateThumbnail(image, comparison.Form.Size));
             return [.. described.Zip(thumbnails, (one, thumbnail) => Pack(one.Features, one.Layout, thumbnail))];
         }

@@ -26,10 +26,7 @@ internal sealed record EvaluationCall(IReadOnlyList<SampleChunk> Chunks, bool Is
             .Chunks.Where(_ => shape.BytesPerImage > 0)
             .GroupBy(chunk => getDirection(chunk.Condition))
             .SelectMany(chunks => Pack(chunks, chunk => chunk.Rows, EvaluationPlan.Rows));
-        List<EvaluationCall> calls =
-        [
-            .. batches.Select(chunks => new EvaluationCall(chunks, IsPairs: false)),
-        ];
+        List<EvaluationCall> calls = [.. batches.Select(chunks => new EvaluationCall(chunks, IsPairs: false))];
         var ofEach = CountConditionImages(plan, shape);
         foreach (var condition in plan.PairConditions.Where(_ => shape.BytesPerConditionImage > 0))
         {

@@ -98,7 +98,11 @@ public sealed class Evaluator : IDisposable
     /// <inheritdoc cref="Evaluate(Sampler, int, BatchRunner)" path="/exception"/>
     public EvaluationResult EvaluateReal(Sampler sampler, BatchRunner runner) =>
         EvaluateStandIns(
-            new StandInSampler(_test.Rows.Dataset, sampler.Features, RealImages.CreateStandIns(_training, _test, _settings.Seed)),
+            new StandInSampler(
+                _test.Rows.Dataset,
+                sampler.Features,
+                RealImages.CreateStandIns(_training, _test, _settings.Seed)
+            ),
             EvaluationPlan.Create(_test, _settings.Samples, _settings.Seed),
             runner
         );

@@ -125,7 +125,12 @@ public static class ModuleTest
         var image = model.ImageSize.Shape(model.Channels);
         var isUnpaired = config.Task == Tasks.Unpaired;
         var condition = isUnpaired ? image : getConditionShape();
-        List<MetricInput> inputs = [Create("generated", image), Create("condition", condition), Create(Sampler.Latents, [model.LatentDim])];
+        List<MetricInput> inputs =
+        [
+            Create("generated", image),
+            Create("condition", condition),
+            Create(Sampler.Latents, [model.LatentDim]),
+        ];
         return isUnpaired ? inputs : [.. inputs, Create("real", image)];
 
         static MetricInput Create(string name, long[] shape) =>

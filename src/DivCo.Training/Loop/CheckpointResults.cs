@@ -28,7 +28,10 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
     /// <summary>Queues a job that adds a result to a checkpoint, and reports the checkpoint. If the disk is full, the job is retried.</summary>
     /// <param name="saved">Completes when the checkpoint is on disk.</param>
     /// <returns>The checkpoint with the result. Null if it's gone or damaged.</returns>
-    public Task<WrittenCheckpoint?> Add(Task<WrittenCheckpoint?> saved, Func<WrittenCheckpoint, WrittenCheckpoint> add) =>
+    public Task<WrittenCheckpoint?> Add(
+        Task<WrittenCheckpoint?> saved,
+        Func<WrittenCheckpoint, WrittenCheckpoint> add
+    ) =>
         _thread.Enqueue(() =>
         {
             Leaving.ThrowIfCancellationRequested();

@@ -26,8 +26,7 @@ internal sealed class SamplePicture
     /// <param name="rows">At least one row.</param>
     /// <param name="images">Names of the images to show. All have the same size.</param>
     public SamplePicture(IEnumerable<DataRow> rows, IReadOnlyList<string> images) =>
-        _rows =
-        [
+        _rows = [
             .. from row in rows
             let caption = row.Class is { } number ? RowNames.Label(row.Caption, number) : row.Caption
             select new Row(caption, row.File, [.. images.Select(row.Read).Select(CreateCell)], Draws: []),
@@ -74,7 +73,14 @@ internal sealed class SamplePicture
                 foreach (var (draw, cell) in cells.Index())
                 {
                     var x = left + (draw * (size.Width + Gutter));
-                    var place = new PictureCell(cell.Name, column.IsSample ? draw : null, x, tops[row], size.Width, size.Height);
+                    var place = new PictureCell(
+                        cell.Name,
+                        column.IsSample ? draw : null,
+                        x,
+                        tops[row],
+                        size.Width,
+                        size.Height
+                    );
                     Paint(cell, bitmap, place);
                     layout[row].Add(place);
                 }
@@ -106,7 +112,11 @@ internal sealed class SamplePicture
         var whole = new ImageSize((int)image.Shape[1], (int)image.Shape[2]);
         var height = Math.Clamp(MostWidth * whole.Height / whole.Width, 1, Math.Min(whole.Height, MostHeight));
         var size = new ImageSize(height, Math.Clamp(whole.Width * height / whole.Height, 1, MostWidth));
-        return new(image.Name, size, SampleGrid.ToVisible(AreaResize.Apply(image.Values, whole, size), channels, colours: 3));
+        return new(
+            image.Name,
+            size,
+            SampleGrid.ToVisible(AreaResize.Apply(image.Values, whole, size), channels, colours: 3)
+        );
     }
 
     /// <summary>Returns the size at which an image is drawn.</summary>

@@ -61,7 +61,12 @@ public sealed class KeptTrialsTests
     [InlineData(13, MetricNames.ImageDistance, true, "random")]
     [InlineData(MetricNames.Version, MetricNames.ImageDistance, false, "random")]
     [InlineData(MetricNames.Version + 1, MetricNames.FitGap, true)]
-    public void Metrics_of_another_version_halt_a_sweep_but_not_its_successor(int version, string metric, bool halts, string crop = "center")
+    public void Metrics_of_another_version_halt_a_sweep_but_not_its_successor(
+        int version,
+        string metric,
+        bool halts,
+        string crop = "center"
+    )
     {
         var state = SweepPlan.Next(SweepPlan.Create(Specs.Random(), DateTimeOffset.UnixEpoch));
         state = state with { Spec = state.Spec!.Clone() };

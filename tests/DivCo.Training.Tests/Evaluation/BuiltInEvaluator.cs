@@ -37,7 +37,11 @@ internal sealed class BuiltInEvaluator : IDisposable
 
     /// <summary>Computes the metrics of images that imitate a generator.</summary>
     public EvaluationResult EvaluateImitation(TrainedModel model, StandIn images) =>
-        _evaluator.Evaluate(new StandInSampler(model.Dataset, new BuiltInSampler(model).Features, images), model.Step, _runner);
+        _evaluator.Evaluate(
+            new StandInSampler(model.Dataset, new BuiltInSampler(model).Features, images),
+            model.Step,
+            _runner
+        );
 
     public void Dispose() => _evaluator.Dispose();
 }

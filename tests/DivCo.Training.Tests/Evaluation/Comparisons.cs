@@ -7,8 +7,7 @@ namespace DivCo.Training.Tests.Evaluation;
 /// <summary>The images that built-in tasks compare.</summary>
 internal static class Comparisons
 {
-    public static Comparison For(Dataset data, bool isRandom = true) =>
-        new(new DataRows(data), isRandom);
+    public static Comparison For(Dataset data, bool isRandom = true) => new(new DataRows(data), isRandom);
 
     /// <inheritdoc cref="RealImages.CreateStandIns"/>
     public static StandIn CreateStandIns(Dataset training, Dataset test, ulong seed) =>

@@ -10,10 +10,7 @@ public sealed class SamplePictureTests
     public void A_row_of_pairs_has_its_input_its_target_and_at_most_eight_samples()
     {
         RowTensor[][] draws = [.. Enumerable.Range(1, 9).Select(draw => new[] { Fill("target", 10 * draw) })];
-        Assert.Equal(
-            [1, 2, 10, 20, 30, 40, 50, 60, 70, 80],
-            ReadLevels([Fill("input", 1), Fill("target", 2)], draws)
-        );
+        Assert.Equal([1, 2, 10, 20, 30, 40, 50, 60, 70, 80], ReadLevels([Fill("input", 1), Fill("target", 2)], draws));
     }
 
     [Fact]

@@ -82,7 +82,11 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
             terminal.WriteNotice($"warning: the generator {warning}");
         }
 
-        return result with { Images = result.Sets.Count > 0 ? result.Images : set.Images, Sets = [.. result.Sets, set] };
+        return result with
+        {
+            Images = result.Sets.Count > 0 ? result.Images : set.Images,
+            Sets = [.. result.Sets, set],
+        };
     }
 
     private void CheckNames()

@@ -149,8 +149,7 @@ internal sealed class SuccessorFolder(
     }
 
     private bool MeasuresAlike(TrialSpec before, TrialSpec now) =>
-        !call.HasChanged
-        && (before.Evaluation is null || before.Evaluation.Equals(now.Evaluation));
+        !call.HasChanged && (before.Evaluation is null || before.Evaluation.Equals(now.Evaluation));
 
     /// <summary>Copies the losses and the skips.</summary>
     /// <param name="withResults">True to also copy the metrics and pictures of the steps that the trial won't measure again.</param>

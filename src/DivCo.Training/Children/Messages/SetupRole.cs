@@ -68,7 +68,8 @@ internal static class SetupRole
     /// <summary>Gives a new child the <see cref="FeaturesRole"/>.</summary>
     /// <param name="File">The network's bundle or weights.</param>
     /// <param name="IsCode">True if the file is a bundle. Otherwise, nothing in it is ever run.</param>
-    public sealed record OpenFeatures(SafeFileHandle File, bool IsCode, ChildDevice Device, int Channels) : ChildRequest;
+    public sealed record OpenFeatures(SafeFileHandle File, bool IsCode, ChildDevice Device, int Channels)
+        : ChildRequest;
 
     /// <summary>Gives a new child the <see cref="MetricRole"/>, on the CPU.</summary>
     /// <param name="File">Null for the built-in metric of this name.</param>

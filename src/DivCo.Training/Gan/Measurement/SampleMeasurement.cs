@@ -62,8 +62,10 @@ internal sealed class SampleMeasurement(
         }
     }
 
-    private Task<WrittenCheckpoint?> Add(Task<WrittenCheckpoint?> saved, Func<WrittenCheckpoint, WrittenCheckpoint> add) =>
-        results!.Add(saved, checkpoint => replica.ComputeResult(() => add(checkpoint)));
+    private Task<WrittenCheckpoint?> Add(
+        Task<WrittenCheckpoint?> saved,
+        Func<WrittenCheckpoint, WrittenCheckpoint> add
+    ) => results!.Add(saved, checkpoint => replica.ComputeResult(() => add(checkpoint)));
 
     /// <summary>Adds the picture and the sample metrics to a checkpoint if it lacks them, and reports the checkpoint.</summary>
     /// <param name="made">The samples of its state. Null to make them from its files.</param>

@@ -18,12 +18,7 @@ public static class PythonStepFields
     /// <summary>The groups in which the user chooses the names.</summary>
     private static readonly string[] _namedGroups = [OptimizerFields.Named, ArgumentValue.Group];
 
-    private static readonly string[] _groups =
-    [
-        "checkpoint",
-        EpochFields.LoaderGroup,
-        ArgumentValue.Group,
-    ];
+    private static readonly string[] _groups = ["checkpoint", EpochFields.LoaderGroup, ArgumentValue.Group];
 
     private static readonly string[] _fields =
     [

@@ -12,7 +12,9 @@ internal sealed class ImitationJudge(Dataset training, Dataset? heldOut, Cancell
     public MetricSet Judge(StandIn images)
     {
         TorchRuntime.Initialise();
-        return _judge
-            .PrepareMetrics(new StandInSampler(training, new DeviceFeatureSource(ComputeDevice.Cpu), images), seed: 0)();
+        return _judge.PrepareMetrics(
+            new StandInSampler(training, new DeviceFeatureSource(ComputeDevice.Cpu), images),
+            seed: 0
+        )();
     }
 }

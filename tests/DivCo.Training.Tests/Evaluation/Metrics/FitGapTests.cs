@@ -77,10 +77,7 @@ public sealed class FitGapTests
     public void An_input_that_decides_a_small_part_of_the_image_is_not_ignored()
     {
         var given = DrawPoints(80);
-        var fit = ImageDistance.MeasureTargetFit(
-            [Complete(), Complete(), Complete(), Complete()],
-            Complete()
-        );
+        var fit = ImageDistance.MeasureTargetFit([Complete(), Complete(), Complete(), Complete()], Complete());
         Assert.InRange(fit.Score.Value, 0.95, 1.05);
 
         ImageDescription[] Complete() =>
