@@ -8,7 +8,6 @@ import divco
 import PIL.Image
 import pytest
 import torch
-from assertions import assert_mentions
 from divco import _program
 from divco.metrics import PSNR
 from torch import nn
@@ -86,9 +85,8 @@ class TestLoops:
         ],
     )
     def test_the_metrics_of_built_in_tasks_are_refused(self, settings, field):
-        with pytest.raises(ValueError) as refusal:
+        with pytest.raises(ValueError, match=f"{field}: .*built-in.*validate"):
             divco.run(paint, epochs=1, **settings, **QUIET)
-        assert_mentions(str(refusal.value), field, "built-in", "validate")
 
 
 @pytest.mark.long
