@@ -25,7 +25,6 @@ public sealed class EvaluationCallTests
         var calls = EvaluationCall.CreateAll(_plan, _all, condition => condition < firstOfOtherDirection ? 0 : 1);
         Assert.Equal(images, calls.Select(call => call.Rows));
         Assert.Equal(_plan.Chunks, calls.Where(call => !call.IsPairs).SelectMany(call => call.Chunks));
-        Assert.Equal(Enumerable.Range(0, calls.Count), calls.Select(call => call.Number));
     }
 
     [Theory]

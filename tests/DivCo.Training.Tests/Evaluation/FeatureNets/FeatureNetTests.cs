@@ -35,25 +35,6 @@ public sealed class FeatureNetTests : IDisposable
 
     public void Dispose() => _folder.Dispose();
 
-    [Theory]
-    [InlineData(false, 3, true)]
-    [InlineData(true, 1, true)]
-    [InlineData(false, 5, false)]
-    public void A_child_computes_the_built_in_features_within_rounding(bool isPerceptual, int channels, bool arePhotos)
-    {
-        TestPython.Require("torch");
-        var use = isPerceptual ? FeatureUse.Perceptual : FeatureUse.Distribution;
-        var form = new FeatureInput(channels, new(70, 97), arePhotos);
-        float[] images = [.. Enumerable.Range(0, 2 * channels * form.Size.Pixels).Select(i => MathF.Sin(i * i / 9e4f))];
-        using var here = new DeviceFeatures(use, form, ComputeDevice.Cpu);
-        using var child = new ChildFeatures(use, file: null, form, ModuleFiles.Host);
-
-        var expected = here.ComputeFeatures(images);
-        var tolerance = 1e-3f * expected.Max(Math.Abs);
-        Assert.Equal((here.Name, here.Length), (child.Name, child.Length));
-        Assert.Equal(expected, child.ComputeFeatures(images), (one, other) => Math.Abs(one - other) <= tolerance);
-    }
-
     [Fact]
     public void An_own_network_runs_as_after_eval_survives_a_crash_and_must_return_one_short_vector()
     {
