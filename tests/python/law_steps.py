@@ -1,28 +1,27 @@
 """The loops of test_laws.py: every example, and each kind of state that real trainings carry."""
 
 import copy
-import dataclasses
 import os
 import pathlib
 import random
 import signal
 import sys
-from collections.abc import Callable
 from unittest import mock
 
 import divco
 import iteration_steps
 import torch
+from divco import Loop
 from promised_steps import is_first
 from torch import nn
 from torch.nn import functional as F
-from torch.utils.data import DataLoader, StackDataset, default_collate
+from torch.utils.data import DataLoader, StackDataset
 from trainers import Trainer
 
 EXAMPLE_FOLDER = pathlib.Path(__file__).resolve().parents[2] / "examples/python"
 sys.path.append(str(EXAMPLE_FOLDER))
 
-HELD_OUT = 3
+EVERY = 3
 KILLED_IN = 4
 
 
@@ -54,11 +53,13 @@ class Fit(Trainer):
     def follow(self, step):
         pass
 
-    def sample(self, batch):
-        return {"y": self.G(batch["x"])}
+    def predict(self, x):
+        return self.G(x)
 
-    def validate(self, batch):
-        return {"error": F.mse_loss(self.sample(batch)["y"], batch["y"])}
+    @torch.no_grad()
+    def validate(self):
+        x = torch.eye(4)
+        return {"error": F.mse_loss(self.predict(x), x.cos())}
 
 
 class OwnAverage(Fit):
@@ -70,8 +71,8 @@ class OwnAverage(Fit):
         for name, weight in self.G.named_parameters():
             self.shadow[name].lerp_(weight, 0.5)
 
-    def sample(self, batch):
-        return {"y": torch.func.functional_call(self.G, self.shadow, batch["x"])}
+    def predict(self, x):
+        return torch.func.functional_call(self.G, self.shadow, x)
 
 
 class DiffusersAverage(Fit):
@@ -84,12 +85,12 @@ class DiffusersAverage(Fit):
     def follow(self, step):
         self.ema.step(self.G.parameters())
 
-    def sample(self, batch):
+    def predict(self, x):
         self.ema.store(self.G.parameters())
         self.ema.copy_to(self.G.parameters())
-        sample = super().sample(batch)
+        predicted = super().predict(x)
         self.ema.restore(self.G.parameters())
-        return sample
+        return predicted
 
 
 class History:
@@ -122,8 +123,8 @@ class Pool(Fit):
     def loss(self, x, y):
         return super().loss(x, y + self.pool.query(self.G(x)))
 
-    def sample(self, batch):
-        return {"y": self.G(batch["x"]) + sum(self.pool.images)}
+    def predict(self, x):
+        return self.G(x) + sum(self.pool.images)
 
 
 class EpochEnd(Fit):
@@ -134,7 +135,7 @@ class EpochEnd(Fit):
             self.present_rate /= 2
             self.optimizer.param_groups[0]["lr"] = self.present_rate
 
-    def validate(self, batch):
+    def validate(self):
         return {"rate": self.present_rate}
 
 
@@ -157,8 +158,8 @@ class Taught(Fit):
         for old, new in zip(self.teacher.network.parameters(), self.G.parameters()):
             old.lerp_(new, 0.1)
 
-    def sample(self, batch):
-        return {"y": self.teacher.network(batch["x"])}
+    def predict(self, x):
+        return self.teacher.network(x)
 
 
 class TeacherInExtraState(Taught):
@@ -178,10 +179,10 @@ class Frequencies(Fit):
         self.embed.register_buffer("frequencies", torch.randn(4))
 
     def loss(self, x, y):
-        return F.mse_loss(self.sample({"x": x})["y"], y)
+        return F.mse_loss(self.predict(x), y)
 
-    def sample(self, batch):
-        return {"y": self.G(torch.sin(self.embed(batch["x"]) * self.embed.frequencies))}
+    def predict(self, x):
+        return self.G(torch.sin(self.embed(x) * self.embed.frequencies))
 
 
 class Codebook(Fit):
@@ -200,25 +201,13 @@ class Codebook(Fit):
     def quantize(self, rows):
         return self.codes[torch.cdist(rows, self.codes).argmin(1)]
 
-    def sample(self, batch):
-        return {"y": self.quantize(self.G(batch["x"])) / self.seen}
-
-
-class Accumulating(iteration_steps.Accumulating):
-    validate = None
-
-
-class Switching(iteration_steps.Switching):
-    validate = None
-
-
-class WithTrainer(iteration_steps.WithTrainer):
-    validate = None
+    def predict(self, x):
+        return self.quantize(self.G(x)) / self.seen
 
 
 def run_on_noise(example, width, has_labels=True):
     """Calls the `main` of an example, with noise instead of Fashion-MNIST."""
-    images = torch.randint(256, (400, 1, 28, 28), dtype=torch.uint8)
+    images = torch.randint(256, (400, 1, 28, 28), dtype=torch.uint8, generator=torch.Generator().manual_seed(0))
     data = (images, torch.arange(400) % 10) if has_labels else images
     with mock.patch.object(example, "read_fashion_mnist", return_value=data):
         return example.main(batch_size=4, width=width)
@@ -261,7 +250,7 @@ def create_stylegan2():
 
 
 TRAINERS = [OwnAverage, DiffusersAverage, Pool, EpochEnd, Taught, TeacherInExtraState, Frequencies, Codebook]
-TRAINERS += [Accumulating, Switching, WithTrainer]
+TRAINERS += [iteration_steps.Accumulating, iteration_steps.Switching, iteration_steps.WithTrainer]
 STATEFUL = {kind.__name__: kind.main for kind in TRAINERS}
 EXAMPLES = {
     "divco_classes": create_classes,
@@ -276,53 +265,22 @@ EXAMPLES = {
 CASES = STATEFUL | EXAMPLES
 
 
-@dataclasses.dataclass
-class Parts:
-    """The arguments that a case gives to divco.Loop."""
+def main(case):
+    """Gives a case a short period, and the metric `trace`, which depends on all that its validation returns."""
 
-    train_step: Callable
-    data: DataLoader | divco.Data
-    sample: Callable
-    validate: Callable | None = None
-    validation_data: DataLoader | None = None
-    per_shard: tuple[str, ...] = ()
+    def create_traced_loop(train_step, data, *, validate, **options):
+        def validate_with_trace():
+            results = validate()
+            values = torch.cat([torch.as_tensor(value).flatten().double() for value in results.values()])
+            return results | {"trace": values @ torch.arange(len(values)).double().cos()}
 
-    def list_held_out(self):
-        examples = self.data.train if isinstance(self.data, divco.Data) else self.data.dataset
-        return [examples[index] for index in range(HELD_OUT)]
+        return Loop(train_step, data, validate=validate_with_trace, **options | {"validate_every": EVERY})
 
-
-def create_parts(case):
-    def collect(train_step, data, **others):
-        return Parts(train_step, data, **others)
-
-    with mock.patch.object(divco, "Loop", collect):
+    with mock.patch.object(divco, "Loop", create_traced_loop):
         return CASES[case]()
 
 
-def main(case):
-    """Gives a case a few held-out examples, and metrics that have their own seed, so that a plain call repeats them."""
-    parts = create_parts(case)
-    sample = parts.sample
-    own_validate = parts.validate if case in STATEFUL else None  # an example's metric needs many images
-
-    def validate(batch):
-        torch.manual_seed(0)
-        values = torch.cat([tensor.flatten() for tensor in sample(batch).values()]).double()
-        own = own_validate(batch) if own_validate else {}
-        return own | {"trace": values @ torch.arange(len(values)).double().cos()}
-
-    held_out = parts.list_held_out()
-    if isinstance(parts.data, divco.Data):
-        data = dataclasses.replace(parts.data, validation=held_out)
-    else:
-        data = divco.Data(parts.data, validation=DataLoader(held_out, HELD_OUT))
-    return divco.Loop(parts.train_step, data, validate=validate, sample=sample)
-
-
-@torch.no_grad()
-def measure(loop, case):
-    """Returns the metrics of the held-out examples in plain PyTorch. They fit into one batch."""
-    divco.manual_seed(0)
-    batch = default_collate(create_parts(case).list_held_out())
-    return {name: float(value) for name, value in loop.measure(batch).items()}
+def measure(loop):
+    """Returns the numbers of a validation in plain PyTorch, with the seed of shard 0."""
+    torch.manual_seed(0)
+    return {name: float(value) for name, value in loop.validate().items() if torch.as_tensor(value).numel() == 1}

@@ -1,8 +1,8 @@
 """Three laws hold for every example, and for loops and LightningModules that carry state:
 
 1. In a new process, `trial.load()` gives the metric that the trial has reported.
-2. Stopping at any step, and continuing on other workers, gives the same weights, samples and metrics.
-3. How often a trial is measured doesn't change its hash.
+2. Stopping at any step, and continuing on other workers, gives the same weights, pictures and metrics.
+3. The validation that closes a run doesn't change its hash.
 """
 
 import functools
@@ -19,12 +19,12 @@ import pytest
 import stand_in
 from conftest import KERNEL_VARIABLES
 from divco._state import descriptions
-from law_steps import CASES, EXAMPLES, STATEFUL
-from test_lightning import open_trial, validate
+from law_steps import CASES, EVERY, EXAMPLES, STATEFUL
+from test_lightning import open_trial
 from trials import load_exported
 
 STEPS = 6
-STOP = 3
+STOP = 4
 KILLED = ["DiffusersAverage", "Pool"]
 CONTINUED = ["Accumulating", "Pool", "WithTrainer", "stylegan2"]
 """The cases that the real program continues. The stand-in continues all."""
@@ -40,7 +40,7 @@ for case, trial in json.loads(sys.argv[2]).items():
     with warnings.catch_warnings():
         warnings.filterwarnings("error", module="__main__")
         loop = divco.Sweep(sweep, server=sys.argv[1])[int(index)].load()
-    found[case] = law_steps.measure(loop, case)
+    found[case] = law_steps.measure(loop)
 print(json.dumps(found))
 """
 
@@ -56,34 +56,28 @@ def mark(case):
     return pytest.param(case, marks=[pytest.mark.slow] if case in EXAMPLES else [])
 
 
-def assert_laws(create_trial, measure, last):
-    """Returns the trial that has trained without a stop. `measure` takes a trial and a checkpoint."""
+def assert_laws(create_trial, last):
+    """Returns the trial that has trained without a stop."""
     whole = create_trial()
     checkpoints = {step: whole.train(step).save() for step in range(1, last + 1)}
-    expected = whole.hash(), measure(whole, checkpoints[last])
+    expected = whole.hash(), whole.validate()
     assert whole.warning is None
-    assert measure(create_trial(), checkpoints[last]) == expected[1], "a new process measures something else"
+    assert create_trial().load(last, checkpoints[last]).validate() == expected[1], "a new process gets other metrics"
 
     for stop in range(1, last):
-        continued = create_trial().load(stop, checkpoints[stop]).train(last)
-        assert (continued.hash(), measure(continued, continued.save())) == expected, f"after a stop at step {stop}"
-
-    # A worker may measure an old checkpoint while it trains on.
-    measured = create_trial()
-    first_results = [measure(measured.train(step), checkpoints[1]) for step in checkpoints]
-    assert measured.hash() == expected[0]
-    assert first_results == [first_results[0]] * last
-    assert first_results[0] != expected[1]
+        continued = create_trial().load(stop, checkpoints[stop])
+        assert continued.validate() != expected[1] or stop > 1, "the metrics don't show the training"
+        assert (continued.train(last).hash(), continued.validate()) == expected, f"after a stop at step {stop}"
+        assert continued.validations.items() <= whole.validations.items()
     return whole
 
 
 @pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
 class TestStandIn:
     @pytest.mark.parametrize("case", [mark(case) for case in CASES])
-    def test_every_loop_can_be_measured_and_continued(self, case):
+    def test_every_loop_can_be_validated_and_continued(self, case):
         main = functools.partial(law_steps.main, case)
-        measure = functools.partial(stand_in.Trial.measure, is_held_out=True)
-        whole = assert_laws(lambda: stand_in.Trial(main), measure, last=4)
+        whole = assert_laws(lambda: stand_in.Trial(main), last=4)
 
         # Otherwise, load_export would warn of a loop that was built alike.
         trained = whole.worker.state.live.describe_attributes()
@@ -93,15 +87,15 @@ class TestStandIn:
     @pytest.mark.needs("lightning", "torchmetrics")
     @pytest.mark.filterwarnings("ignore")
     @pytest.mark.parametrize("case", ["classifier", "ema", "example"])
-    def test_a_lightning_module_can_be_measured_and_continued(self, case):
+    def test_a_lightning_module_can_be_validated_and_continued(self, case):
         import lightning_modules
 
         example = runpy.run_path(str(law_steps.EXAMPLE_FOLDER / "lightning_gan.py"))
         cases = lightning_modules.CASES | {"example": (example["Gan"], example["Circle"]())}
-        assert_laws(lambda: open_trial(*cases[case]), validate, last=6)
+        assert_laws(lambda: open_trial(*cases[case]), last=6)
 
 
-def train(server, name, cases, steps=STEPS, every=STOP, workers=1):
+def train(server, name, cases, steps=STEPS, every=EVERY, workers=1):
     """Returns a trial for each case. Only sweeps of one name continue each other."""
     sweep = divco.run(
         f"{law_steps.__file__}:main",
@@ -139,7 +133,7 @@ def read_results(trial, step):
     metrics = {name: value for report in reports for name, value in report.items() if name != "samples_per_s"}
     pictures = [picture.read_bytes() for picture in find_folder(trial).glob(f"samples/*{step:06}*.png")]
     assert "trace" in metrics
-    assert pictures
+    assert pictures or trial.parameters["case"] in STATEFUL
     return json.loads(file.read_text())["state_sha256"], metrics, pictures
 
 
@@ -147,9 +141,8 @@ def read_reports(trial):
     return [json.loads(line) for line in (find_folder(trial) / "metrics.jsonl").read_text().splitlines()]
 
 
-def list_measured_steps(trial):
-    """Leaves out the start."""
-    return sorted({line["step"] for line in read_reports(trial) if "trace" in line["metrics"]} - {0})
+def list_validated_steps(trial):
+    return sorted({line["step"] for line in read_reports(trial) if "trace" in line["metrics"]})
 
 
 def is_continued(trial):
@@ -202,14 +195,14 @@ class TestProgram:
     @pytest.mark.parametrize("case", CASES)
     def test_a_new_process_loads_what_was_measured(self, case, whole, loaded):
         assert loaded[case] == pytest.approx({name: whole[case].metrics[name] for name in loaded[case]}, rel=1e-7)
-        assert loaded[case]["trace"] != pytest.approx(read_results(whole[case], STOP)[1]["trace"], rel=1e-7)
+        assert loaded[case]["trace"] != pytest.approx(read_results(whole[case], EVERY)[1]["trace"], rel=1e-7)
 
     @pytest.mark.filterwarnings("error::UserWarning:test_laws")
     @pytest.mark.parametrize("case", [*STATEFUL, "stylegan2"])
     def test_an_export_gives_the_same_to_a_loop_of_another_seed(self, case, whole):
         loop = law_steps.main(case).eval()
         load_exported(whole[case], loop)
-        found = law_steps.measure(loop, case)
+        found = law_steps.measure(loop)
         assert found == pytest.approx({name: whole[case].metrics[name] for name in found}, rel=1e-5)
 
     @pytest.mark.parametrize("case", CONTINUED)
@@ -224,10 +217,9 @@ class TestProgram:
         killed = train(server, "killed", [case], every=1)[case]
         assert not order.exists()
         assert read_results(killed, STEPS) == read_results(whole[case], STEPS)
-        assert law_steps.measure(killed.load(), case)["error"] == pytest.approx(killed.metrics["error"], rel=1e-7)
+        assert law_steps.measure(killed.load())["error"] == pytest.approx(killed.metrics["error"], rel=1e-7)
 
     @pytest.mark.parametrize("case", CONTINUED)
-    def test_measuring_every_step_keeps_the_hash(self, case, whole, stopped):
-        assert list_measured_steps(stopped[case]) == list(range(1, STOP + 1))
-        assert list_measured_steps(whole[case]) == [STOP, STEPS]
-        assert read_results(stopped[case], STOP)[0] == read_results(whole[case], STOP)[0]
+    def test_only_the_period_and_the_end_of_a_run_validate(self, case, whole, stopped):
+        assert list_validated_steps(stopped[case]) == [EVERY, STOP]
+        assert list_validated_steps(whole[case]) == [EVERY, STEPS]
