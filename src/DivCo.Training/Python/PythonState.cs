@@ -368,8 +368,6 @@ internal sealed class PythonState : IDisposable
             IsLast = IsLast,
             FirstProof = proof is null && Config.Step!.IsExact ? Probe.Proof : null,
             Carried = Python.Carried,
-            Row = Probe.Row,
-            Form = Probe.Form,
             Inputs = Inputs,
             Attributes = listed.Attributes,
             HasDeclaredState = listed.HasDeclaredState,

@@ -44,12 +44,6 @@ internal sealed record PythonStepOutline(
     /// <summary>The state that the checkpoint lacks, so that loading can warn of it. Null if none is known.</summary>
     public CarriedState? Carried { get; init; }
 
-    /// <summary>The tensors of a row of the first batch. With them, tiles and ONNX files need no data.</summary>
-    public IReadOnlyList<TensorForm> Row { get; init; } = [];
-
-    /// <summary>The form in which the step has got that batch. Null for a dictionary.</summary>
-    public BatchForm? Form { get; init; }
-
     /// <summary>Describes the attributes that the step was built with, so that loading can compare another module's. Only Python reads the values.</summary>
     public IReadOnlyDictionary<string, JsonElement> Attributes { get; init; } = new Dictionary<string, JsonElement>();
 

@@ -85,16 +85,10 @@ internal sealed record AuditResult(
     bool HasChangedState
 );
 
-/// <summary>The way in which a batch holds its values, such as a list of two. Only Python reads it.</summary>
-/// <param name="Names">The names of the values, in their order.</param>
-internal sealed record BatchForm(string Kind, IReadOnlyList<string> Names);
-
 /// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
 /// <param name="Curves">Names of the returned values, without the prefix that they have as metrics.</param>
 /// <param name="Summary">Lines that say how the step is trained.</param>
 /// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
-/// <param name="Row">The plain tensors of one row of the batch.</param>
-/// <param name="Form">The form of that batch. Null for a dictionary.</param>
 /// <param name="Weights">The tensors that a checkpoint's first file would have after the rehearsal.</param>
 /// <param name="Optimizer">Those of its second file.</param>
 internal sealed record ProbeResult(
@@ -102,8 +96,6 @@ internal sealed record ProbeResult(
     IReadOnlyList<string> Summary,
     IReadOnlyList<string> Warnings,
     StateProof Proof,
-    IReadOnlyList<TensorForm> Row,
-    BatchForm? Form,
     IReadOnlyList<TensorForm> Weights,
     IReadOnlyList<TensorForm> Optimizer
 );

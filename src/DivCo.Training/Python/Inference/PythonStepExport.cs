@@ -70,8 +70,6 @@ public sealed partial record PythonStepExport(
         }
 
         var facts = new Facts(
-            outline.Row,
-            outline.Form,
             Changed: names.FindAll(name => parts[name].Any(part => !outline.Frozen.ContainsKey(part.Tensor.Name))),
             Frozen: ListLeftOut(outline, weights),
             outline.Carried?.Clean(),
@@ -234,8 +232,6 @@ public sealed partial record PythonStepExport(
     /// <param name="Changed">The files with tensors that the training has changed.</param>
     /// <param name="Frozen">The checksum for each key that the export lacks.</param>
     private sealed record Facts(
-        IReadOnlyList<TensorForm> Row,
-        BatchForm? Form,
         IReadOnlyList<string> Changed,
         IReadOnlyDictionary<string, string> Frozen,
         CarriedState? Carried,

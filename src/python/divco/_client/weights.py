@@ -71,8 +71,8 @@ class Export:
         self._state = read_file(self._files.pop(_STATE)) if _STATE in self._files else {}
         self.facts: Json = next((read_facts(file) for file in paths if file.name == FACTS), {})
 
-    def load(self, modules: Sequence[Any], networks: Mapping[str, Any]) -> contextlib.ExitStack:
-        """See `load_export`. Closing the result undoes the loading, as any exception does."""
+    def load(self, modules: Sequence[Any], networks: Mapping[str, Any]) -> None:
+        """See `load_export`. Any exception undoes the loading."""
         targets = self._match(modules, networks)
         notices = comparison.explain_lost(self._trial, self.facts)
         with contextlib.ExitStack() as undo:
@@ -88,7 +88,7 @@ class Export:
                 notices += comparison.compare_attributes(self._trial, targets, self.facts, comparison.BUILD_ALIKE)
             for notice in notices:
                 warnings.warn(notice, stacklevel=3)
-            return undo.pop_all()
+            undo.pop_all()
 
     def read_state_dict(self) -> dict[str, Tensor]:
         """See `Trial.state_dict`."""

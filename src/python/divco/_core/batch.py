@@ -9,12 +9,9 @@ import dataclasses
 import pickle
 import types
 from collections.abc import Mapping
-from typing import Any, Literal, get_args
+from typing import Any, Literal
 
 from torch import Tensor
-
-from divco._core import messages
-from divco._core.errors import StepError
 
 FORM = "divco.form"
 """The key of the `Form` among named values, so that it stays with their copies and parts. Dictionaries need none."""
@@ -93,22 +90,6 @@ def name_values(batch: Any) -> dict[str, Any]:
 def drop_form(named: Mapping[str, Any]) -> dict[str, Any]:
     """Returns only the values."""
     return {name: value for name, value in named.items() if name != FORM}
-
-
-def describe_form(named: Mapping[str, Any]) -> messages.BatchForm | None:
-    """Returns the form of a batch for a checkpoint, without any class. None for a dictionary."""
-    form = named.get(FORM)
-    return None if form is None else {"kind": form.kind, "names": list(map(str, form.names))}
-
-
-def read_form(described: messages.BatchForm | None) -> dict[str, Form]:
-    """Returns the entry that gives named values the form of `describe_form`. Empty for a dictionary."""
-    if described is None:
-        return {}
-    kind = next((kind for kind in get_args(Kind) if kind == described["kind"]), None)
-    if kind is None or (kind == "value" and not described["names"]):
-        raise StepError(f"the checkpoint's batches have the unknown form {described!r:.60}; it's damaged")
-    return {FORM: Form(kind, tuple(described["names"]))}
 
 
 def _choose_names(values: list[Any] | tuple[Any, ...]) -> list[str]:

@@ -186,18 +186,11 @@ class ChildMemory(TypedDict):
     inherited: int
 
 
-class BatchForm(TypedDict):
-    kind: str
-    names: list[str]
-
-
 class ProbeResult(TypedDict):
     curves: list[str]
     summary: list[str]
     warnings: list[str]
     proof: StateProof
-    row: list[TensorForm]
-    form: BatchForm | None
     weights: list[TensorForm]
     optimizer: list[TensorForm]
 

@@ -3,11 +3,9 @@
 import contextlib
 import dataclasses
 import os
-from collections.abc import Mapping
 from typing import Any
 
 import torch
-from torch import Tensor
 
 from divco._child.checks import step_summary
 from divco._child.checks.audit import Audit
@@ -27,7 +25,6 @@ from divco._child.training.state import whole_files
 from divco._child.training.state.object_graph import find_view
 from divco._child.training.state.state import State, StoredFile
 from divco._core import messages, tensors
-from divco._core.batch import describe_form
 from divco._core.errors import LostStateError, StepError, require, summarize
 
 
@@ -77,8 +74,6 @@ class Checks(messages.ChecksRole):
 
     def probe(self, *, batch: messages.DatasetBatch) -> messages.ProbeResult:
         training = self.trainer.training
-        row: list[messages.TensorForm] = []
-        forms: list[messages.BatchForm | None] = [None]
         curves: list[str] = []
         files: list[list[messages.TensorForm]] = []
         absent: list[str] = []
@@ -87,10 +82,7 @@ class Checks(messages.ChecksRole):
         is_new_child = False
 
         def read() -> dict[str, Any]:
-            rows = self.trainer.dataset.read(batch)
-            row[:] = row or _describe_row(rows)
-            forms[0] = describe_form(rows)
-            return rows
+            return self.trainer.dataset.read(batch)
 
         def prepare() -> None:
             nonlocal is_new_child
@@ -119,8 +111,6 @@ class Checks(messages.ChecksRole):
             "summary": step_summary.describe(training) + self.constructor.describe(),
             "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *lengths, *rare],
             "proof": proof,
-            "row": row,
-            "form": forms[0],
             "weights": files[0],
             "optimizer": files[1],
         }
@@ -234,13 +224,3 @@ class Checks(messages.ChecksRole):
     def _is_ending(self, error: Exception) -> bool:
         """After the last step, a loop's own schedule or table may be used up. That can raise any error."""
         return not isinstance(error, (StepError, OSError)) and not self.device.explain(error)
-
-
-def _describe_row(batch: Mapping[str, Any]) -> list[messages.TensorForm]:
-    """Returns the name, the type and the shape of one row, for each plain tensor of a batch."""
-    dense = {name: one for name, one in batch.items() if isinstance(one, Tensor) and one.layout == torch.strided}
-    return [
-        tensors.describe(str(name), tensor[0])
-        for name, tensor in dense.items()
-        if tensor.dtype in tensors.TYPES.values() and not tensor.is_nested and tensor.ndim > 0 and len(tensor) > 0
-    ]
