@@ -10,6 +10,7 @@ using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Evaluation.Metrics;
 using DivCo.Training.Gan;
 using DivCo.Training.Gan.Paired;
+using DivCo.Training.Loop;
 using DivCo.Training.Settings;
 using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Gan.Unpaired;
