@@ -22,7 +22,7 @@ from divco._core.errors import StepError
 from forked_shards import Shard, run_shards, run_with_gloo
 from stand_in import Trial
 from torch import distributed, nn
-from torch.utils.data import DataLoader, IterableDataset
+from torch.utils.data import DataLoader, DistributedSampler, IterableDataset
 from trials import list_trials
 from validating_steps import CASES, EPOCH_STEPS, SHARDS, STEPS
 
@@ -243,6 +243,22 @@ class TestLoaders:
         assert whole.train(10).hash() == continued.hash() == Trial(lambda: main(validates=False)).train(10).hash()
         assert [*whole.validations.values(), *continued.validations.values()] == [whole.validations[2]] * 8
         assert whole.warning is None
+
+    def test_the_sampler_of_the_training_has_the_epoch_that_has_just_ended(self):
+        def create_loader():
+            return DataLoader(POINTS, 6, sampler=DistributedSampler(POINTS, num_replicas=1, rank=0))
+
+        plain = create_loader()
+        expected = {}
+        for epoch in range(3):
+            plain.sampler.set_epoch(epoch)
+            expected[2 * (epoch + 1)] = {"val_loss": next(iter(plain.sampler))}
+        assert expected[4] != expected[2] != expected[6]
+
+        loader = create_loader()
+        trial = Trial(lambda: create_loop(lambda: next(iter(loader.sampler)), loader)).train(6)
+        assert trial.validations == expected
+        assert loader.sampler.epoch == 0
 
     def test_the_cache_of_its_dataset_is_in_no_checkpoint(self):
         def save(has_cache):

@@ -25,7 +25,7 @@ class Report:
         step: The number of completed steps. The report of the step at which the trial starts has no losses.
         metrics: The losses, and at a checkpoint also its metrics, as in a row of `Trial.history`. A value that isn't
             finite is NaN.
-        picture: The samples of a checkpoint. None in other steps.
+        picture: The images of a validation, or the samples of a built-in task. None in other steps.
         state: "running", except in the last report before the trial halts: there, it's "succeeded", "failed",
             "stopped", "paused" or "cut short". No such report comes if the trial halts while it repeats lost steps.
         parameters: The searched values by name, as in `Trial.parameters`.

@@ -224,7 +224,7 @@ def _describe_pytorch() -> str:
 
 
 def _explain_oom(error: BaseException) -> OutOfMemoryError:
-    """Names the user's method too: the advice differs for the training and for `sample`."""
+    """Names the user's method too: the advice differs for the training and for `validate`."""
     text = _describe_oom(str(error).strip().partition("\n")[0])
     for frame in traceback.extract_tb(error.__traceback__):
         if not frame.filename.startswith(_CALLING_FILES):

@@ -129,7 +129,7 @@ class Optimizers:
             entry.check_rates(step)
 
     def read_evaluation_weights(self) -> dict[str, Tensor]:
-        """Returns the weights that `optimizer.eval()` gives for samples and exports, if an optimizer has that."""
+        """Returns the weights that `optimizer.eval()` gives for `load()` and exports, if an optimizer has that."""
         found: dict[str, Tensor] = {}
         for entry in self.entries:
             if entry.is_schedule_free:

@@ -2,10 +2,10 @@
 
 Their results have one of three sources:
 
-* In the constructor, in a step and in most checks, the other shards take part.
+* In the constructor, in a step, in a validation and in most checks, the other shards take part.
 * A check that looks for a cause runs a step once with the others. It may then repeat that step alone, with the recorded
   results.
-* Anywhere else, such as in `sample`, the shard is alone, and each other shard counts as a copy of it.
+* Anywhere else, such as after `load()`, the shard is alone, and each other shard counts as a copy of it.
 """
 
 import contextlib

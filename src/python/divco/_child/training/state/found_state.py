@@ -1,6 +1,6 @@
 """Saves the state that a step doesn't declare: each attribute that differs from its constructor's, if it's data.
 
-That needs no audit, so a checkpoint also has what has only just begun to change, and what only `sample` reads.
+That needs no audit, so a checkpoint also has what has only just begun to change, and what only `validate` reads.
 Audits correct the choice in two ways, and checkpoints carry their corrections:
 
 * They add what usually belongs to the process, once they see it carry state: variables, and PyTorch's own attributes.

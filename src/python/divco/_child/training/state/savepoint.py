@@ -1,4 +1,4 @@
-"""The one way to undo the user's code, be it a rehearsal, an experiment or a measurement."""
+"""The one way to undo the user's code, be it a rehearsal, an experiment or the validation that closes a run."""
 
 from collections.abc import Callable, Collection, Iterable
 
@@ -53,7 +53,7 @@ class Savepoint:
         except (RuntimeError, MemoryError) as error:
             if not oom.is_out_of_memory(error):
                 raise
-            raise LostStateError("the module ran out of memory while it undid a rehearsal or a measurement") from error
+            raise LostStateError("the module ran out of memory while it undid a rehearsal or a validation") from error
         for layer, mode in self._modes:
             if layer.training != mode:
                 layer.training = mode
