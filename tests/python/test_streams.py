@@ -143,7 +143,8 @@ class TestOrder:
 
     def test_a_long_way_to_a_batch_counts_as_progress(self, monkeypatch):
         signs = []
-        monkeypatch.setattr(progress, "listener", lambda: signs.append(None))
+        monkeypatch.setattr(progress, "_listeners", {})
+        progress.listen(lambda: signs.append(None))
         assert read_lists(Generated(lambda _: itertools.count()), [200]) == [[200]]
         assert len(signs) == 200 // 32
 

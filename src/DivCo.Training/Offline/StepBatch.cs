@@ -47,7 +47,7 @@ public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadO
         Action<string> differs
     )
     {
-        using var python = PythonStep.Open(config, host, loadsData: true, host.Kill);
+        using var python = PythonStep.Open(config, host, host.Kill);
         var known = trained is null ? null : PythonStepOutline.Read(trained.Path, trained.Manifest).Rows;
         if (known is not null && known != python.Definition.Rows?.Fingerprint)
         {

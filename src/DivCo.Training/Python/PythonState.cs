@@ -52,7 +52,7 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>Creates the step in a new child, and rehearses its first step. A <see cref="CheckedStep"/> has done both already.</summary>
     /// <param name="seat">The shards that get a child here. Null for a single child.</param>
-    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
+    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, CancellationToken)" path="/exception"/>
     public PythonState(TrainingConfig config, ChildHost host, ShardSeat? seat, CancellationToken cancel)
     {
         _isAudited = config.Step!.IsExact && host.Recording is null;
@@ -63,7 +63,7 @@ internal sealed class PythonState : IDisposable
         {
             using var start = Copies.BeginStart();
             var ready = seat is null ? CheckedStep.Take(config, host) : null;
-            Python = Own(ready?.Python ?? PythonStep.Open(config, host, seat, loadsData: true, cancel));
+            Python = Own(ready?.Python ?? PythonStep.Open(config, host, seat, cancel));
             using var onCancel = cancel.Register(Group.Kill);
             config = PythonStepLoader.Complete(config, Definition.Rows);
             Config = config;

@@ -37,12 +37,11 @@ internal sealed class PythonStep : IDisposable
     public CarriedState? Carried { get; private set; }
 
     /// <summary>Starts a child, and runs the user's code there until the step exists.</summary>
-    /// <param name="loadsData">False to leave the step's own Dataset unopened.</param>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="TrainingConfigException">The trial's settings don't fit the step.</exception>
     /// <exception cref="StoredFileException">The step's bundle is missing or damaged.</exception>
-    public static PythonStep Open(TrainingConfig config, ChildHost host, bool loadsData, CancellationToken cancel) =>
-        StartAlone(config, seat => Open(config, host, seat, loadsData, cancel));
+    public static PythonStep Open(TrainingConfig config, ChildHost host, CancellationToken cancel) =>
+        StartAlone(config, seat => Open(config, host, seat, cancel));
 
     /// <summary>Runs something with shard 0 alone. If the user's code needs the real results of its collectives, runs it with all shards on this device.</summary>
     public static T StartAlone<T>(TrainingConfig config, Func<ShardSeat?, T> start)
@@ -68,15 +67,9 @@ internal sealed class PythonStep : IDisposable
         }
     }
 
-    /// <inheritdoc cref="Open(TrainingConfig, ChildHost, bool, CancellationToken)"/>
+    /// <inheritdoc cref="Open(TrainingConfig, ChildHost, CancellationToken)"/>
     /// <remarks>With a seat, each of its shards gets a child, and all ranks must make this call.</remarks>
-    public static PythonStep Open(
-        TrainingConfig config,
-        ChildHost host,
-        ShardSeat? seat,
-        bool loadsData,
-        CancellationToken cancel
-    )
+    public static PythonStep Open(TrainingConfig config, ChildHost host, ShardSeat? seat, CancellationToken cancel)
     {
         var copies = host.Copies ?? new();
         using var turn = seat is null ? copies.BeginConstruction(cancel) : null; // shards wait for each other
@@ -90,8 +83,7 @@ internal sealed class PythonStep : IDisposable
             var known = SweepReads.Read(config.Step.Sweep);
             group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
             group.Join();
-            int? loaders = loadsData ? host.DataloaderWorkers : null;
-            var request = CreateRequest(config, bundle.Handle, host.Device, loaders, host.MayFork);
+            var request = CreateRequest(config, bundle.Handle, host.Device, host.DataloaderWorkers, host.MayFork);
             var definitions = group.CallAll(_ => request);
             var definition = definitions[0];
             var fit = new PythonStepFit(definition);

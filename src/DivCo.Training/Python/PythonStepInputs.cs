@@ -26,10 +26,10 @@ public static class PythonStepInputs
     }
 
     /// <summary>Observes a step in a new child that rehearses nothing.</summary>
-    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
+    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, CancellationToken)" path="/exception"/>
     public static UnrehearsedStep Observe(TrainingConfig config, ChildHost host, CancellationToken cancel)
     {
-        using var step = PythonStep.Open(config, host, loadsData: true, cancel);
+        using var step = PythonStep.Open(config, host, cancel);
         return new(
             Observe(step, config, ListOfTrial(step, withWeights: false)),
             PythonStepLoader.Describe(config.Spec, step.Definition.Rows),
@@ -38,10 +38,10 @@ public static class PythonStepInputs
     }
 
     /// <summary>Returns the batch size of a trial's DataLoader, from a new child. Null if it has none.</summary>
-    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, bool, CancellationToken)" path="/exception"/>
+    /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, CancellationToken)" path="/exception"/>
     public static int? ObserveBatchSize(TrainingConfig config, ChildHost host, CancellationToken cancel)
     {
-        using var step = PythonStep.Open(config, host, loadsData: true, cancel);
+        using var step = PythonStep.Open(config, host, cancel);
         return step.Definition.Rows?.Loader?.BatchSize;
     }
 

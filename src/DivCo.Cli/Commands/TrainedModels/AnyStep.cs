@@ -80,7 +80,7 @@ internal static class AnyStep
         StepRecording? recording = null
     )
     {
-        var config = trial.Locate(spec, trained, runsCode: true);
+        var config = trial.Locate(spec, trained);
         if (trial.Trial.Inexact)
         {
             differences.Add("it's inexact, because it has exact: false or was resumed with --inexact");

@@ -27,7 +27,7 @@ internal static class BatchCommand
             isAccepted ? null : $"the examples of step {step} of {id} can't be read exactly"
         );
         var trained = await trial.FetchNearestAsync(step);
-        var config = trial.Locate(spec, trained?.Manifest, runsCode: spec.HasModule);
+        var config = trial.Locate(spec, trained?.Manifest);
         var dataset = await trial.OpenDatasetAsync(spec, config, trained?.Manifest, differences.Add);
         var path = Path.Combine(OfflineCheckpoint.CreateOutputFolder(arguments, "batch"), "examples");
         var batch = await Computation.RunAsync(Write, cancel);

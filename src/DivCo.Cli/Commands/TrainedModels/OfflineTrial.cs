@@ -187,13 +187,12 @@ internal sealed class OfflineTrial(
 
     /// <summary>Returns the trial's settings with the paths that its code and its images have on this machine.</summary>
     /// <param name="trained">One of the trial's checkpoints. Null if it has none.</param>
-    /// <param name="runsCode">False if the caller runs none of the user's code, and so needs no permission.</param>
     /// <inheritdoc cref="SweepTrust.Require" path="/exception"/>
-    public TrainingConfig Locate(TrialSpec spec, CheckpointManifest? trained, bool runsCode)
+    public TrainingConfig Locate(TrialSpec spec, CheckpointManifest? trained)
     {
         spec = SweepCall.Locate(Folder, spec);
         var config = TrainingConfig.Parse(spec, locate: _ => "");
-        if (spec.HasModule && runsCode)
+        if (spec.HasModule)
         {
             var sweep = connection.Folder is null ? new(_downloads) : Folder;
             var bundle = SweepTrust.RequireStep(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode));

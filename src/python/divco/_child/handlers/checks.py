@@ -97,7 +97,7 @@ class Checks(messages.ChecksRole):
         with sparing_files(), self.length_calls.watching():
             with self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
-                proof = self.rehearsals.rehearse(Plan(0, read), observe, prepare)
+                proof = self.rehearsals.rehearse(self._plan(0, is_past_end=False, batch=batch), observe, prepare)
             for entry in idle:
                 made_up.check_state(entry)
             self.state.wrappers.is_complete = True
