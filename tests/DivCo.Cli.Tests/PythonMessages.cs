@@ -18,7 +18,7 @@ internal sealed class PythonMessages
         """
 
         from collections.abc import Callable
-        from typing import Any, Literal, Protocol, TypedDict, final
+        from typing import Any, Literal, Protocol, TypedDict
 
         File = int
         SumOrder = int | list["SumOrder"]
@@ -163,13 +163,6 @@ internal sealed class PythonMessages
             contract.Kind == JsonTypeInfoKind.Object,
             $"{type} has no name in Python; add it to {nameof(PythonMessages)}"
         );
-        if (contract.PolymorphismOptions is { } union)
-        {
-            return $"{name} = {string.Join(" | ", union.DerivedTypes.Select(one => Define(one.DerivedType)))}";
-        }
-
-        // mypy only distinguishes the members of a union by their keys if they are final.
-        var decorator = type.BaseType!.IsAbstract ? "@final\n" : "";
-        return $"{decorator}class {name}(TypedDict):\n    {string.Join("\n    ", ListFields(type))}";
+        return $"class {name}(TypedDict):\n    {string.Join("\n    ", ListFields(type))}";
     }
 }

@@ -4,7 +4,7 @@ tests/generate writes this file from src/DivCo.Training/Children/Messages, which
 """
 
 from collections.abc import Callable
-from typing import Any, Literal, Protocol, TypedDict, final
+from typing import Any, Literal, Protocol, TypedDict
 
 File = int
 SumOrder = int | list["SumOrder"]

@@ -3,7 +3,6 @@
 import contextlib
 import dataclasses
 import os
-from typing import Any
 
 import torch
 
@@ -80,9 +79,6 @@ class Checks(messages.ChecksRole):
         idle: list[Entry] = []
         made_up = MadeUpSteps(self.rehearsals, self.device)
         is_new_child = False
-
-        def read() -> dict[str, Any]:
-            return self.trainer.dataset.read(batch)
 
         def prepare() -> None:
             nonlocal is_new_child
