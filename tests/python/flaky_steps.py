@@ -46,7 +46,7 @@ class Points(torch.utils.data.Dataset):
 
 
 class Flaky(Trainer):
-    validate_every = 10
+    validate_every = 20
 
     def __init__(self, fault="nowhere raise 0"):
         super().__init__()

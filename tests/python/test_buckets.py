@@ -26,10 +26,10 @@ class Images(torch.utils.data.Dataset):
         self.epoch = epoch
 
     def __len__(self):
-        return COUNT + 4
+        return COUNT
 
     def __getitem__(self, index):
-        height, width = (16, 16) if index < 12 or index % 2 and index > COUNT else (16, 24)
+        height, width = (16, 16) if index < 12 else (16, 24)
         self.file.seek(10 * index)
         image = torch.tensor(list(self.file.read(height * width))).view(1, height, width) / 255
         if (index, self.epoch) == (BAD_ROW, 1):
@@ -59,7 +59,6 @@ def main():
     scheduler = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.5)
     images = Images()
     train = torch.utils.data.Subset(images, range(COUNT))
-    validation = torch.utils.data.Subset(images, range(COUNT, len(images)))
 
     def train_step(batch, step, is_last_batch):
         if step == 9:
@@ -74,14 +73,12 @@ def main():
             scheduler.step()
         return loss
 
-    def sample(batch):
-        return {"target": G(batch["input"])}
+    @torch.no_grad()
+    def validate():
+        image = torch.rand(1, 1, 16, 16)
+        return {"error": (G(image) - image).square().mean()}
 
-    def validate(batch, sample):
-        return {"error": (sample["target"] - batch["target"]).square(), "seen_epoch": batch["epoch"]}
-
-    data = divco.Data(train, validation, batch_sampler=Buckets())
-    return divco.Loop(train_step, data, validate=validate, sample=sample)
+    return divco.Loop(train_step, divco.Data(train, batch_sampler=Buckets()), validate=validate, validate_every=6)
 
 
 def run(results, workers=1, loaders=1, **settings):
@@ -89,7 +86,6 @@ def run(results, workers=1, loaders=1, **settings):
         main,
         steps=12,
         shards={"data": 4},
-        checkpoint={"every": 6},
         devices=f"cpu:{workers}",
         resources={"workers": workers, "dataloader_workers": loaders},
         results=results,
@@ -117,7 +113,6 @@ class TestBuckets:
         batch = alone.batch(2)
         assert [int(shard["epoch"][0]) for shard in batch.shards] == [0, 0, 0, 1]
         assert len(batch["epoch"]) == len(batch.names)
-        assert alone.metrics["seen_epoch"] == 0
         assert alone.replay(7).is_exact
 
     def test_the_row_with_a_nan_is_named(self, alone):

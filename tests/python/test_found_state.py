@@ -397,7 +397,8 @@ class Whole(LateAverage):
     def count_steps(self):
         return TOTALS.get("steps", 0)
 
-    def validate(self, batch):
+    def validate(self):
+        self.eval()
         return {"error": self.G[0].bias.sum() + self.count_steps()}
 
 
@@ -406,7 +407,7 @@ class TestProgram:
     def test_it_survives_a_kill_and_comes_back_from_loading(self, folder):
         TOTALS.clear()
         (folder / "kill").touch()
-        settings = {"steps": 6, "batch_size": 8, "shards": {"data": 2}, "checkpoint": {"every": 3}}
+        settings = {"steps": 6, "batch_size": 8, "shards": {"data": 2}}
         best = divco.run(Whole.main, goal={"error": "minimize"}, **settings).best
         assert not (folder / "kill").exists()
         assert not best.inexact
@@ -420,13 +421,8 @@ class TestProgram:
         assert own.self.ema.shadows[1].equal(loaded.G[0].bias)
         assert TOTALS == {}
 
-    def test_a_trial_whose_metric_reads_other_state_keeps_its_weights_and_has_no_rank(self, folder):
-        with pytest.raises(RuntimeError, match="self.ema"):
-            divco.run(LazyObject.main, goal={"error": "minimize"}, steps=4, batch_size=8, checkpoint={"every": 2})
-        [results] = folder.glob("results/*/trials")
-        trial = divco.Sweep(results.parent)[0]
-        assert trial.rank is None
+    def test_other_state_gets_one_warning_and_another_from_loading(self):
+        trial = divco.run(LazyObject.main, goal={"error": "minimize"}, steps=6, batch_size=8).best
         assert trial.warning.count("carries ") == 1
         with pytest.warns(UserWarning, match="self.ema"):
-            last, measured = trial.load(), trial.load(at_step=2)
-        assert not last.G[0].bias.equal(measured.G[0].bias)
+            trial.load(at_step=6)

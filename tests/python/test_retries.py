@@ -95,7 +95,7 @@ class TestProgram:
     @pytest.mark.parametrize("workers", [1, 2])
     def test_passing_faults_end_with_the_undisturbed_result(self, workers):
         faults = ["d raise 2 15", "d lack 1 15", "g raise 1 15 20", "after raise 1 13 15 17", "g kill 1 5 7 25"]
-        faults += ["row raise 1 0", "row kill 1 0", "validate raise 1 10 30", "validate kill 1 20"]
+        faults += ["row raise 1 0", "row kill 1 0", "validate raise 1 20 30", "validate kill 1 20 30"]
         trials = self.train(*faults, workers=workers)
         assert {(one.weights_sha256, one.value) for one in trials} == {(trials[0].weights_sha256, trials[0].value)}
 
@@ -106,13 +106,13 @@ class TestProgram:
         assert_mentions(hung.warning, ROW, "hung")
 
     def test_lasting_faults_keep_what_they_can(self):
-        faults = ["validate raise 99 20 30", "d raise 99 15", "after raise 99 15", "d raise 99 0"]
-        whole, unmeasured, early, after, first = self.train(*faults)
+        faults = ["validate raise 99 30", "validate raise 99 20", "d raise 99 15", "after raise 99 15", "d raise 99 0"]
+        whole, unmeasured, validating, early, after, first = self.train(*faults)
 
         assert (unmeasured.weights_sha256, unmeasured.value) == (whole.weights_sha256, None)
         assert "error" not in unmeasured.metrics
         assert_mentions(unmeasured.reason, "step 30", "Stale file handle")
-        for trial in (early, after):
+        for trial in (validating, early, after):
             assert_mentions(trial.reason, "3 times", "Stale file handle", "flaky_steps.py")
             newest = max(pathlib.Path("results").glob(f"*/trials/{trial.id[-1]}/checkpoints/step-*"))
             assert newest.name.startswith("step-000010")

@@ -62,7 +62,7 @@ public sealed class StepCommandTests
         string[] run = ["run", "sweep.yaml", "--id", "s", "--devices", "cpu:1", "--set", "module=failing.py:main"];
         var unknown = await scenario.Run([.. run, "--set", "goal=loss_gg"]);
         Assert.Equal(2, unknown.ExitCode);
-        Assert.Mentions(unknown.Errors, "goal", "loss_gg", "train_g, train_d");
+        Assert.Mentions(unknown.Errors, "goal", "loss_gg", "g, d");
 
         var failed = await scenario.Run(run);
         Assert.Mentions(
