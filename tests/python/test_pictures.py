@@ -17,7 +17,7 @@ from torch.utils.data import DataLoader
 QUIET = {"devices": "cpu:1", "progress": False}
 
 
-def paint(draws=True):
+def paint(draws_until=4):
     G = nn.Linear(2, 2)
     optimizer = torch.optim.SGD(G.parameters(), 0.1)
 
@@ -28,9 +28,9 @@ def paint(draws=True):
         optimizer.step()
         return loss
 
-    def validate():
+    def validate(step):
         red = torch.tensor([1.0, 0, 0]).view(1, 3, 1, 1).expand(4, 3, 8, 8)
-        return {"size": G.weight.norm()} | ({"samples": red} if draws else {})
+        return {"size": G.weight.norm()} | ({"samples": red} if step <= draws_until else {})
 
     return divco.Loop(train_step, DataLoader(torch.ones(4, 2), 2), validate=validate)
 
@@ -49,7 +49,7 @@ def write_photos(folder):
 
 @pytest.fixture(scope="class")
 def sweep(shared_folder):
-    return divco.run(paint, epochs=2, method="grid", parameters={"draws": [True, False]}, **QUIET)
+    return divco.run(paint, epochs=2, method="grid", parameters={"draws_until": [4, 0, 2]}, **QUIET)
 
 
 @pytest.mark.slow
@@ -57,6 +57,10 @@ class TestLoops:
     def test_the_picture_shows_the_images_of_the_validation(self, sweep):
         picture = PIL.Image.open(io.BytesIO(sweep[0].picture().png)).convert("RGB")
         assert (255, 0, 0) in {colour for _, colour in picture.getcolors()}
+
+    def test_a_last_validation_without_images_leaves_the_earlier_picture(self, sweep):
+        assert _program.call("get", sweep[2].id)["sample"].endswith("step-000002.png")
+        assert sweep[2].picture() == sweep[0].picture()
 
     def test_a_loop_without_images_is_told_how_to_get_a_picture(self, sweep):
         with pytest.raises(LookupError, match="validate returns images"):

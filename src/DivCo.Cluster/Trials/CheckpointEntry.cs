@@ -31,6 +31,9 @@ public sealed record CheckpointEntry(
     /// <summary>Message that names the metrics that aren't finite, and their first bad rows. Null if there are none.</summary>
     public string? BadRows { get; init; }
 
+    /// <inheritdoc cref="CheckpointEvaluation.EarlierPicture"/>
+    public int? EarlierPicture { get; init; }
+
     /// <summary>
     /// False if the checkpoint lacks the metrics of its sample images. A trial can resume from it, but no rule may judge it. Unless it
     /// <see cref="IsForRecovery"/>, the trial's next run computes the metrics and reports the checkpoint again.
@@ -119,6 +122,7 @@ public sealed record CheckpointEntry(
             BadRows = written.Samples?.BadRows is { Count: > 0 } rows
                 ? $"has a checkpoint whose {BadRowText.Describe(rows)}"
                 : null,
+            EarlierPicture = written.EarlierPicture,
             HardwareClass = written.Manifest.HardwareClass,
             IsInexact = written.Manifest.Inexact == true,
             LeftOut = written.Evaluation is { LeftOut.Count: > 0 } figures ? Describe(figures.LeftOut) : null,

@@ -50,6 +50,9 @@ public sealed record CheckpointFacts(
     /// <inheritdoc cref="CheckpointManifest.Validation"/>
     public LatestValidation? Validation { get; init; }
 
+    /// <inheritdoc cref="CheckpointManifest.EarlierPicture"/>
+    public int? EarlierPicture { get; init; }
+
     /// <inheritdoc cref="CheckpointManifest.Approximation"/>
     public string? Approximation { get; init; }
 

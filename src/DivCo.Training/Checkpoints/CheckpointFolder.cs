@@ -122,7 +122,8 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         IReadOnlyDictionary<string, double> metrics,
         string? testSha256 = null,
         SweepClaim? claim = null,
-        IReadOnlyDictionary<string, string>? badRows = null
+        IReadOnlyDictionary<string, string>? badRows = null,
+        int? earlierPicture = null
     )
     {
         var samples = new CheckpointEvaluation(
@@ -133,6 +134,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         )
         {
             BadRows = badRows is { Count: > 0 } ? badRows : null,
+            EarlierPicture = earlierPicture,
         };
         WriteBeside(checkpoint, CheckpointEvaluation.SamplesFileName, samples, claim);
         return checkpoint with { Samples = samples };
@@ -466,6 +468,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             RecentLoss = facts.RecentLoss,
             Plateau = facts.Plateau,
             Validation = facts.Validation,
+            EarlierPicture = facts.EarlierPicture,
             Approximation = facts.Approximation,
             Proofs = facts.Proofs,
         };

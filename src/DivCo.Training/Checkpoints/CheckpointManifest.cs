@@ -104,6 +104,10 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public LatestValidation? Validation { get; init; }
 
+    /// <summary>Null unless the step has a <see cref="Validation"/> without a picture. Then the step of the latest picture, or 0 if there is none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public int? EarlierPicture { get; init; }
+
     /// <summary>Why this recomputed state isn't the one that the trial had at its step. Absent if it is.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Approximation { get; init; }

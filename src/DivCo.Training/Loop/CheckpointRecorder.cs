@@ -55,6 +55,7 @@ internal sealed class CheckpointRecorder : IDisposable
             RecentLoss = history.RecentLoss,
             Plateau = history.Plateau,
             Validation = history.Validation,
+            EarlierPicture = run.Replica.IsValidated ? run.FindEarlierPicture(run.Replica.Step) : null,
             Proofs = run.Replica.Proofs is [_, ..] proofs ? proofs : null,
             PixelsSha256 = run.Replica.Dataset?.PixelsSha256,
             Trust = run.Replica.Config.Step?.Trust,

@@ -72,7 +72,12 @@ internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAb
         Add(saved, checkpoint =>
             checkpoint.HasSampleMetrics
                 ? checkpoint
-                : CheckpointFolder.AddSampleMetrics(checkpoint, metrics, claim: run.Checkpoints.Claim)
+                : CheckpointFolder.AddSampleMetrics(
+                    checkpoint,
+                    metrics,
+                    claim: run.Checkpoints.Claim,
+                    earlierPicture: run.FindEarlierPicture(checkpoint.Manifest.Step)
+                )
         );
 
     /// <summary>Writes the picture of a step, on the calling thread.</summary>

@@ -1,4 +1,5 @@
 using DivCo.Collectives;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
@@ -132,6 +133,18 @@ public sealed record TrainingRun
     internal int LastStep => Math.Min(EndsAfter ?? int.MaxValue, Replica.Config.Steps);
 
     internal bool IsFirstRank => Communicator.Rank == 0;
+
+    /// <inheritdoc cref="CheckpointEvaluation.EarlierPicture"/>
+    internal int? FindEarlierPicture(int step)
+    {
+        if (File.Exists(Path.Combine(SamplesFolder, TrialFolders.NamePicture(step))))
+        {
+            return null;
+        }
+
+        var files = Directory.Exists(SamplesFolder) ? Directory.GetFiles(SamplesFolder, "*.png") : [];
+        return files.Select(TrialFolders.ParsePicture).Where(earlier => earlier < step).Append(0).Max();
+    }
 }
 
 /// <summary>The result of a run.</summary>

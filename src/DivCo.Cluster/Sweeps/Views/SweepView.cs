@@ -183,10 +183,11 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         }
 
         if (
-            trial.Checkpoints.LastOrDefault(entry => entry is { HasMetrics: true, IsUnmeasured: false }) is { } measured
+            trial.Checkpoints.LastOrDefault(entry => entry is { HasMetrics: true, IsUnmeasured: false }) is
+            { EarlierPicture: not 0 } measured
         )
         {
-            view.Sample = GetFolders(trial.Index).GetPicture(measured.Step);
+            view.Sample = GetFolders(trial.Index).GetPicture(measured.EarlierPicture ?? measured.Step);
         }
 
         return view;
