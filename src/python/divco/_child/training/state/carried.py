@@ -14,13 +14,12 @@ from divco._core import messages
 from divco._core.compiled import name_layers
 from divco._core.errors import StepError, format_names
 from divco._state.declared import DeclaredState
-from divco._state.found import ROOT
 
 _MOST_TRIES = 32
 
 
 class Carried:
-    """Audits and measurements compare the step with a new child's, and name here what that one lacks.
+    """Audits compare the step with a new child's, and name here what that one lacks.
 
     Attributes:
         named: The attributes that are known to carry state which checkpoints don't hold.
@@ -34,9 +33,7 @@ class Carried:
         self.named: list[Attribute] = []
         self.unrepeatable: set[str] = set()
         self.caches: dict[Attribute, Content] = {}
-        self._step = step = state.step
-        steppers = set(map(id, step.steppers))
-        self._reaches_optimizers = any(id(one) in steppers for _, one in object_graph.walk({ROOT: step.module}))
+        self._step = state.step
 
     def take_snapshot(self, ignored: list[Tensor]) -> Snapshot:
         """Returns a snapshot for a `Savepoint`. It has all of the found state, however large that is."""
@@ -46,29 +43,10 @@ class Carried:
         """Returns the changed attributes that aren't named yet, without the optimizers."""
         return [one for one in self.drop_named(self._find_changed(changes)) if one.name not in self.changes.optimizers]
 
-    def list_unsaved(self) -> list[Attribute]:
-        """Returns the changed attributes that a measurement may not get. It doesn't even get the optimizers' state."""
-        changed = self._find_changed(self.changes.list_all())
-        if not self._reaches_optimizers:
-            changed = [one for one in changed if one.name not in self.changes.optimizers]
-        saved = self.drop_named(self.state.found.capture().attributes) if changed else []
-        return _leave_out(changed, saved)
-
     def list_irreversible(self) -> list[Attribute]:
         """Returns the attributes with changes that nothing undoes or saves: those of iterators and of huge tensors."""
         changed = self.changes.find_attributes(self.changes.list_irreversible())
         return _leave_out(changed, self.state.found.capture().attributes) if changed else []
-
-    def list_lost(self, names: Collection[str], known: Collection[Attribute]) -> list[Attribute]:
-        """Returns the unsaved state that this child can't compare with a new one's, unless a `known` one is in it.
-
-        Args:
-            names: Those that the trial's children have named so far.
-        """
-        paths = [name.removeprefix(f"{ROOT}.") for name in names if name.startswith(f"{ROOT}.")]
-        earlier = [attributes.create_attribute(self._step.module, path) for path in paths]
-        lost = dict.fromkeys([*self.list_irreversible(), *self.drop_named(earlier)])
-        return [one for one in lost if not any(one.covers(other.name) for other in known)]
 
     def drop_named(self, found: Iterable[Attribute]) -> list[Attribute]:
         return [one for one in found if not any(named.covers(one.name) for named in self.named)]
