@@ -128,7 +128,8 @@ public sealed class SharedCopies
         }
     }
 
-    private T? Find<T>(string key)
+    /// <summary>Returns a copy, which the caller must dispose. Null if no worker has it.</summary>
+    internal T? Find<T>(string key)
         where T : class
     {
         lock (_gate)
@@ -173,8 +174,15 @@ public sealed class SharedCopies
 
     private sealed class Turn(SharedCopies copies, object work) : IDisposable
     {
+        private bool _hasEnded;
+
         public void Dispose()
         {
+            if (Interlocked.Exchange(ref _hasEnded, true))
+            {
+                return;
+            }
+
             lock (copies._gate)
             {
                 copies._running.Remove(work);

@@ -145,6 +145,9 @@ internal sealed class PythonState : IDisposable
 
     private ShardGroup Group => Python.Group;
 
+    /// <summary>Names the files of the current state among the <see cref="Copies"/>.</summary>
+    private string FilesKey => $"{Step} {Inspect().Checksum}";
+
     private bool IsLast => Step >= Config.Steps;
 
     /// <summary>Returns the numbers of all steps so far. May wait for the child.</summary>
@@ -210,7 +213,13 @@ internal sealed class PythonState : IDisposable
             SendFiles(_files!);
         }
 
-        return _sharesCopies ? Lend(EnsureSaved().Files, [Python.Child], use) : use();
+        if (!_sharesCopies)
+        {
+            return use();
+        }
+
+        var files = EnsureSaved().Files;
+        return Lend(files, files.Entries, use);
     }
 
     /// <summary>Gives rank 0 the files of all shards, so that it can save, measure and hand on the state alone.</summary>
@@ -439,30 +448,38 @@ internal sealed class PythonState : IDisposable
         }
 
         using var loan = Python.Borrow(CancellationToken.None);
-        using var shared = Copies.Get($"shared {Inspect().Checksum}", DownloadShared, _ => { }, CancellationToken.None);
-        return Lend(shared, Group.Children, () => Group.CallAll(requestOf));
-
-        StateFiles DownloadShared()
+        if (_files is not null)
         {
-            var listed = Python.Child.Call(new StateRole.ListSharedState());
-            return Download(listed.Weights, listed.Optimizer);
+            Assemble();
         }
+
+        // If this server has the files of all shards, they serve as the copy, and no second one is needed.
+        Inspect();
+        var shared = Python.Child.Call(new StateRole.ListSharedState());
+        using var files = Copies.Find<StateFiles>(FilesKey)
+            ?? Copies.Get($"shared {Inspect().Checksum}", DownloadShared, _ => { }, CancellationToken.None);
+        var entries = new StateEntries(
+            Select(files.Weights, shared.Weights),
+            Select(files.Optimizer, shared.Optimizer)
+        );
+        return Lend(files, entries, () => Group.CallAll(requestOf));
+
+        StateFiles DownloadShared() => Download(shared.Weights, shared.Optimizer);
+
+        static List<TensorEntry> Select(TensorFile file, IReadOnlyList<TensorForm> forms) =>
+            [.. file.Entries.IntersectBy(forms.Select(form => form.Name), entry => entry.Name)];
     }
 
-    private T Lend<T>(StateFiles files, IReadOnlyList<PythonChild> children, Func<T> use)
+    private T Lend<T>(StateFiles files, StateEntries entries, Func<T> use)
     {
-        foreach (var child in children)
-        {
-            child.Call(new StateRole.LendCopy(files.Weights.File.Handle, files.Optimizer.File.Handle, files.Entries));
-        }
-
+        Group.CallEach(new StateRole.LendCopy(files.Weights.File.Handle, files.Optimizer.File.Handle, entries));
         try
         {
             return use();
         }
         finally
         {
-            foreach (var child in children.Where(child => !child.HasFailed && !Group.HasEnded))
+            foreach (var child in Group.Children.Where(child => !child.HasFailed && !Group.HasEnded))
             {
                 child.Call(new StateRole.ReleaseCopy());
             }
@@ -564,7 +581,7 @@ internal sealed class PythonState : IDisposable
 
         using var loan = Python.Borrow(CancellationToken.None);
         ReadPendingRecords();
-        var key = _sharesCopies ? $"{Step} {Inspect().Checksum}" : null;
+        var key = _sharesCopies ? FilesKey : null;
         var listed = Python.Child.Call(new StateRole.ListState());
         if (key is not null && _files is not null && HoldsListed(_files))
         {

@@ -72,7 +72,8 @@ internal sealed class PythonStep : IDisposable
     public static PythonStep Open(TrainingConfig config, ChildHost host, ShardSeat? seat, CancellationToken cancel)
     {
         var copies = host.Copies ?? new();
-        using var turn = seat is null ? copies.BeginConstruction(cancel) : null; // shards wait for each other
+        using var turn = copies.BeginConstruction(cancel);
+        seat?.Communicator?.ReportProgress(); // those that have had their turn are waiting at a collective
         var group = seat is null ? new ShardGroup(PythonChild.Start(host, cancel)) : new ShardGroup(seat, host, cancel);
         SharedFile? bundle = null;
         try
@@ -84,7 +85,7 @@ internal sealed class PythonStep : IDisposable
             group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
             group.Join();
             var request = CreateRequest(config, bundle.Handle, host.Device, host.DataloaderWorkers, host.MayFork);
-            var definitions = group.CallAll(_ => request);
+            var definitions = group.CallAll(_ => request, beforeCollective: turn.Dispose);
             var definition = definitions[0];
             var fit = new PythonStepFit(definition);
             fit.Check();

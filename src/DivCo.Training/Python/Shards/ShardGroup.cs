@@ -81,17 +81,22 @@ internal sealed class ShardGroup : IDisposable
     public void CallEach(ChildRequest request) => _children.ForEach(child => child.Call(request));
 
     /// <summary>Sends each shard its request, and returns the answers of all shards. All ranks must call it.</summary>
+    /// <param name="beforeCollective">Called each time before this rank waits for the others.</param>
     /// <exception cref="ChildException">A child has failed, or the shards disagree on a collective.</exception>
     /// <exception cref="PeerLostException">Another rank is lost.</exception>
-    public T[] CallAll<T>(Func<int, ChildRequest<T>> requestOf)
+    public T[] CallAll<T>(Func<int, ChildRequest<T>> requestOf, Action? beforeCollective = null)
         where T : class =>
         Seat is null
             ? [_children[0].Call(requestOf(0))]
-            : [.. Run<T>(requestOf).Select(answer => answer ?? throw _children[0].Reject("an answer has no result"))];
+            :
+            [
+                .. Run<T>(requestOf, beforeCollective)
+                    .Select(answer => answer ?? throw _children[0].Reject("an answer has no result")),
+            ];
 
     /// <summary>Sends all shards a request without a result. All ranks must call it.</summary>
     /// <inheritdoc cref="CallAll{T}" path="/exception"/>
-    public void CallAll(ChildRequest request) => Run<object>(_ => request);
+    public void CallAll(ChildRequest request) => Run<object>(_ => request, beforeCollective: null);
 
     /// <inheritdoc cref="RankMessages.Gather"/>
     public T[] Gather<T>(T own)
@@ -111,7 +116,7 @@ internal sealed class ShardGroup : IDisposable
         _windows?.Dispose();
     }
 
-    private T?[] Run<T>(Func<int, ChildRequest> requestOf)
+    private T?[] Run<T>(Func<int, ChildRequest> requestOf, Action? beforeCollective)
         where T : class
     {
         try
@@ -120,6 +125,7 @@ internal sealed class ShardGroup : IDisposable
             while (true)
             {
                 var own = OwnShards.Select((shard, at) => Advance<T>(_children[at], shard, requests[at])).ToArray();
+                beforeCollective?.Invoke();
                 var turns = Gather(own).SelectMany(rank => rank).ToList();
                 if (turns.TrueForAll(turn => turn.Call is null))
                 {
