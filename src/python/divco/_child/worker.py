@@ -155,10 +155,13 @@ class Worker(messages.Child):
         assert announce is not None
 
         def take_turns(call: messages.CollectiveCall) -> None:
-            self.device.make_room()
+            if self._opened is None:
+                self.device.release_host_memory()  # the next shards now construct their modules
+            if shares_device:
+                self.device.make_room()
             announce(call)
 
-        self._link = Link(window_file, shard, shards, take_turns if shares_device else announce)
+        self._link = Link(window_file, shard, shards, take_turns)
 
     def open(
         self,
