@@ -165,7 +165,7 @@ class TestCommands:
     def test_the_export_has_each_network_and_the_table_the_goal(self):
         sweep = run(Restoring)
         names = {file.name for file in sweep.best.export("exported")}
-        assert names == {"G.safetensors", "features.safetensors", "module.own.safetensors", "module.json", "README.md"}
+        assert names == {"G.safetensors", "features.safetensors", "self.safetensors", "module.json", "README.md"}
         network = Restoring().G
         divco.load_export("exported", G=network)
         torch.testing.assert_close(network.state_dict(), sweep.best.load().G.state_dict(), atol=0, rtol=0)
