@@ -1,4 +1,3 @@
-using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;

@@ -1,7 +1,5 @@
-using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
-using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
 

@@ -1,7 +1,6 @@
 using DivCo.Cli.Output;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 

@@ -6,7 +6,6 @@ using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Training.Hardware;
 using DivCo.Training.Offline;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 

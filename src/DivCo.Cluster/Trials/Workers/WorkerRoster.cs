@@ -74,7 +74,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
         );
     }
 
-    private WorkerTicket Ticket(string trialId, TrialState state) =>
+    private static WorkerTicket Ticket(string trialId, TrialState state) =>
         new(
             trialId,
             state.Order!.TrialHash,

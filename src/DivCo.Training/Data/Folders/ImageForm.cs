@@ -1,6 +1,5 @@
 using System.Drawing;
 using DivCo.Protocol;
-using DivCo.Training.Data.Packs;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data.Folders;

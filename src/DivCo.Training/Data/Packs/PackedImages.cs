@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Runtime.InteropServices;
 using DivCo.Protocol;
 using DivCo.Training.Data.Folders;
 

@@ -60,6 +60,8 @@ internal sealed class SampleMeasurement(
         {
             _samples.Dispose();
         }
+
+        base.Dispose();
     }
 
     private Task<WrittenCheckpoint?> Add(

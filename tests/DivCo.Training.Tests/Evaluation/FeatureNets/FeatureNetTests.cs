@@ -3,7 +3,6 @@ using DivCo.Training.Evaluation;
 using DivCo.Training.Evaluation.FeatureNets;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 
