@@ -52,10 +52,13 @@ class Failure(NamedTuple):
     details: str = ""
 
 
-def draw(random):
+def draw(random, program):
     """Returns one event or two, in their order. `random` is a random.Random."""
     steps = random.sample(range(1, STEPS - 1), random.choice([1, 1, 2]))
-    return [Event(step, random.choice(["stop", "kill", "validate"])) for step in sorted(steps)]
+    events = [Event(step, random.choice(["stop", "kill", "validate"])) for step in sorted(steps)]
+    if events[0] == Event(1, "kill") and program.needs_audit():
+        events[0] = Event(1, "stop")  # docs/limits.md says that such state is lost until an audit has seen it
+    return events
 
 
 def find_failure(program, history):

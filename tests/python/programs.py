@@ -152,6 +152,9 @@ class Program:
         defaults = vars(Program())
         return {name: value for name, value in vars(self).items() if value != defaults[name]}
 
+    def needs_audit(self):
+        return any(parts.PLACES[variable.place].needs_audit for variable in self.variables)
+
     def list_simpler(self):
         """Yields each program that has one choice less."""
         for name, value in self.list_choices().items():

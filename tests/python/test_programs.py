@@ -42,7 +42,7 @@ def mark(seed):
 def test_a_random_program_equals_its_plain_script(seed, request):
     choices = random.Random(seed)
     program = programs.draw(choices)
-    history = histories.draw(choices)
+    history = histories.draw(choices, program)
     failure = histories.find_failure(program, history)
     if failure:
         program, failure = histories.shrink(program, history, failure)

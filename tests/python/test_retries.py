@@ -84,7 +84,7 @@ class TestProgram:
             parameters={"arguments.fault": ["nowhere raise 0", *faults]},
             devices="cpu:4",
             resources={"workers": workers},
-            limits={"max_concurrent": 4},
+            limits={"max_concurrent": 4, "max_failed": 4},
             **SETTINGS,
         )
         assert [fault for fault in faults if not list(pathlib.Path().glob(f"{fault} at *"))] == []
