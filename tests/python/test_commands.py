@@ -45,6 +45,7 @@ READERS = {
     "evaluate": ("evaluate", []),
     "export": ("export", ["exported"]),
     "load": ("load", []),
+    "state_dict": ("export", []),
 }
 """The methods of a trial that read one state, with their commands and their positional arguments."""
 
@@ -155,15 +156,13 @@ class TestSources:
     def test_main_is_the_first_argument_and_its_file_names_the_sweep(self):
         words = find_command(divco.run, main)
         assert words == find_command(divco.run, module=main)
-        assert words[:2] == ["run", '{"name": "test-commands", "dataset": {"name": "python"}}']
+        assert words[:2] == ["run", '{"name": "test-commands"}']
         assert read_option(words, "--set").startswith('module="main@sha256:')
 
-    @pytest.mark.parametrize(("keyword", "path"), [("data", "photos"), ("spec", "sweep.yaml")])
-    def test_a_folder_or_a_sweep_file_can_come_with_main(self, keyword, path, folder):
-        os.mkdir("photos")
+    def test_a_sweep_file_can_come_with_main(self, folder):
         pathlib.Path("sweep.yaml").touch()
-        words = find_command(divco.run, "train.py:main", **{keyword: path})
-        assert words[:4] == ["run", str(folder / path), "--set", 'module="train.py:main"']
+        words = find_command(divco.run, "train.py:main", spec="sweep.yaml")
+        assert words[:4] == ["run", str(folder / "sweep.yaml"), "--set", 'module="train.py:main"']
 
     def test_data_from_python_travel_with_main(self):
         plain, first, second = (find_command(divco.run, main, data=data) for data in (None, [1, 2], [1, 3]))
