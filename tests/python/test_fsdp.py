@@ -316,5 +316,5 @@ class TestProgram:
 
     def test_loading_warns_of_large_frozen_weights_that_differ_without_fsdp(self, server):
         trial = load_sweep(train(server, steps.LargeFrozen, steps=1))
-        with pytest.warns(UserWarning, match="frozen tensors self.drawn.weight have other values"):
+        with pytest.warns(UserWarning, match="frozen tensors drawn.weight have other values"):
             trial.load()
