@@ -12,7 +12,9 @@ internal static class ChartPoints
     /// </summary>
     public static IEnumerable<MetricsReport> Thin(IReadOnlyList<MetricsReport> reports, int most)
     {
-        var byKind = reports.ToLookup(report => report.Metrics.Keys.Any(MetricNames.IsSummary));
+        var byKind = reports.ToLookup(report =>
+            report.Metrics.Keys.Any(name => MetricNames.IsSummary(name, report.Metrics.ContainsKey))
+        );
         var size = Math.Max(1, (byKind[true].Count() + most - 1) / most);
         return byKind[true]
             .Chunk(size)

@@ -32,7 +32,9 @@ internal static class Comparison
                         {
                             step = report.Step,
                             metrics = CompressedJson.Round(
-                                report.Metrics.Where(metric => !MetricNames.IsSummary(metric.Key))
+                                report.Metrics.Where(metric =>
+                                    !MetricNames.IsSummary(metric.Key, report.Metrics.ContainsKey)
+                                )
                             ),
                         }),
                 })

@@ -47,10 +47,11 @@ internal sealed class TrialColumns
             revision,
             states = _states,
             higherIsBetter = _spec.Goal[0].Direction == "maximize",
+            isDistance = DisplayText.IsRankedByDistance(_spec),
             steps = _spec.Trial.Steps,
             metrics = _metrics,
             names,
-            hints = names.Select(DisplayText.Hint),
+            hints = names.Select(name => DisplayText.Hint(name, _spec)),
             parameters = _parameters.Select(name => Axis(name, _spec.Parameters[name])),
             columns = names.Select((_, column) => rows.Select(row => row[column])),
         };

@@ -45,6 +45,10 @@ public static class TrialsCsv
         }
     }
 
+    /// <summary>Returns a text as one cell of a CSV file.</summary>
+    public static string Quote(string text) =>
+        text.AsSpan().ContainsAny(",\"\r\n") ? $"\"{text.Replace("\"", "\"\"", StringComparison.Ordinal)}\"" : text;
+
     private static string Cell(object? value)
     {
         var text = value switch
@@ -55,9 +59,7 @@ public static class TrialsCsv
             Timestamp at => at.ToDateTimeOffset().ToString("yyyy-MM-ddTHH:mm:ss.fffZ"),
             _ => Convert.ToString(value)!,
         };
-        return text.AsSpan().ContainsAny(",\"\r\n")
-            ? $"\"{text.Replace("\"", "\"\"", StringComparison.Ordinal)}\""
-            : text;
+        return Quote(text);
     }
 
     private sealed record Column(string Name, Func<Trial, object?> Read);

@@ -1,6 +1,6 @@
 namespace DivCo.Protocol;
 
-/// <summary>Names of a trial's metrics. They are part of the API.</summary>
+/// <summary>Names of a trial's metrics. They are part of the API. A loop may use any name for its own values, so ask the trial's way first.</summary>
 public static class MetricNames
 {
     /// <summary>
@@ -11,9 +11,6 @@ public static class MetricNames
 
     /// <summary>Start of the name of a loss or of one of its terms, such as loss_g.</summary>
     public const string LossPrefix = "loss_";
-
-    /// <summary>Start of the name of a value that a loop returns in a dictionary, such as train_loss or train_accuracy.</summary>
-    public const string TrainPrefix = "train_";
 
     /// <summary>Discriminator loss of the step.</summary>
     public const string LossD = "loss_d";
@@ -158,7 +155,7 @@ public static class MetricNames
         ModeHits,
     ];
 
-    private static readonly string[] _curvePrefixes = [LossPrefix, TrainPrefix];
+    private static readonly string[] _summaryPrefixes = [MeanPrefix, MaxPrefix, MaxStepPrefix];
 
     private static readonly string[] _diagnosticPrefixes =
     [
@@ -196,9 +193,6 @@ public static class MetricNames
         version > Version
         || (version < 13 && names.Contains(SpreadRatio))
         || (version < 14 && names.Contains(ImageDistance) && MayHavePatches(spec));
-
-    /// <summary>Returns the heading of a metric's column. Image distance has an arrow, because lower is better.</summary>
-    public static string Heading(string metric) => metric == ImageDistance ? "Image distance \u2193" : metric;
 
     /// <summary>Returns a warning if at least a quarter of a checkpoint's images copy training images. Otherwise null.</summary>
     public static string? WarnOfCopies(IReadOnlyDictionary<string, double> metrics) =>
@@ -241,22 +235,22 @@ public static class MetricNames
     public static bool IsDiagnostic(string metric) =>
         Array.Exists(_diagnosticPrefixes, prefix => metric.StartsWith(prefix, StringComparison.Ordinal));
 
-    /// <summary>Returns true if a metric is a mean, a maximum or its step since the last report.</summary>
-    public static bool IsSummary(string metric) =>
-        metric.StartsWith(MeanPrefix, StringComparison.Ordinal)
-        || metric.StartsWith(MaxPrefix, StringComparison.Ordinal)
-        || metric.StartsWith(MaxStepPrefix, StringComparison.Ordinal);
+    /// <summary>Returns true if a metric is the mean, the maximum or its step of another one in a report. A loop's own mean/iou isn't.</summary>
+    /// <param name="isReported">Returns true for the names in the report.</param>
+    public static bool IsSummary(string metric, Func<string, bool> isReported) =>
+        Array.Exists(_summaryPrefixes, prefix =>
+            metric.StartsWith(prefix, StringComparison.Ordinal) && isReported(metric[prefix.Length..])
+        );
 
-    /// <summary>Returns true if the training itself may report a metric of this name, so that no metric of a user can have it.</summary>
+    /// <summary>Returns true if a metric isn't a loss or a value of a loop, but comes from the training around them.</summary>
+    public static bool IsAuxiliary(string metric) => metric is SamplesPerS or RecentLoss or SkippedUpdates;
+
+    /// <summary>Returns true if a built-in task may report a metric of this name, so that none below <c>trial.metrics</c> can have it.</summary>
     public static bool IsReserved(string metric) =>
-        IsLoss(metric) || metric is SkippedUpdates || IsError(metric) || IsDiagnostic(metric);
+        IsLoss(metric) || IsAuxiliary(metric) || IsError(metric) || IsDiagnostic(metric);
 
-    /// <summary>Returns true if a metric comes from the training's batches.</summary>
-    public static bool IsLoss(string metric) => FindCurvePrefix(metric) is not null || metric == RecentLoss;
-
-    /// <summary>Returns <see cref="LossPrefix"/> or <see cref="TrainPrefix"/> for a value of one training batch. Null for other metrics.</summary>
-    public static string? FindCurvePrefix(string metric) =>
-        Array.Find(_curvePrefixes, prefix => metric.StartsWith(prefix, StringComparison.Ordinal));
+    /// <summary>Returns true if a built-in task's metric comes from one batch of its training.</summary>
+    public static bool IsLoss(string metric) => metric.StartsWith(LossPrefix, StringComparison.Ordinal);
 
     /// <summary>Returns true if only evaluated checkpoints have the metric.</summary>
     public static bool IsEvaluated(string metric) => Evaluated.Contains(metric);

@@ -20,7 +20,7 @@ export function table(place, trials, { address, chosen }) {
       { scope: 'col' },
       element('button', {
         type: 'button',
-        textContent: name === DISTANCE ? 'Image distance' : name,
+        textContent: column === VALUE && trials.isDistance ? 'Image distance' : name,
         title: trials.hints[column],
         onclick() {
           [by, down] = [column, by === column ? !down : column === VALUE ? trials.higherIsBetter : column > STATE];
@@ -111,7 +111,7 @@ export function table(place, trials, { address, chosen }) {
         column === time
           ? span
           : column === VALUE
-            ? names[VALUE] === DISTANCE
+            ? trials.isDistance
               ? distance
               : metric
             : column > time
@@ -146,8 +146,7 @@ export function table(place, trials, { address, chosen }) {
   sort();
 }
 
-const DISTANCE = 'image_distance',
-  distance = value => value.toFixed(2).replace('-0.00', '0.00').replace('-', '−'); // further digits are random
+const distance = value => value.toFixed(2).replace('-0.00', '0.00').replace('-', '−'); // further digits are random
 const metric = value =>
   Math.abs(value) > 0.001 && Math.abs(value) < 10 ? value.toFixed(3).replace('-', '−') : short(value);
 const figure = value =>

@@ -37,7 +37,8 @@ function groups() {
     ['samples_per_s'],
   ];
   const taken = [...first.flat(), ...last.flat(), 'skipped_updates'];
-  const others = all.filter(name => !taken.includes(name) && !/^(mean|max|max_step)\//.test(name));
+  const isSummary = name => names.has(/^(?:mean|max|max_step)\/(.*)/.exec(name)?.[1]); // a loop's own mean/iou isn't one
+  const others = all.filter(name => !taken.includes(name) && !isSummary(name));
   return [...first, ...others.map(alone), ...last]
     .map(group => group.filter(name => names.has(name)))
     .filter(group => group.length);

@@ -23,21 +23,28 @@ internal static class DisplayText
             { } number => number.ToString("0.##e0").Replace('-', '−'),
         };
 
-    /// <summary>Formats a metric with enough digits to compare trials. Image distances only get two decimals, because further digits are random.</summary>
-    public static string Metric(double? value, string name)
+    /// <summary>Formats a value of a sweep's goal with enough digits to compare trials. Image distances only get two decimals, because further digits are random.</summary>
+    public static string Metric(double? value, SweepSpec spec)
     {
         if (value is not { } number || !double.IsFinite(number))
         {
             return Number(value);
         }
 
-        if (name == MetricNames.ImageDistance)
+        if (IsRankedByDistance(spec))
         {
             return MetricNames.FormatImageDistance(number).Replace('-', '−');
         }
 
         return Math.Abs(number) is > 0.001 and < 10 ? number.ToString("0.000") : Number(value);
     }
+
+    /// <summary>Returns the heading for the values of a sweep's goal. Empty for a damaged sweep.</summary>
+    public static string Goal(SweepSpec spec) =>
+        TrainingWay.Of(spec).NameColumn(spec.Goal.FirstOrDefault()?.Name ?? "");
+
+    public static bool IsRankedByDistance(SweepSpec spec) =>
+        spec.Goal is [var goal, ..] && TrainingWay.Of(spec).IsImageDistance(goal.Name);
 
     public static string Setting(Value? value) =>
         value?.KindCase switch
@@ -105,8 +112,9 @@ internal static class DisplayText
             };
 
     /// <summary>Describes a setting or metric. Empty if there is no description.</summary>
-    public static string Hint(string name) =>
-        TrialFields.All.FirstOrDefault(field => field.Path == name)?.Help ?? KnownMetrics.Describe(name);
+    public static string Hint(string name, SweepSpec spec) =>
+        TrialFields.All.FirstOrDefault(field => field.Path == name)?.Help
+        ?? (TrainingWay.Of(spec).Defines(name) ? KnownMetrics.Describe(name) : "");
 
     /// <summary>Returns the text beside a trial's state in tables: whether the trial is inexact, and <see cref="Why"/>.</summary>
     public static string Note(Trial trial) =>

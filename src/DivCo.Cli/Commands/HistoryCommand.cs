@@ -1,7 +1,9 @@
 using System.CommandLine;
+using DivCo.Board;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Cluster.Results;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 using Grpc.Core;
@@ -22,7 +24,12 @@ internal static class HistoryCommand
         var names = KnownMetrics.Sort(reports.SelectMany(report => report.Metrics.Keys));
         if (!terminal.Json)
         {
-            terminal.Out.WriteLine(string.Join(',', ["step", "at", .. names]));
+            terminal.Out.WriteLine(
+                string.Join(
+                    ',',
+                    ["step", "at", .. names.Select(name => TrialsCsv.Quote(HistoryTable.NameColumn(name)))]
+                )
+            );
         }
 
         foreach (var report in reports.OrderBy(report => report.Step))

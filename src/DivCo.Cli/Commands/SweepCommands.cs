@@ -112,7 +112,7 @@ internal static class SweepCommands
         if (shown?.Checkpoint is not null)
         {
             var kept = await connection.ListCheckpointsAsync(shown.Id, cancel);
-            BestCheckpoint.Mention(shown.Id, kept, sweep.Spec?.Goal.FirstOrDefault(), terminal.Out.WriteLine);
+            BestCheckpoint.Mention(shown, kept, sweep.Spec, terminal.Out.WriteLine);
         }
 
         if (trial is null && sweep.Status.HasSubmittedBy)

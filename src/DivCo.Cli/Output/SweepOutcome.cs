@@ -138,7 +138,10 @@ internal static class SweepOutcome
     private static (string Value, string Settings) DescribeTrial(Trial trial, Sweep sweep)
     {
         var goals = sweep.Spec?.Goal.Skip(1) ?? [];
-        List<string> notes = [.. goals.Select(goal => $"{goal.Name} {SweepTables.FormatValue(trial, goal.Name)}")];
+        List<string> notes =
+        [
+            .. goals.Select(goal => $"{goal.Name} {SweepTables.FormatValue(trial, goal.Name, sweep)}"),
+        ];
         if (trial.State != State.Succeeded)
         {
             notes.Add($"{trial.State.Describe()} at step {trial.Step} of {trial.Steps}");
@@ -150,7 +153,7 @@ internal static class SweepOutcome
         }
 
         var suffix = notes.Count > 0 ? $" ({string.Join(", ", notes)})" : "";
-        var value = SweepTables.FormatValue(trial, SweepTables.ComparedMetric(sweep));
+        var value = SweepTables.FormatValue(trial, SweepTables.ComparedMetric(sweep), sweep);
         return (value, (Display.FormatParameters(trial) + suffix).TrimStart());
     }
 

@@ -40,9 +40,7 @@ internal static class SweepProgress
         {
             await foreach (var sweep in revisions)
             {
-                draw(
-                    SweepTables.RenderProgress(sweep, console.Profile.Width, console.Profile.Height, terminal.IsBrief)
-                );
+                draw(SweepTables.RenderProgress(sweep, console.Profile.Width, console.Profile.Height));
                 Remember(sweep);
             }
         });

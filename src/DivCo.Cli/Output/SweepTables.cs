@@ -17,6 +17,9 @@ internal static class SweepTables
 
     private const int UsualHeight = 24;
 
+    /// <summary>A loop may log hundreds of values, and no screen has room for more than these.</summary>
+    private const int MostLiveMetrics = 24;
+
     /// <summary>Number of lines that a further part of a table needs besides its rows.</summary>
     private const int LinesAroundPart = 4;
 
@@ -24,10 +27,10 @@ internal static class SweepTables
     private const int LogWidth = 120;
 
     /// <summary>Returns the live view of a sweep: its progress, and as many trials as fit on the screen, running ones first.</summary>
-    /// <param name="isBrief">True to name a step's values as its code does.</param>
-    public static IRenderable RenderProgress(Sweep sweep, int width, int height, bool isBrief = false)
+    public static IRenderable RenderProgress(Sweep sweep, int width, int height)
     {
-        string[] metrics = [.. ChooseMetrics(sweep, MetricNames.LossG, MetricNames.LossD), MetricNames.SamplesPerS];
+        var chosen = ChooseMetrics(sweep, MetricNames.LossG, MetricNames.LossD).Take(MostLiveMetrics);
+        string[] metrics = [.. chosen, MetricNames.SamplesPerS];
         var best = ComparedMetric(sweep);
         Column<Trial>[] columns =
         [
@@ -36,11 +39,9 @@ internal static class SweepTables
             new("step", 2, trial => $"{trial.Step}/{trial.Steps}"),
             .. CreateSkipColumns(sweep),
             new("left", 3, trial => Display.Format(Display.EstimateTimeLeft(trial, sweep.Spec))),
-            new(MetricNames.Heading(best), 4, trial => CreateValueCell(trial, sweep)),
+            new(TrainingWay.Of(sweep.Spec).NameColumn(best), 4, trial => CreateValueCell(trial, sweep)),
             new("parameters", 6, trial => Display.FormatParameters(trial), IsText: true),
-            .. metrics
-                .Where(name => name != best)
-                .Select((name, i) => CreateColumn(name, i < 1 ? 5 : 7 + i, ChooseHeading(name))),
+            .. metrics.Where(name => name != best).Select((name, i) => CreateColumn(name, i < 1 ? 5 : 7 + i)),
         ];
         var reasons = sweep
             .Status.Trials.Select(trial => (Trial: trial, Text: Warning(trial, isNormal: IsTraining(trial))))
@@ -69,9 +70,6 @@ internal static class SweepTables
             .. hidden > 0 ? (IRenderable[])[new Text($"and {CountText.Format(hidden, "more trial")}")] : [],
             .. reasons,
         ]);
-
-        string ChooseHeading(string name) =>
-            isBrief ? TrainingWay.Of(sweep.Spec ?? new()).ShortenName(name, metrics) : name;
     }
 
     /// <summary>Returns the progress bar, the share that is done and the remaining time.</summary>
@@ -231,7 +229,7 @@ internal static class SweepTables
             new("state", 0, StateOf),
             new("step", 0, trial => $"{trial.Step}/{trial.Steps}"),
             .. CreateSkipColumns(sweep),
-            new(MetricNames.Heading(compared), 0, trial => CreateValueCell(trial, sweep)),
+            new(TrainingWay.Of(sweep.Spec).NameColumn(compared), 0, trial => CreateValueCell(trial, sweep)),
             .. CreateMeanColumns(sweep),
             new("rank", 0, trial => trial.HasRank ? $"{trial.Rank}" : "-"),
             .. goals.Select(name => CreateColumn(name, 0)),
@@ -410,11 +408,8 @@ internal static class SweepTables
         );
 
     /// <inheritdoc cref="TrainingWay.ChooseColumns"/>
-    private static string[] ChooseMetrics(Sweep sweep, params string[] losses)
-    {
-        var reported = KnownMetrics.Sort(sweep.Status.Trials.SelectMany(trial => trial.Metrics.Keys));
-        return TrainingWay.Of(sweep.Spec ?? new()).ChooseColumns(reported, losses);
-    }
+    private static string[] ChooseMetrics(Sweep sweep, params string[] losses) =>
+        TrainingWay.Of(sweep.Spec).ChooseColumns(sweep.Status.Trials, losses);
 
     /// <summary>Returns the column with the number of skipped updates, or none if no trial has skipped any.</summary>
     private static Column<Trial>[] CreateSkipColumns(Sweep sweep) =>
@@ -431,20 +426,20 @@ internal static class SweepTables
         string Format(Trial trial) => means.Find(trial.Id) is { } mean ? SeedMeans.Format(mean) : "-";
     }
 
-    private static Column<Trial> CreateColumn(string metric, int rank, string? heading = null) =>
-        new(metric == MetricNames.SamplesPerS ? "samples/s" : heading ?? metric, rank, trial =>
-            FormatMetric(trial, metric)
-        );
+    private static Column<Trial> CreateColumn(string metric, int rank) =>
+        new(metric == MetricNames.SamplesPerS ? "samples/s" : metric, rank, trial => FormatMetric(trial, metric));
 
     private static string Index(Trial trial) => trial.Id[(trial.Id.LastIndexOf('/') + 1)..];
 
     /// <summary>Returns a trial's value of the compared metric, in green for the best trial.</summary>
     private static Cell CreateValueCell(Trial trial, Sweep sweep) =>
-        new(FormatValue(trial, ComparedMetric(sweep)), trial.Id == sweep.Status.Best ? Color.Green : null);
+        new(FormatValue(trial, ComparedMetric(sweep), sweep), trial.Id == sweep.Status.Best ? Color.Green : null);
 
     /// <summary>Formats a trial's value of a goal.</summary>
-    public static string FormatValue(Trial trial, string metric) =>
-        metric == MetricNames.ImageDistance && trial.Metric(metric) is { } value && double.IsFinite(value)
+    public static string FormatValue(Trial trial, string metric, Sweep sweep) =>
+        TrainingWay.Of(sweep.Spec).IsImageDistance(metric)
+        && trial.Metric(metric) is { } value
+        && double.IsFinite(value)
             ? MetricNames.FormatImageDistance(value)
             : FormatMetric(trial, metric);
 

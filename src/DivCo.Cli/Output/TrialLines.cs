@@ -1,6 +1,7 @@
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
+using Google.Protobuf.Collections;
 
 namespace DivCo.Cli.Output;
 
@@ -8,6 +9,8 @@ namespace DivCo.Cli.Output;
 /// <param name="isBrief">True to show only the goal of the checkpoints' metrics, and no line for each checkpoint.</param>
 internal sealed class TrialLines(TimeProvider time, bool isBrief)
 {
+    private const int MostOwnValues = 8;
+
     private readonly ProgressClock _progress = new(time, startsDue: true);
     private Trial _previous = new();
 
@@ -185,7 +188,7 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
         var isKnown =
             checkpoint.Name == _previous.Checkpoint?.Name
             && checkpoint.Metrics.Count <= _previous.Checkpoint.Metrics.Count;
-        var metrics = isKnown ? "" : FormatMetrics(checkpoint, spec);
+        var metrics = isKnown ? "" : FormatMetrics(trial, TrainingWay.Of(spec));
         return metrics == "" ? null : $"checkpoint {checkpoint.Name}{metrics}";
     }
 
@@ -216,37 +219,33 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
 
     private string FormatProgress(Trial trial, SweepSpec? spec)
     {
-        var way = TrainingWay.Of(spec ?? new());
-        var metrics =
+        var way = TrainingWay.Of(spec);
+        var names =
             from name in KnownMetrics.Sort(trial.Metrics.Keys)
-            where !IsOfCheckpoint(name, spec) && !(isBrief && name == MetricNames.RecentLoss)
+            where !way.IsOfCheckpoint(name, trial) && !(isBrief && name == MetricNames.RecentLoss)
             orderby name == MetricNames.SamplesPerS
-            let shown = isBrief ? way.ShortenName(name, trial.Metrics.Keys) : name
-            select $" {shown} {Terminal.FormatNumber(trial.Metric(name))}";
+            select name;
+        var metrics = FormatValues([.. names], trial.Metrics, way);
         var left = Display.EstimateTimeLeft(trial, spec) is { } time ? $" eta {Display.Format(time)}" : "";
         var goal = DescribeGoal(trial, spec);
-        var origin = goal == "" ? "" : " at the last checkpoint";
-        return $"step {trial.Step}/{trial.Steps}{string.Concat(metrics)}{left}{goal}{origin}";
+        var isValidated = trial.ValidationMetrics.Contains(spec?.Goal.FirstOrDefault()?.Name ?? "");
+        var source = isValidated ? "validation" : "checkpoint";
+        var origin = goal == "" ? "" : $" at the last {source}";
+        return $"step {trial.Step}/{trial.Steps}{metrics}{left}{goal}{origin}";
     }
 
-    private static string FormatMetrics(Checkpoint checkpoint, SweepSpec? spec) =>
-        string.Concat(
-            from name in KnownMetrics.Sort(checkpoint.Metrics.Keys)
-            where IsOfCheckpoint(name, spec)
-            select $" {name} {Terminal.FormatNumber(checkpoint.Metrics[name])}"
-        );
+    private static string FormatMetrics(Trial trial, TrainingWay way)
+    {
+        var metrics = trial.Checkpoint.Metrics;
+        var names = KnownMetrics.Sort(metrics.Keys).Where(name => way.IsOfCheckpoint(name, trial));
+        return FormatValues([.. names], metrics, way);
+    }
 
-    /// <summary>Returns whether a metric describes a checkpoint's samples, and so would be out of date in the line of a later step.</summary>
-    private static bool IsOfCheckpoint(string name, SweepSpec? spec) =>
-        name
-            is MetricNames.ImageDistance
-                or MetricNames.RealismGap
-                or MetricNames.FitGap
-                or MetricNames.SpreadRatio
-                or MetricNames.CopiedShare
-                or MetricNames.Diversity
-                or MetricNames.SampleVariance
-        || MetricNames.IsError(name)
-        || MetricNames.IsEvaluated(name)
-        || (spec is not null && TrainingWay.Of(spec).IsMeasured(name));
+    /// <summary>Returns names with their values. A loop may log hundreds, so a line has only the first of its own.</summary>
+    private static string FormatValues(List<string> names, MapField<string, double> values, TrainingWay way)
+    {
+        var hidden = names.Where(name => !way.Defines(name)).Skip(MostOwnValues).ToList();
+        var shown = names.Except(hidden).Select(name => $" {name} {Terminal.FormatNumber(values[name])}");
+        return string.Concat(shown) + (hidden.Count == 0 ? "" : $" (and {hidden.Count} more)");
+    }
 }

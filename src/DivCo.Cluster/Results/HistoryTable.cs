@@ -13,6 +13,8 @@ internal static class HistoryTable
     /// <summary>Rows per row group: enough to compress well, few enough to fit in memory.</summary>
     private const int RowsOfGroup = 50_000;
 
+    private const string Prefix = "metrics.";
+
     /// <summary>Reads the trials' metrics in a sweep's folder, and writes the table into the same folder.</summary>
     /// <param name="reported">Names of the metrics in the reports. The trials of <paramref name="sweep"/> lack the diagnostic ones.</param>
     public static async Task Write(SweepFolder folder, Sweep sweep, IEnumerable<string> reported)
@@ -29,7 +31,7 @@ internal static class HistoryTable
                 unit: null,
                 isNullable: true
             ),
-            .. names.Select(name => new DataField<double?>(name)),
+            .. names.Select(name => new DataField<double?>(NameColumn(name))),
         ];
         await AtomicFile.WriteAsync(folder.History, async file =>
         {
@@ -44,6 +46,10 @@ internal static class HistoryTable
             }
         });
     }
+
+    /// <summary>Returns the column of a metric. If the table has that name itself, the metric gets the prefix that it has in trials.csv.</summary>
+    public static string NameColumn(string metric) =>
+        metric.Replace(Prefix, "", StringComparison.Ordinal) is "trial" or "step" or "at" ? Prefix + metric : metric;
 
     private static IAsyncEnumerable<MetricsLine> ReadMetrics(SweepFolder folder, int trial)
     {

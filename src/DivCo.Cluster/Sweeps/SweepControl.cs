@@ -1,6 +1,7 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -139,6 +140,7 @@ internal static class SweepControl
         var checkpoints = state.Trials.SelectMany(trial => trial.Checkpoints);
         var areOutdated =
             state.MetricsVersion != MetricNames.Version
+            && TrainingWay.Of(state.Spec).MeasuresCheckpoints
             && checkpoints.Any(entry => MetricNames.AreOutdated(state.MetricsVersion, entry.Metrics.Keys, state.Spec!));
         return areOutdated
             ? $"the sweep began with another definition of the metrics than this build's version {MetricNames.Version}, so its values can't be ranked against new ones; "

@@ -205,6 +205,11 @@ internal static class SweepPlan
             );
         }
 
+        if (state.StopReason is null && FindLackOfGoal(state) is { } lacking)
+        {
+            state = SweepControl.Stop(state, $"trial {lacking.Index} shows that the goal is wrong");
+        }
+
         state = EarlyStopping.ApplyRule(SearchEnd.Apply(TimeLimits.Apply(state)));
         var active = state.Live().Count();
         var maxLive = TrialSearch.MaxLive(state);
@@ -248,6 +253,15 @@ internal static class SweepPlan
 
     /// <summary>Counts the failed trials, except those whose own settings are at fault.</summary>
     public static int CountFailures(CoordinatorState state) => ListFailures(state).Count();
+
+    /// <summary>Returns a trial whose loop doesn't report the goal. Null if another one has succeeded, so that only some settings lack it.</summary>
+    private static TrialRecord? FindLackOfGoal(CoordinatorState state)
+    {
+        var trials = TrialList.From(state.Trials);
+        return trials.CountOf(State.Failed) > 0 && trials.CountOf(State.Succeeded) == 0
+            ? state.Trials.FirstOrDefault(trial => trial is { Phase: TrialPhase.Failed, Report.LacksGoal: true })
+            : null;
+    }
 
     /// <summary>A lack of memory is only due to the settings once other settings have trained.</summary>
     private static IEnumerable<TrialRecord> ListFailures(CoordinatorState state)
@@ -325,6 +339,7 @@ internal static class SweepPlan
         // A checkpoint may get more metrics after it was reported.
         || before.Checkpoints.Count(entry => entry.HasMetrics) != after.Checkpoints.Count(entry => entry.HasMetrics)
         || before.Checkpoints.Count(entry => entry.IsUnmeasured) != after.Checkpoints.Count(entry => entry.IsUnmeasured)
+        || before.Checkpoints.Count(entry => entry.IsInexact) != after.Checkpoints.Count(entry => entry.IsInexact)
         || before.Checkpoints.Sum(entry => entry.Metrics.Count) != after.Checkpoints.Sum(entry => entry.Metrics.Count);
 
     /// <summary>
@@ -362,7 +377,7 @@ internal static class SweepPlan
             return known;
         }
 
-        return StoppingRules.ComparesTrials(spec) ? [.. known, .. news] : [news[^1]];
+        return StoppingRules.ComparesTrials(spec) ? CurveThinning.Apply(spec, [.. known, .. news]) : [news[^1]];
 
         static bool HasGap(StepValues step) => step.Values.Any(double.IsNaN);
     }
@@ -376,7 +391,8 @@ internal static class SweepPlan
         if (state.StopReason is not null)
         {
             var unlessFailed = TimeLimits.IsOver(state) ? SweepPhase.Succeeded : SweepPhase.Stopped;
-            var phase = HasTooManyFailures(state, state.Spec!) ? SweepPhase.Failed : unlessFailed;
+            var hasFailed = HasTooManyFailures(state, state.Spec!) || FindLackOfGoal(state) is not null;
+            var phase = hasFailed ? SweepPhase.Failed : unlessFailed;
             return state with { Phase = phase, Reason = DescribeProgress(state, total) };
         }
 

@@ -91,13 +91,14 @@ public sealed record CheckpointEntry(
 
     internal TrainedState ToTrainedState() => new(Step, Epoch, HardwareClass, IsInexact);
 
-    /// <summary>Returns true if this is the same checkpoint as <paramref name="known"/>, but with more metrics.</summary>
+    /// <summary>Returns true if this is the same checkpoint as <paramref name="known"/>, but with more metrics, or after a failed proof.</summary>
     public bool Completes(CheckpointEntry known) =>
         known.Name == Name
         && (
             (HasMetrics && !known.HasMetrics)
             || Metrics.Count > known.Metrics.Count
             || (LeftOut is not null && known.LeftOut is null)
+            || (IsInexact && !known.IsInexact)
         );
 
     /// <summary>Returns true if the ledger, the sweep's list of kept checkpoints, already has this checkpoint with these metrics, or a newer one.</summary>

@@ -13,7 +13,12 @@ public interface ITrialReports : ILeaseHolder
     /// Returns null if the losses are stored, or if they're ignored because they come from an earlier quorum (set of
     /// workers). Otherwise returns the reason why they can't be written now. The caller must then retry.
     /// </summary>
-    Task<Blocker?> Report(uint epoch, (int Step, Dictionary<string, double> Metrics)[] losses);
+    /// <param name="validations">The <see cref="Training.Loop.StepReport.Validated"/> metrics of those of the steps that have any.</param>
+    Task<Blocker?> Report(
+        uint epoch,
+        (int Step, Dictionary<string, double> Metrics)[] losses,
+        Dictionary<int, Dictionary<string, double>>? validations = null
+    );
 
     /// <summary>
     /// Records a checkpoint that rank 0 has written. Ignores a checkpoint of an earlier quorum. Returns null or a reason, like <see cref="Report"/>.

@@ -32,6 +32,7 @@ internal sealed class TrialGrain(
     private static readonly TimeSpan _period = TimeSpan.FromMilliseconds(500),
         _singleDevicePeriod = TimeSpan.FromSeconds(1);
 
+    private readonly NotificationPace _pace = new(time);
     private TrialId _id;
     private TrialMeter _meter = null!;
     private TrialTrace _trace = null!;
@@ -116,7 +117,11 @@ internal sealed class TrialGrain(
         return exists;
     }
 
-    public async Task<Blocker?> Report(uint epoch, (int Step, Dictionary<string, double> Metrics)[] losses)
+    public async Task<Blocker?> Report(
+        uint epoch,
+        (int Step, Dictionary<string, double> Metrics)[] losses,
+        Dictionary<int, Dictionary<string, double>>? validations = null
+    )
     {
         CountTime();
         if (!TrialLifecycle.AcceptsReports(State, epoch))
@@ -125,7 +130,7 @@ internal sealed class TrialGrain(
         }
 
         var firstStep = State.Order is { } order ? StartFields.GetFirstStep(order.Trial) : 0;
-        var blocker = await Blocker.TryWrite(() => _metrics.AddLosses(epoch, losses, firstStep), log);
+        var blocker = await Blocker.TryWrite(() => _metrics.AddLosses(epoch, losses, firstStep, validations), log);
         if (losses is [.., var last])
         {
             _meter.RecordReport(State, _metrics, last.Metrics);
@@ -165,9 +170,8 @@ internal sealed class TrialGrain(
             log
         );
 
-        // Notify the sweep of every checkpoint except the last. After its last
-        // checkpoint, the trial ends immediately, and that notifies the sweep anyway.
-        if (checkpoint.Step < State.Order!.Trial.Steps)
+        // After its last checkpoint, the trial ends immediately, and that notifies the sweep anyway.
+        if (checkpoint.Step < State.Order!.Trial.Steps && _pace.TryTake())
         {
             NotifySweep();
         }

@@ -259,7 +259,11 @@ internal static class TrialLifecycle
         if (next.Phase == TrialPhase.Failed)
         {
             var reports = state.Quorum.Members.Select(worker => view.FindReport(worker, state.Quorum.Epoch)).ToList();
-            next = next with { HasDiverged = reports.Exists(report => report is { HasDiverged: true }) };
+            next = next with
+            {
+                HasDiverged = reports.Exists(report => report is { HasDiverged: true }),
+                LacksGoal = reports.Exists(report => report is { LacksGoal: true }),
+            };
         }
 
         if (

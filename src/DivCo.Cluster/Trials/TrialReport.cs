@@ -54,11 +54,17 @@ public sealed record TrialReport(
     /// <inheritdoc cref="TrialState.HasDiverged"/>
     public bool HasDiverged { get; init; }
 
+    /// <inheritdoc cref="TrialState.LacksGoal"/>
+    public bool LacksGoal { get; init; }
+
     /// <summary>True if the run has used up its tries after running out of memory.</summary>
     public bool IsOutOfMemory { get; init; }
 
     /// <inheritdoc cref="LatestMetrics.Start"/>
     public Dictionary<string, double>? StartMetrics { get; init; }
+
+    /// <summary>The names in <see cref="Metrics"/> that come from a loop's validation. Null for a built-in task.</summary>
+    public string[]? ValidationMetrics { get; init; }
 
     /// <inheritdoc cref="TrialMetrics.FirstSkip"/>
     public string? FirstSkip { get; init; }
@@ -103,8 +109,10 @@ public sealed record TrialReport(
             StatusWarning = status.Warning,
             Conflict = status.Conflict,
             HasDiverged = state.HasDiverged,
+            LacksGoal = state.LacksGoal,
             IsOutOfMemory = state.Retries.IsOutOfMemory,
             StartMetrics = metrics.Start,
+            ValidationMetrics = TrainingWay.Of(state.Order?.Trial).MeasuresCheckpoints ? null : metrics.OfCheckpoints,
             FirstSkip = metrics.FirstSkip,
             Warning = state.Warning,
             DevicesReason = state.Growth.Reason,

@@ -22,6 +22,9 @@ public sealed record TrialState
     /// <summary>True if this run has failed, because the training has diverged.</summary>
     public bool HasDiverged { get; init; }
 
+    /// <summary>True if this run has failed, because the loop doesn't report its sweep's goal.</summary>
+    public bool LacksGoal { get; init; }
+
     public Lease? Lease { get; init; }
 
     /// <summary>The workers that train the trial, and the training state from which they started.</summary>

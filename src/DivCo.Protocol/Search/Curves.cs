@@ -14,12 +14,7 @@ public sealed record Curves(IReadOnlyList<Curve> Trials, int MinSteps, int Eta, 
         rule.HasMinSteps ? rule.MinSteps : Math.Max(1, steps / 9);
 
     /// <param name="spec">A spec with early_terminate, whose defaults are set.</param>
-    public static Curves Create(SweepSpec spec, IReadOnlyList<Curve> trials)
-    {
-        var rule = spec.EarlyTerminate;
-        var trial = spec.Trial;
-        var isEvaluated = spec.Goal.Any(metric => MetricNames.IsEvaluated(metric.Name));
-        var every = Math.Max(1, isEvaluated ? trial.Evaluation.Every : trial.Checkpoint.Every);
-        return new Curves(trials, GetMinSteps(rule, trial.Steps), rule.Eta, every);
-    }
+    /// <param name="every">See <see cref="CheckpointEvery"/>.</param>
+    public static Curves Create(SweepSpec spec, IReadOnlyList<Curve> trials, int every) =>
+        new(trials, GetMinSteps(spec.EarlyTerminate, spec.Trial.Steps), spec.EarlyTerminate.Eta, every);
 }

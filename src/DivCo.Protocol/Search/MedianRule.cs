@@ -20,6 +20,7 @@ internal sealed class MedianRule : IStoppingRule
             .Trials.Where(other =>
                 other.Index != trial.Index && other.IsComparableAt(step) && other.ScoreAt(step) is not null
             )
+            .Where(other => other.IsLost || other.Values[0].Step <= step) // it may validate less often
             .Select(other => Best(other, step))
             .Order()
             .ToList();

@@ -16,6 +16,9 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>True if an audit has refused the step. Its state can still be saved, as an inexact one.</summary>
     public bool IsFailedAudit { get; init; }
 
+    /// <summary>True if the loop doesn't report a metric that its sweep ranks by.</summary>
+    public bool LacksGoal { get; init; }
+
     /// <summary>True if the step's own Dataset can't give a row. The trial can go on once its file is fixed.</summary>
     public bool IsBadRow { get; init; }
 

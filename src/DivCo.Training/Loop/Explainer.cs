@@ -33,6 +33,11 @@ internal sealed class Explainer
     {
         var passed = replica.IsLoaded ? replica.Step : Math.Max(0, replica.Step - 1);
         var checkpoint = passed - (passed % replica.Config.CheckpointEvery);
+        if (replica.Validates && replica.ReadHistory().Validation is { } latest)
+        {
+            checkpoint = Math.Max(checkpoint, latest.Step <= passed ? latest.Step : latest.Step - latest.Gap);
+        }
+
         _settledStep = Math.Max(checkpoint, StartFields.GetFirstStep(replica.Config.Spec));
         _reported.RemoveWhere(skip => skip.Step > replica.Step);
     }

@@ -1,3 +1,4 @@
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
@@ -88,6 +89,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
     public virtual bool HasWholeState => true;
 
+    /// <summary>True for a loop with a validation.</summary>
+    public virtual bool Validates => false;
+
     /// <summary>True if the latest step has ended with a loop's validation.</summary>
     internal virtual bool IsValidated => false;
 
@@ -145,7 +149,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
         var history = new TrainingHistory
         {
-            Losses = manifest.Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key)).ToDictionary(),
+            Losses = manifest.Metrics.Where(metric => !MetricNames.IsAuxiliary(metric.Key)).ToDictionary(),
             RecentLoss = manifest.RecentLoss,
             Plateau = manifest.Plateau,
             Validation = manifest.Validation,

@@ -30,10 +30,6 @@ internal sealed class ReportedMetrics(
             StringComparer.Ordinal
         );
 
-    /// <summary>Returns true if one of these metrics isn't a loss or a value of a loop, but comes from the training around them.</summary>
-    public static bool IsAuxiliary(string metric) =>
-        metric is MetricNames.SamplesPerS or MetricNames.RecentLoss or MetricNames.SkippedUpdates;
-
     public void BeginStep() => _began = _clock();
 
     /// <param name="isRead">

@@ -14,11 +14,12 @@ internal sealed class RunPatience(TrainingRun run, PauseExchange exchange, Cance
 
     private Replica Replica => run.Replica;
 
-    /// <summary>Counts the checkpoint of the present state, if its step has one on every run. A new run must call it before its first step.</summary>
+    /// <summary>Counts a loop's validation of the present state. Without a validation, the checkpoints that every run has count. A new run must call it before its first step.</summary>
     public void Check()
     {
         var step = Replica.Step;
-        if (run.Patience is not { } patience || step >= Replica.Config.Steps || !Replica.IsAtRegularCheckpoint)
+        var isDue = Replica.Validates ? Replica.IsValidated : Replica.IsAtRegularCheckpoint;
+        if (run.Patience is not { } patience || step >= Replica.Config.Steps || !isDue)
         {
             return;
         }
@@ -29,7 +30,7 @@ internal sealed class RunPatience(TrainingRun run, PauseExchange exchange, Cance
         // A lost worker may have interrupted this exchange in an earlier run, so all ranks take the whole plateau of rank 0.
         plateau = Share(run.IsFirstRank ? patience.Count(plateau, step, ReadMetrics(step)) : plateau);
         Replica.SetPlateau(plateau);
-        End = patience.FindEnd(plateau);
+        End = patience.FindEnd(plateau, Replica.Validates ? "validation" : "checkpoint");
     }
 
     /// <summary>Returns the metrics of the newest readable checkpoint of a step. Empty if there is none.</summary>

@@ -12,9 +12,12 @@ internal sealed class RunReports(TrainingRun run, ReportedMetrics metrics)
         }
 
         var replica = run.Replica;
-        var diagnostics = replica.ReadHistory().ListDiagnostics(); // a loop may log one of these names itself
-        var all = metrics.ReadLatest().UnionBy(diagnostics, metric => metric.Key).ToDictionary();
-        var report = new StepReport(replica.Step, new SortedDictionary<string, double>(all, StringComparer.Ordinal));
+        var history = replica.ReadHistory();
+        var latest = metrics.ReadLatest();
+        var report = new StepReport(replica.Step, Join(latest, history.ListDiagnostics()))
+        {
+            Validated = replica.IsValidated ? Join(latest, history.Validation!.Metrics) : null,
+        };
         replica.AddReport(report);
         metrics.RestartPace();
         if (run.IsFirstRank)
@@ -22,4 +25,10 @@ internal sealed class RunReports(TrainingRun run, ReportedMetrics metrics)
             run.Report(report);
         }
     }
+
+    /// <summary>If both have a name, the first value counts, because a loop may log a name such as lr/model itself.</summary>
+    private static SortedDictionary<string, double> Join(
+        IReadOnlyDictionary<string, double> first,
+        IReadOnlyDictionary<string, double> second
+    ) => new(first.UnionBy(second, metric => metric.Key).ToDictionary(), StringComparer.Ordinal);
 }

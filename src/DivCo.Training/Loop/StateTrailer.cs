@@ -34,7 +34,8 @@ internal sealed record StateTrailer(TrainingHistory History, IReadOnlyList<StepR
     public static int CountFitting(StepReport report, int most)
     {
         // JSON needs up to six bytes for a character, and 32 for a number with its punctuation.
-        var bytes = 32 + report.Metrics.Keys.Sum(name => (6 * name.Length) + 32);
+        var names = report.Metrics.Keys.Concat(report.Validated?.Keys ?? []);
+        var bytes = 32 + names.Sum(name => (6 * name.Length) + 32);
         return Math.Clamp(MaxBytes / 4 / bytes, 1, most);
     }
 

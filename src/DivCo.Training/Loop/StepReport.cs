@@ -7,4 +7,11 @@ namespace DivCo.Training.Loop;
 /// <param name="Metrics">
 /// Values by metric name. Losses cover the whole batch of this step. They are the same on every worker, and for any number of workers.
 /// </param>
-public sealed record StepReport(int Step, IReadOnlyDictionary<string, double> Metrics);
+public sealed record StepReport(int Step, IReadOnlyDictionary<string, double> Metrics)
+{
+    /// <summary>
+    /// The metrics of the step's checkpoint, if the step has ended with a loop's validation. Otherwise null. They travel with the losses, so whoever
+    /// reads a later step knows that this one is complete.
+    /// </summary>
+    public IReadOnlyDictionary<string, double>? Validated { get; init; }
+}

@@ -126,7 +126,7 @@ public sealed record TrainingRun
     /// <summary>Null if the trial trains on whatever its metric does. Must be the same on all ranks.</summary>
     public Patience? Patience { get; init; }
 
-    /// <summary>The metrics that the sweep ranks by. A loop fails if it lacks one after its first validation. Must be the same on all ranks.</summary>
+    /// <summary>The metrics that the sweep ranks by. A loop fails if it lacks one after its first validation, or else at its first checkpoint. Must be the same on all ranks.</summary>
     public IReadOnlyList<string> Goals { get; init; } = [];
 
     /// <summary>The step after which the run ends, unless it's stopped before.</summary>

@@ -1,5 +1,6 @@
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Loop;
 
 namespace DivCo.Training.Python;
@@ -17,6 +18,9 @@ internal sealed class LoopMeasurement(
     CancellationToken abort
 ) : RunMeasurement
 {
+    private const string CorrectionAdvice =
+        "To go on from this checkpoint, correct the goal, and repeat the call with resume=True (--resume).";
+
     private static readonly Dictionary<string, double> _none = [];
 
     /// <summary>On rank 0, the last checkpoint, if an earlier run was interrupted before it could validate that.</summary>
@@ -36,7 +40,10 @@ internal sealed class LoopMeasurement(
         }
 
         results?.AddMetrics(saved!, _none);
-        RequireGoalOfFirstValidation();
+        if (!LacksValidation)
+        {
+            RequireGoals(state.ReadHistory().Validation);
+        }
     }
 
     public override void Complete(Task<WrittenCheckpoint?> saved, int step, WrittenCheckpoint? found)
@@ -57,16 +64,14 @@ internal sealed class LoopMeasurement(
             using var measuring = new MeasuringScope(run.Replica.Step);
             ValidateAtEnd(_unvalidated);
         }
-
-        RequireGoalOfFirstValidation();
     }
 
     private void ValidateAtEnd(Task<WrittenCheckpoint?>? saved)
     {
-        IReadOnlyDictionary<string, double> metrics;
+        LatestValidation validation;
         try
         {
-            metrics = state.ValidateAndUndo(abort);
+            validation = state.ValidateAndUndo(abort);
         }
         catch (ChildException e) when (e.Fault == ChildFault.Refused)
         {
@@ -75,11 +80,8 @@ internal sealed class LoopMeasurement(
         }
 
         WritePicture();
-        results?.AddMetrics(saved!, metrics);
-        if (state.ReadHistory().Validation is null)
-        {
-            RequireGoal(metrics);
-        }
+        results?.AddMetrics(saved!, validation.Metrics);
+        RequireGoals(validation);
     }
 
     private void WritePicture()
@@ -90,22 +92,15 @@ internal sealed class LoopMeasurement(
         }
     }
 
-    private void RequireGoalOfFirstValidation()
+    /// <exception cref="ChildException">The sweep can't rank the loop by one of its goals. The checkpoint is reported first.</exception>
+    private void RequireGoals(LatestValidation? validation)
     {
-        if (run.Replica.IsValidated && state.ReadHistory().Validation is { } latest && latest.Gap == latest.Step)
-        {
-            RequireGoal(latest.Metrics);
-        }
-    }
-
-    /// <exception cref="ChildException">The loop doesn't report the goal. The checkpoint is reported first.</exception>
-    private void RequireGoal(IReadOnlyDictionary<string, double> validation)
-    {
-        var curves = state.ReadHistory().ListMetrics().Keys;
-        if (LoopMetrics.ExplainMissingGoal(run.Goals, validation.Keys, curves) is { } problem)
+        // The history has no curves while all updates are skipped.
+        var curves = state.LossNames.Union(state.ReadHistory().Losses.Keys);
+        if (LoopMetrics.ExplainWrongGoal(run.Goals, validation, curves) is { } problem)
         {
             exchange.WaitForResults(unfinished: 0, abort);
-            throw new ChildException(ChildFault.Refused, problem);
+            throw new ChildException(ChildFault.Refused, $"goal: {problem}\n{CorrectionAdvice}") { LacksGoal = true };
         }
     }
 }

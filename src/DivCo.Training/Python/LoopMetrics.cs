@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
@@ -44,25 +45,31 @@ internal static class LoopMetrics
         return curves;
     }
 
-    /// <summary>Returns the metrics of a validation. One that has the name of a curve of the training gets the prefix val_.</summary>
+    /// <summary>Returns the validation of a step. A value whose name the training has too gets the prefix val_.</summary>
+    /// <param name="history">The history with the step's curves.</param>
     /// <param name="warn">Gets the reason if a value is renamed or left out.</param>
-    public static Dictionary<string, double> NameValidation(
+    public static LatestValidation NameValidation(
+        int step,
         IReadOnlyDictionary<string, double> returned,
-        IReadOnlyCollection<string> curves,
+        TrainingHistory history,
         Action<string> warn
     )
     {
         Dictionary<string, double> metrics = [];
+        Dictionary<string, string> renamed = [];
         foreach (var (name, value) in SelectCurves(returned, known: [], warn))
         {
             var free = name;
-            while (curves.Contains(free) || (free != name && (returned.ContainsKey(free) || metrics.ContainsKey(free))))
+            while (
+                history.HasMetric(free) || (free != name && (returned.ContainsKey(free) || metrics.ContainsKey(free)))
+            )
             {
                 free = ValidationPrefix + free;
             }
 
             if (free != name)
             {
+                renamed[name] = free;
                 warn(
                     $"gets {name} from its training and from its validation, so the validation's value is called {free}"
                 );
@@ -71,27 +78,50 @@ internal static class LoopMetrics
             metrics[free] = value;
         }
 
-        return metrics;
+        var before = history.Validation;
+        var earlier = before?.EarlierNames.Union(before.Metrics.Keys).Except(metrics.Keys) ?? [];
+        return new(step, Gap: step - (before?.Step ?? 0), metrics)
+        {
+            EarlierNames = [.. earlier.Take(MaxCount)],
+            Renamed = renamed,
+        };
     }
 
-    /// <summary>Returns the error for a goal that a loop doesn't report after its first validation. Null if it reports all goals.</summary>
-    public static string? ExplainMissingGoal(
+    /// <summary>Returns the error for a goal that a loop has never reported, or that may mean two of its values. Null if all goals are fine.</summary>
+    /// <param name="validation">Null if the loop has none.</param>
+    /// <param name="curves">The names that its training reports.</param>
+    public static string? ExplainWrongGoal(
         IEnumerable<string> goals,
-        IEnumerable<string> validation,
+        LatestValidation? validation,
         IEnumerable<string> curves
     )
     {
-        List<string> validated = [.. validation.Order(StringComparer.Ordinal)];
+        List<string> validated =
+        [
+            .. validation?.Metrics.Keys.Union(validation.EarlierNames).Order(StringComparer.Ordinal).AsEnumerable()
+                ?? [],
+        ];
         List<string> trained = [.. curves];
-        var missing = goals.Except([.. validated, .. trained, MetricNames.RecentLoss, MetricNames.SamplesPerS]);
-        if (missing.FirstOrDefault() is not { } goal)
+        foreach (var goal in goals)
         {
-            return null;
+            if (validation?.Renamed.GetValueOrDefault(goal) is { } renamed)
+            {
+                return $"both the training and the validation report {goal}. For the validation's value, name {renamed}; "
+                    + "for the training's, give one of the two another name";
+            }
+
+            if (!validated.Contains(goal) && !trained.Contains(goal) && !MetricNames.IsAuxiliary(goal))
+            {
+                var ofValidation = validation is null
+                    ? "It has no validation"
+                    : $"Its validation returns {List(validated)}";
+                return $"the loop doesn't report {goal}. {ofValidation}, and its training returns {List(trained)}"
+                    + NearestKey.Suggest(goal, [.. validated, .. trained]);
+            }
         }
 
-        var returned = validated.Count == 0 ? "no number" : CountText.List(validated, MostNames);
-        var others = trained.Count == 0 ? "" : $", and the training has {CountText.List(trained, MostNames)}";
-        return $"goal: the first validation doesn't return {goal}. It returns {returned}{others}; "
-            + $"name one of these{NearestKey.Suggest(goal, [.. validated, .. trained])}";
+        return null;
+
+        static string List(List<string> names) => names.Count == 0 ? "no number" : CountText.List(names, MostNames);
     }
 }

@@ -61,7 +61,7 @@ public sealed class PythonReplica : Replica
     public LoaderSpec? Loader => PythonStepLoader.Describe(Config.Spec, _state.Definition.Rows);
 
     /// <inheritdoc cref="PythonStepDefinition.Validates"/>
-    public bool Validates => _state.Definition.Validates;
+    public override bool Validates => _state.Definition.Validates;
 
     /// <summary>The most main memory that the children have had.</summary>
     public long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
@@ -98,6 +98,9 @@ public sealed class PythonReplica : Replica
     private protected override bool HasFailedAudit => _state.HasFailedAudit;
 
     private protected override int UpdatesPerStep => 1;
+
+    /// <summary>True for most validations of a loop with many short epochs. Their checkpoints get no audit, and no proof of their own.</summary>
+    private bool SkipsChecks => IsValidated && !AuditSchedule.IsAudited(ReadHistory().Validation!);
 
     private bool HasTrained => Step > 0;
 
@@ -151,7 +154,7 @@ public sealed class PythonReplica : Replica
 
     internal override void Audit(bool isLast, CancellationToken abort)
     {
-        if (isLast || !IsValidated || AuditSchedule.IsAudited(ReadHistory().Validation!))
+        if (isLast || !SkipsChecks)
         {
             // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
             _state.Audit(mayTrain: !isLast && _state.CanTrainAhead, abort);
@@ -209,7 +212,7 @@ public sealed class PythonReplica : Replica
 
     internal override ICheckpointContent Copy()
     {
-        var (files, outline) = _state.Copy(proves: true);
+        var (files, outline) = _state.Copy(proves: !SkipsChecks);
         return new Content(Step, files, outline) { Write = KeepsOneCopy ? _state.Copies.BeginWrite() : null };
     }
 
@@ -270,6 +273,8 @@ public sealed class PythonReplica : Replica
     {
         var outline = PythonStepOutline.Read(folder, manifest);
         var isKept = manifest.KeptFrom is not null;
+        var firstProof = isKept || !_state.IsSharded ? outline.FirstProof : null;
+        var hasProof = (outline.Proof ?? firstProof) is not null;
         var change = outline switch
         {
             _ when !CanCompareRehearsal(manifest) || WaitsForShards => null,
@@ -277,10 +282,10 @@ public sealed class PythonReplica : Replica
             // The proof would hold, because it's computed with the checkpoint's values.
             _ when isKept && _state.ListOverwritten(outline) is [var name, ..] =>
                 $"the module now gives other values to the untrained tensor {ChildFinding.Clean(name)}, but the checkpoint restores the old ones",
-            { Proof: not null } when !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
+            _ when hasProof && !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
                 "the Dataset has other examples",
             { Proof: { } proof } => PythonStepOutline.FindChange(proof, _state.Prove(outline.IsLast)),
-            { FirstProof: { } proof } when isKept => PythonStepOutline.FindChange(proof, _state.Probe.Proof),
+            _ when firstProof is not null => PythonStepOutline.FindChange(firstProof, _state.Probe.Proof),
             _ => null,
         };
         return change is null ? null : CreateRefusal(manifest, outline, change, fits: true);

@@ -289,13 +289,13 @@ internal sealed class PythonState : IDisposable
         return true;
     }
 
-    /// <summary>Validates the current state in all shards, and undoes what that changes. Returns the metrics.</summary>
-    public IReadOnlyDictionary<string, double> ValidateAndUndo(CancellationToken abort)
+    /// <summary>Validates the current state in all shards, and undoes what that changes.</summary>
+    public LatestValidation ValidateAndUndo(CancellationToken abort)
     {
         using var loan = Python.Borrow(abort);
         var returned = Rehearse(_ => new ChecksRole.Validate(Step))[0];
         ReadPicture();
-        return LoopMetrics.NameValidation(returned, [.. _history.Losses.Keys], _warn);
+        return LoopMetrics.NameValidation(Step, returned, _history, _warn);
     }
 
     /// <summary>Returns the picture of the latest validation as PNG, only once. Null if there is none.</summary>
@@ -653,8 +653,10 @@ internal sealed class PythonState : IDisposable
             return history;
         }
 
-        var metrics = LoopMetrics.NameValidation(record.Validation, [.. history.Losses.Keys], _warn);
-        return history with { Validation = new(step, Gap: step - (history.Validation?.Step ?? 0), metrics) };
+        return history with
+        {
+            Validation = LoopMetrics.NameValidation(step, record.Validation, history, _warn),
+        };
     }
 
     private void ReadPicture()

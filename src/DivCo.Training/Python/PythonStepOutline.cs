@@ -38,7 +38,7 @@ internal sealed record PythonStepOutline(
     /// <summary>True if the trial ended here, so that <see cref="Proof"/> has the rows of its last step instead of the next one.</summary>
     public bool IsLast { get; init; }
 
-    /// <summary>The proof of the trial's first step, if an error has prevented <see cref="Proof"/>. It's only compared after a change of the code or the data.</summary>
+    /// <summary>The proof of the trial's first step, if the checkpoint has no <see cref="Proof"/> of its own. With several shards, it's only compared after a change of the code or the data.</summary>
     public StateProof? FirstProof { get; init; }
 
     /// <summary>The state that the checkpoint lacks, so that loading can warn of it. Null if none is known.</summary>

@@ -146,7 +146,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             var step = PythonStepInputs.Observe(Parse(trial), host, cancel);
             file = CheckLoader(file, trial, step.Loader, cancel);
-            return AddObservations(file, step.Observations) with { Validates = file.Validates || step.Validates };
+            file = AddObservations(file, step.Observations) with { Validates = file.Validates || step.Validates };
+            return GoalCheck.Apply(file, step.Validates, curves: null);
         }
         catch (ChildException e) when (e.IsBadRow)
         {
@@ -211,28 +212,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         return file;
     }
 
-    private static IEnumerable<Violation> CheckGoals(SweepSpec complete, IReadOnlyList<string> reported)
-    {
-        foreach (var name in complete.Goal.Select(metric => metric.Name).Except(reported))
-        {
-            var choice =
-                reported.Count == 0
-                    ? "it reports nothing"
-                    : $"choose one of {string.Join(", ", reported)}{NearestKey.Suggest(name, reported)}";
-            var advice = name switch
-            {
-                MetricNames.ImageDistance =>
-                    $". For {name}, its function sample must return an image with the name and the shape of one in the batch",
-                _ when MetricNames.IsEvaluated(name) =>
-                    $". For {name}, the data needs validation examples, and sample must return an image with the name and the shape of one in the batch",
-                _ when MetricNames.IsLoss(name) => ". A loop must return its loss, from its first step on. "
-                    + "For a metric that only some steps compute, pass validate= to divco.Loop",
-                _ => "",
-            };
-            yield return new(SweepGoal.Field, $"the module doesn't report {name}; {choice}{advice}");
-        }
-    }
-
     private static IEnumerable<Violation> CheckSampler(SweepSpec spec, Rehearsal rehearsal)
     {
         if (rehearsal is { HasSampler: true, Loader: null } && spec.Parameters.ContainsKey("batch_size"))
@@ -242,31 +221,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 "can't be searched, because batch_sampler chooses the examples; search an argument of main from which it creates the sampler"
             );
         }
-    }
-
-    /// <summary>Tells the user if trials are ranked by their recent loss.</summary>
-    private static SweepFile ExplainGoal(SweepFile file, Rehearsal rehearsal)
-    {
-        if (SweepDefaults.Apply(file.Spec).Goal[0].Name != MetricNames.RecentLoss)
-        {
-            return file;
-        }
-
-        var measured = rehearsal.Metrics.Where(name => !MetricNames.IsLoss(name)).ToList();
-        var advice = measured is [var first, ..]
-            ? $"name one of its metrics ({string.Join(", ", measured)}) with its direction, minimize or maximize, as in goal={{\"{first}\": \"minimize\"}}"
-            : "pass validate= to divco.Loop, and name one of its results as goal";
-        if (file.Spec.Goal.Count == 0 && measured.Count > 0 && file.Spec.EarlyTerminate is { HasPatience: true })
-        {
-            var error =
-                $"would watch the training's loss, because the sweep has no goal; for your validation, {advice}";
-            return file.With([new("early_terminate.patience", error)], []);
-        }
-
-        var warning =
-            $"trials are ranked by {MetricNames.RecentLoss}, {KnownMetrics.Describe(MetricNames.RecentLoss)}; "
-            + $"to rank by your validation, {advice}";
-        return file with { StepSummary = [.. file.StepSummary, warning] };
     }
 
     private SweepFile Check(SweepFile file, TrialSpec trial, Gpu? gpu, int deviceCount, CancellationToken kill)
@@ -299,11 +253,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             var name = UploadName.Split(trial.Module).Name;
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
             file = file with { Validates = file.Validates || rehearsal.Validates };
-            file = ExplainGoal(file with { StepSummary = [.. file.StepSummary, .. summary] }, rehearsal);
+            file = file with { StepSummary = [.. file.StepSummary, .. summary] };
+            file = GoalCheck.Apply(file, rehearsal.Validates, rehearsal.Curves);
             return file.With(
-                (rehearsal.Validates ? [] : CheckGoals(SweepDefaults.Apply(file.Spec), rehearsal.Metrics)).Concat(
-                    CheckSampler(file.Spec, rehearsal)
-                ),
+                CheckSampler(file.Spec, rehearsal),
                 rehearsal.Warnings.Select(warning => CodePacker.SplitField(warning, field))
             );
         }
@@ -345,11 +298,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             replica.KeepForFirstTrial();
         }
 
-        string[] losses = replica.LossNames.Count > 0 ? [.. replica.LossNames, MetricNames.RecentLoss] : [];
         return new(
             replica.Summary,
             replica.Warnings,
-            losses,
+            replica.LossNames,
             replica.Validates,
             replica.HasSampler,
             replica.Loader,
@@ -358,11 +310,11 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         );
     }
 
-    /// <param name="Metrics">The names by which a sweep can rank the step's trials, apart from those of its validation.</param>
+    /// <param name="Curves">The names of the values that the first step has returned.</param>
     private sealed record Rehearsal(
         IReadOnlyList<string> Summary,
         IReadOnlyList<string> Warnings,
-        IReadOnlyList<string> Metrics,
+        IReadOnlyList<string> Curves,
         bool Validates,
         bool HasSampler,
         LoaderSpec? Loader,

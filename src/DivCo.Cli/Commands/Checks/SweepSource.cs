@@ -152,7 +152,7 @@ internal sealed record SweepSource(
         if (CheckpointSteps.DependOnStep(spec))
         {
             spec = CheckpointSteps.Fill(spec, CheckpointSteps.Choose(spec, validates));
-            chosen.Add($"{CheckpointSteps.Path}={spec.Trial.Checkpoint.Every}");
+            chosen.AddRange(validates ? [] : [$"{CheckpointSteps.Path}={spec.Trial.Checkpoint.Every}"]);
         }
 
         if (chosen.Count > 0)

@@ -169,7 +169,7 @@ internal sealed class SweepFinder(
         call = MakeComparable(file, call, old);
         return new(old.Id)
         {
-            Edits = [.. ListEdits(file, call, old), .. ListOutdatedMetrics(status, old.Sweep.Spec)],
+            Edits = [.. ListEdits(file, call, old), .. ListOutdatedMetrics(old.Sweep)],
             Conflicts = [.. conflicts.Select(one => $"{one}")],
             Additions = [.. changes.Except(conflicts).Select(one => $"{one}")],
             MayLackSeed = old.Call.Step is { } before && call.Step?.DiffersOnlyInValues(before) == true,
@@ -183,10 +183,14 @@ internal sealed class SweepFinder(
     }
 
     /// <summary>Like other test images, another version of the metrics makes kept trials measure their checkpoints again.</summary>
-    private static string[] ListOutdatedMetrics(SweepStatus old, SweepSpec spec)
+    private static string[] ListOutdatedMetrics(Sweep old)
     {
-        var names = old.Trials.SelectMany(trial => trial.Metrics.Keys.Concat(trial.Checkpoint?.Metrics.Keys ?? []));
-        return MetricNames.AreOutdated(old.MetricsVersion, names, spec) ? ["divco's definition of the metrics"] : [];
+        var names = old.Status.Trials.SelectMany(trial =>
+            trial.Metrics.Keys.Concat(trial.Checkpoint?.Metrics.Keys ?? [])
+        );
+        var areOutdated =
+            TrainingWay.Of(old.Spec).MeasuresCheckpoints && MetricNames.AreOutdated(old.Status.MetricsVersion, names, old.Spec);
+        return areOutdated ? ["divco's definition of the metrics"] : [];
     }
 
     /// <summary>A call only observes its first trial. With other values for that trial, its results say nothing about the code.</summary>

@@ -2,6 +2,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -24,7 +25,10 @@ internal static class BestCheckpoint
 
         if (address.Step == "best" && sweep.Spec.Goal is [var metric, ..])
         {
-            var tied = all.Where(other => other.Name != chosen.Name && AreTied(chosen, other, metric)).ToList();
+            var tied = all.Where(other =>
+                    other.Name != chosen.Name && AreTied(chosen, other, metric, TrainingWay.Of(sweep.Spec))
+                )
+                .ToList();
             if (tied.Count > 0)
             {
                 var steps = Violation.Shorten(string.Join(", ", tied.Select(other => other.Step)));
@@ -34,7 +38,8 @@ internal static class BestCheckpoint
 
         if (address.Step is null)
         {
-            Mention(trial, all, sweep.Spec.Goal.FirstOrDefault(), terminal.WriteNotice);
+            var status = sweep.Status.Trials.FirstOrDefault(one => one.Id == trial) ?? new() { Id = trial };
+            Mention(status, all, sweep.Spec, terminal.WriteNotice);
         }
 
         if (sweep.Status.State != State.Succeeded && FindNewer(sweep, await cluster.ListSweepsAsync()) is { } newer)
@@ -68,20 +73,23 @@ internal static class BestCheckpoint
     /// Tells the user about a checkpoint that is better than the last one by more than noise, if there is one.
     /// A loss can't show that, because each checkpoint has the loss of other batches.
     /// </summary>
-    public static void Mention(string trial, IReadOnlyList<Checkpoint> kept, Metric? metric, Action<string> write)
+    public static void Mention(Trial trial, IReadOnlyList<Checkpoint> kept, SweepSpec? spec, Action<string> write)
     {
+        var metric = spec?.Goal.FirstOrDefault();
+        var way = TrainingWay.Of(spec);
         if (
             CheckpointAddress.FindBest(kept, metric) is { } best
             && best.Name != kept[^1].Name
-            && !MetricNames.IsLoss(metric!.Name)
+            && !way.IsOfBatch(metric!.Name, trial)
+            && metric.Name != MetricNames.RecentLoss
             && kept[^1].Metrics.ContainsKey(metric.Name)
-            && !AreTied(best, kept[^1], metric)
+            && !AreTied(best, kept[^1], metric, way)
         )
         {
             var last = Estimate.Read(kept[^1].Metrics, metric.Name).Value;
             write(
-                $"{trial} was better at step {best.Step} ({metric.Name} {Terminal.FormatNumber(best.Metrics[metric.Name])}) than at its last "
-                    + $"checkpoint ({Terminal.FormatNumber(last)}); to use that step, name {trial}@best (in Python: at_step=\"best\")"
+                $"{trial.Id} was better at step {best.Step} ({metric.Name} {Terminal.FormatNumber(best.Metrics[metric.Name])}) than at its last "
+                    + $"checkpoint ({Terminal.FormatNumber(last)}); to use that step, name {trial.Id}@best (in Python: at_step=\"best\")"
             );
         }
     }
@@ -94,6 +102,14 @@ internal static class BestCheckpoint
             .MaxBy(other => other.Status.SubmittedAt)
             ?.Id;
 
-    private static bool AreTied(Checkpoint one, Checkpoint other, Metric metric) =>
-        Estimate.Read(one.Metrics, metric.Name).IsTiedWith(Estimate.Read(other.Metrics, metric.Name));
+    private static bool AreTied(Checkpoint one, Checkpoint other, Metric metric, TrainingWay way)
+    {
+        return Read(one).IsTiedWith(Read(other));
+
+        Estimate Read(Checkpoint checkpoint)
+        {
+            var estimate = Estimate.Read(checkpoint.Metrics, metric.Name);
+            return way.Defines(metric.Name) ? estimate : estimate with { Error = 0 };
+        }
+    }
 }

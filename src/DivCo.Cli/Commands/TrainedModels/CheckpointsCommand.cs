@@ -4,6 +4,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 
@@ -21,15 +22,14 @@ internal static class CheckpointsCommand
             return;
         }
 
-        var metric = SweepTables.ComparedMetric(
-            await connection.GetSweepAsync(TrialId.Parse(trial).Sweep, cancellationToken: cancel)
-        );
+        var sweep = await connection.GetSweepAsync(TrialId.Parse(trial).Sweep, cancellationToken: cancel);
+        var metric = SweepTables.ComparedMetric(sweep);
         terminal.WriteTable(
             "no checkpoints yet",
             checkpoints,
             ("checkpoint", one => one.Name),
             ("step", one => $"{one.Step}"),
-            (MetricNames.Heading(metric), one => Terminal.FormatNumber(one.Metric(metric))),
+            (TrainingWay.Of(sweep.Spec).NameColumn(metric), one => Terminal.FormatNumber(one.Metric(metric))),
             ("weights sha256", one => one.WeightsSha256),
             ("path", one => Locate(one))
         );

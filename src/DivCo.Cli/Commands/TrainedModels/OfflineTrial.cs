@@ -62,22 +62,24 @@ internal sealed class OfflineTrial(
         var kept = await connection.ListCheckpointsAsync($"{id}", cancel);
         using var history = connection.Sweeps.History(new() { TrialId = $"{id}" }, connection.CheckDeadline);
         var lines = await history.ResponseStream.ReadAllAsync(cancel).ToListAsync(cancel);
+        var sweep = await connection.GetSweepAsync(id.Sweep, cancellationToken: cancel);
+        var trial = await connection.GetTrialAsync($"{id}", cancel);
         return new(connection, arguments, terminal, cancel)
         {
-            Sweep = await connection.GetSweepAsync(id.Sweep, cancellationToken: cancel),
-            Trial = await connection.GetTrialAsync($"{id}", cancel),
+            Sweep = sweep,
+            Trial = trial,
             Kept = kept,
             Reports = [.. lines.GroupBy(line => line.Step, ToReport).OrderBy(report => report.Step)],
         };
 
         // A step that was trained again has several lines, and the last one counts.
-        static StepReport ToReport(int step, IEnumerable<MetricsReport> lines) =>
+        StepReport ToReport(int step, IEnumerable<MetricsReport> lines) =>
             new(
                 step,
                 lines
                     .Reverse()
                     .SelectMany(line => line.Metrics)
-                    .Where(metric => MetricNames.FindCurvePrefix(metric.Key) is not null)
+                    .Where(metric => TrainingWay.Of(sweep.Spec).IsOfBatch(metric.Key, trial))
                     .DistinctBy(metric => metric.Key)
                     .ToDictionary()
             );

@@ -95,7 +95,9 @@ internal static class TrialScores
     public static Curves BuildCurves(CoordinatorState state)
     {
         var scoreOf = CreateScorer(state);
-        return Protocol.Search.Curves.Create(state.Spec!, [.. state.Trials.Select(CreateCurve)]);
+        var spec = state.Spec!;
+        var every = TrainingWay.Of(spec).FindPeriod(spec.Trial, spec.Goal);
+        return Protocol.Search.Curves.Create(spec, [.. state.Trials.Select(CreateCurve)], every);
 
         Curve CreateCurve(TrialRecord trial)
         {
@@ -127,14 +129,29 @@ internal static class TrialScores
             return (trial, values) => trial.Collapse.Found is null ? ToScore(metrics[0], values.Values[0]) : double.NaN;
         }
 
-        // A checkpoint's score depends on the values of all trials at the same step.
-        var combined = state
+        // A score depends on the first values of all trials from its step on, because they may validate at different steps.
+        var steps = state
             .Trials.Where(trial => trial.Collapse.Found is null)
-            .SelectMany(trial => trial.Values, (trial, at) => (Key: (trial.Index, at.Step), at.Values))
-            .GroupBy(entry => entry.Key.Step)
-            .SelectMany(step => step.Zip(Combine(metrics, step.Select(entry => entry.Values))))
-            .ToLookup(scored => scored.First.Key, scored => scored.Second);
-        return (trial, values) => combined[(trial.Index, values.Step)].LastOrDefault(double.NaN);
+            .SelectMany(trial => trial.Values, (trial, at) => (trial.Index, at.Step, at.Values))
+            .GroupBy(entry => entry.Step)
+            .OrderByDescending(step => step.Key);
+        SortedDictionary<int, StepValues> next = [];
+        Dictionary<(int Index, int Step), double> scores = [];
+        foreach (var step in steps)
+        {
+            foreach (var entry in step)
+            {
+                next[entry.Index] = new(step.Key, entry.Values);
+            }
+
+            var combined = next.Zip(Combine(metrics, next.Values.Select(one => one.Values)));
+            foreach (var (trial, score) in combined.Where(one => one.First.Value.Step == step.Key))
+            {
+                scores[(trial.Key, step.Key)] = score;
+            }
+        }
+
+        return (trial, values) => scores.GetValueOrDefault((trial.Index, values.Step), double.NaN);
     }
 
     /// <summary>

@@ -13,25 +13,11 @@ namespace DivCo.Cluster.Sweeps;
 /// <param name="Margin">See <see cref="ContrastMargin.Of"/>. Null if the trial has no contrastive term.</param>
 public sealed record CollapseMetrics(int Step, double? Variance, double? LossD, double? Margin)
 {
-    /// <summary>
-    /// The image distance of a generator that may begin with noise, as a Python step's diffusion model does. Its variance then falls while it
-    /// learns. Null for built-in tasks.
-    /// </summary>
-    public double? Distance { get; init; }
-
     /// <summary>Selects the metrics of a checkpoint. A value that isn't finite counts as missing, because one bad row can cause it.</summary>
     internal static CollapseMetrics FromCheckpoint(CheckpointEntry checkpoint, TrialSpec trial)
     {
         var metrics = checkpoint.Metrics.Where(metric => double.IsFinite(metric.Value)).ToDictionary();
         double? variance = metrics.TryGetValue(MetricNames.SampleVariance, out var found) ? found : null;
-        if (trial.HasModule)
-        {
-            // A step's losses may have any meaning and scale, also those named loss_d and loss_contra.
-            return new CollapseMetrics(checkpoint.Step, variance, LossD: null, Margin: null)
-            {
-                Distance = metrics.TryGetValue(MetricNames.ImageDistance, out var distance) ? distance : null,
-            };
-        }
 
         var losses = metrics
             .Where(metric => metric.Key.Split('_') is ["loss", "d", ..])

@@ -24,9 +24,6 @@ internal static class CollapseRule
     /// <summary>A trial has collapsed if its sample variance falls below this fraction of the trial's highest sample variance so far.</summary>
     public const double LostVariance = 0.05;
 
-    /// <summary>If the image distance falls below this fraction of an earlier one, the variance of those worse images no longer counts.</summary>
-    public const double ClearlyBetter = 0.8;
-
     /// <summary>
     /// Below this loss, the discriminator classifies practically every image correctly. It's the loss -ln(p) at a probability p of 0.99.
     /// </summary>

@@ -14,11 +14,8 @@ public sealed record CollapseWatch
     /// <summary>Metrics of the latest checkpoints, oldest first.</summary>
     public IReadOnlyList<CollapseMetrics> Window { get; init; } = [];
 
-    /// <summary>Largest sample variance so far, or since the images have become clearly better than those that had it.</summary>
+    /// <summary>Largest sample variance so far.</summary>
     public double BestVariance { get; init; }
-
-    /// <summary>The <see cref="CollapseMetrics.Distance"/> of the checkpoint with that variance.</summary>
-    public double? DistanceAtBestVariance { get; init; }
 
     /// <summary>Largest contrastive margin so far. At most 1.</summary>
     public double BestMargin { get; init; }
@@ -32,6 +29,11 @@ public sealed record CollapseWatch
     /// </summary>
     internal CollapseWatch Add(IReadOnlyList<CheckpointEntry> proposals, TrialSpec trial)
     {
+        if (!TrainingWay.Of(trial).MeasuresCheckpoints)
+        {
+            return this;
+        }
+
         var watch = this;
         var regular = proposals.Where(proposal =>
             proposal is { HasMetrics: true, IsUnmeasured: false } && CheckpointSteps.Contain(trial, proposal.Step)
@@ -58,14 +60,10 @@ public sealed record CollapseWatch
 
     private CollapseWatch Add(CollapseMetrics metricValues, string task)
     {
-        var variance = metricValues.Variance ?? 0;
-        var hasImproved = metricValues.Distance < CollapseRule.ClearlyBetter * DistanceAtBestVariance;
-        var isBest = variance > BestVariance || hasImproved;
         var watch = this with
         {
             Window = [.. Window.TakeLast(CollapseRule.Checkpoints - 1), metricValues],
-            BestVariance = isBest ? variance : BestVariance,
-            DistanceAtBestVariance = isBest ? metricValues.Distance : DistanceAtBestVariance,
+            BestVariance = Math.Max(BestVariance, metricValues.Variance ?? 0),
             BestMargin = Math.Max(BestMargin, metricValues.Margin ?? 0),
         };
         return CollapseRule.FindCollapse(watch, task) is { } reason

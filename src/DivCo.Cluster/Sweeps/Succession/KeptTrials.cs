@@ -7,11 +7,12 @@ namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
 /// Pure functions by which a sweep goes on with its trials after a change of its code, data or settings. Each trial first has a run without steps, in
-/// which its workers check the proof and measure the checkpoints again. The search only goes on when all trials have passed this check.
+/// which its workers check the proof. A built-in task measures its checkpoints again, and those of a loop keep their metrics.
+/// The search only goes on when all trials have passed this check.
 /// </summary>
 internal static class KeptTrials
 {
-    private const string Checking = "checks the kept trials, and measures them again";
+    private const string Checking = "checks the kept trials";
     private const string Waiting = "waits until the kept trials are checked";
 
     /// <summary>Returns the first state of the successor. It's stopped, like any sweep that a cluster finds in a folder.</summary>

@@ -4,6 +4,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Settings;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -24,6 +25,9 @@ internal sealed class SuccessorFolder(
 {
     private readonly SweepFolder _snapshot = FolderReplacement.ChooseSnapshot(folder);
     private readonly SweepFolder _draft = FolderReplacement.CreateDraft(folder);
+
+    /// <summary>True for a loop, whose validations can't be repeated.</summary>
+    private bool KeepsMetrics => !TrainingWay.Of(spec).MeasuresCheckpoints;
 
     /// <summary>Replaces the folder. Returns a warning that names the snapshot, or why the sweep can't be continued.</summary>
     public async Task<SweepChange> Write(SweepView view)
@@ -92,7 +96,13 @@ internal sealed class SuccessorFolder(
             .Select(checkpoint => keepsPlateau ? checkpoint : ForgetPlateau(checkpoint))
             .Select(checkpoint => Link(checkpoint, trial.Index, now, changedFrom))
             .ToList();
-        trial = KeptTrials.Keep(trial, linked, changedFrom);
+        trial = KeptTrials.Keep(trial, linked, changedFrom) with { Values = SweepPlan.MergeValues(spec, [], linked) };
+        if (KeepsMetrics && call.HasChanged && trial.Former is { } former)
+        {
+            // No stopping rule may compare new trials with a curve of the earlier code.
+            trial = trial with { Former = former with { Values = [] } };
+        }
+
         if (linked.Count > 0)
         {
             await CopyHistory(trial, MeasuresAlike(before, now));
@@ -125,11 +135,12 @@ internal sealed class SuccessorFolder(
     }
 
     /// <summary>Makes the trial's patience count anew, because its best value can't be compared with the new ones.</summary>
-    private static WrittenCheckpoint ForgetPlateau(WrittenCheckpoint checkpoint) =>
-        checkpoint with
-        {
-            Manifest = checkpoint.Manifest with { Plateau = null },
-        };
+    private WrittenCheckpoint ForgetPlateau(WrittenCheckpoint checkpoint)
+    {
+        // A value of the earlier code mustn't become the best one.
+        var plateau = KeepsMetrics && call.HasChanged ? Plateau.None with { Step = checkpoint.Manifest.Step } : null;
+        return checkpoint with { Manifest = checkpoint.Manifest with { Plateau = plateau } };
+    }
 
     private CheckpointEntry Link(WrittenCheckpoint checkpoint, int index, TrialSpec trial, string? changedFrom)
     {
@@ -145,14 +156,22 @@ internal sealed class SuccessorFolder(
         var theirs = new CheckpointFolder(folder.GetTrial(index).Checkpoints);
         var own = new CheckpointFolder(_draft.GetTrial(index).Checkpoints, time);
         var linked = own.LinkFrom(theirs, checkpoint with { Manifest = manifest }, facts);
-        return CheckpointEntry.From(linked) with { Path = folder.GetTrial(index).GetCheckpoint(linked.Name) };
+        if (KeepsMetrics && checkpoint.Samples is { } validation)
+        {
+            linked = CheckpointFolder.AddSampleMetrics(linked, validation.Metrics);
+        }
+
+        return CheckpointEntry.From(linked) with
+        {
+            Path = folder.GetTrial(index).GetCheckpoint(linked.Name),
+        };
     }
 
     private bool MeasuresAlike(TrialSpec before, TrialSpec now) =>
         !call.HasChanged && (before.Evaluation is null || before.Evaluation.Equals(now.Evaluation));
 
     /// <summary>Copies the losses and the skips.</summary>
-    /// <param name="withResults">True to also copy the metrics and pictures of the steps that the trial won't measure again.</param>
+    /// <param name="withResults">True to also copy the metrics and pictures of the steps that a built-in task won't measure again. A loop keeps all.</param>
     private async Task CopyHistory(TrialRecord trial, bool withResults)
     {
         var from = folder.GetTrial(trial.Index);
@@ -180,6 +199,8 @@ internal sealed class SuccessorFolder(
         }
 
         bool KeepsResults(int step) =>
-            withResults && step < trial.Step && trial.Checkpoints.All(kept => kept.Step != step);
+            KeepsMetrics
+                ? step <= trial.Step
+                : withResults && step < trial.Step && trial.Checkpoints.All(kept => kept.Step != step);
     }
 }

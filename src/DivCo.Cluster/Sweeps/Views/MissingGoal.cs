@@ -3,38 +3,29 @@ using DivCo.Protocol;
 
 namespace DivCo.Cluster.Sweeps;
 
-/// <summary>
-/// The warning for a goal that a trial doesn't report, such as a mistyped one. <c>divco run</c> refuses such a goal, because it calls
-/// the module first. <c>divco submit</c> can't, because only the cluster may have the module's GPUs, data and libraries.
-/// </summary>
+/// <summary>The warning for a trial that has finished without its goal, for example because the goal has changed since its last validation.</summary>
 internal static class MissingGoal
 {
     private const int MostNames = 8;
 
-    /// <summary>Returns a warning if the trial should have reported the goal by now. Null otherwise; NaN counts as reported.</summary>
+    /// <summary>Returns null unless the trial has succeeded, and has never reported the goal. NaN counts as reported.</summary>
     public static string? Warn(string goal, TrialRecord trial)
     {
-        if (trial.LastMeasured is not { IsUnmeasured: false } checkpoint)
+        if (trial is not { Phase: TrialPhase.Succeeded, LastMeasured: { IsUnmeasured: false } checkpoint })
         {
             return null;
         }
 
-        // An update may start late, and not every checkpoint is evaluated.
-        var mayComeLater = MetricNames.IsLoss(goal) || MetricNames.IsEvaluated(goal);
-        var isReported = trial.Report.Metrics.ContainsKey(goal) || checkpoint.Metrics.ContainsKey(goal);
-        if (isReported || (mayComeLater && trial.Phase != TrialPhase.Succeeded))
+        if (trial.Report.Metrics.ContainsKey(goal) || checkpoint.Metrics.ContainsKey(goal))
         {
             return null;
         }
 
         List<string> names =
         [
-            .. checkpoint
-                .Metrics.Keys.Where(name => !MetricNames.IsDiagnostic(name) && !MetricNames.IsError(name))
-                .OrderBy(MetricNames.IsLoss)
-                .ThenBy(name => name, StringComparer.Ordinal),
+            .. (trial.Report.ValidationMetrics ?? []).Union(checkpoint.Metrics.Keys.Order(StringComparer.Ordinal)),
         ];
         var choice = names.Count == 0 ? "or any other metric" : $"only {CountText.List(names, MostNames)}";
-        return $"hasn't reported the goal {goal} so far, {choice}{NearestKey.Suggest(goal, names)}";
+        return $"hasn't reported the goal {goal}, {choice}{NearestKey.Suggest(goal, names)}";
     }
 }

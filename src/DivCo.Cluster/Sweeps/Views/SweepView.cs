@@ -3,6 +3,7 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;
@@ -135,6 +136,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             Step = trial.Step,
             Steps = SweepPlan.GetLastStep(state.Spec!, trial),
             Metrics = { SelectMetrics(trial) },
+            ValidationMetrics = { trial.Report.ValidationMetrics ?? [] },
             Devices = { trial.Report.Devices },
             Epoch = trial.Report.Epoch,
             Collapse = trial.Collapse.Found is { } found ? new() { Step = found.Step, Reason = found.Reason } : null,
@@ -202,11 +204,15 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
     /// <summary>Lists what users should know about a trial, whatever its state. Entries that don't apply are null.</summary>
     private IEnumerable<string?> ListWarnings(SweepSpec spec, TrialRecord trial, string? inexactness)
     {
+        var way = TrainingWay.Of(spec);
         yield return trial.IsDeleted ? ResultsReader.DeletedWarning : trial.Report.Warning;
         if (trial is { Changes.Count: > 0, Former: null })
         {
             var steps = trial.Changes.Select(change => $"step {change.Step} of {change.TrialId}");
-            yield return $"was kept across a change of its code or data after {CountText.List([.. steps])}";
+            var origin = way.MeasuresCheckpoints
+                ? ""
+                : ", so its metrics up to there come from the earlier code and data";
+            yield return $"was kept across a change of its code or data after {CountText.List([.. steps])}{origin}";
         }
 
         if (inexactness is not null)
@@ -214,7 +220,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             yield return $"is inexact: {inexactness}, so its weights can't be reproduced bit for bit";
         }
 
-        yield return MetricNames.WarnOfCopies(trial.Report.Metrics);
+        yield return way.Defines(MetricNames.CopiedShare) ? MetricNames.WarnOfCopies(trial.Report.Metrics) : null;
         yield return trial.LastMeasured?.BadRows;
         foreach (var metric in spec.Goal)
         {

@@ -27,6 +27,9 @@ internal enum QuorumExit
     /// <summary>Like <see cref="Refused"/>, because the trial has skipped too many updates or its state isn't finite.</summary>
     Diverged,
 
+    /// <summary>Like <see cref="Refused"/>, because the loop doesn't report its sweep's goal.</summary>
+    LacksGoal,
+
     /// <summary>Any other failure. The worker's state is discarded.</summary>
     Failed,
 }

@@ -28,10 +28,14 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
     /// <summary>True if the thread last stopped because the training had diverged.</summary>
     public bool HasDiverged { get; init; }
 
+    /// <summary>True if the thread last stopped with <see cref="QuorumExit.LacksGoal"/>.</summary>
+    public bool LacksGoal { get; init; }
+
     public QuorumReport Report =>
         new(Incarnation, Promised, Phase, Commit, Leaving, LostPeer, Reason)
         {
             HasDiverged = HasDiverged && Phase == QuorumMemberPhase.Refused,
+            LacksGoal = LacksGoal && Phase == QuorumMemberPhase.Refused,
         };
 
     /// <summary>True if a thread is using the device, to train or to receive a state.</summary>
@@ -102,11 +106,11 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
             );
         }
 
-        var isRefusal = exit is QuorumExit.Refused or QuorumExit.Diverged;
+        var isRefusal = exit is QuorumExit.Refused or QuorumExit.Diverged or QuorumExit.LacksGoal;
         var ended = exit switch
         {
             QuorumExit.Failed => QuorumMemberPhase.Failed,
-            QuorumExit.Refused or QuorumExit.Diverged => QuorumMemberPhase.Refused,
+            QuorumExit.Refused or QuorumExit.Diverged or QuorumExit.LacksGoal => QuorumMemberPhase.Refused,
             QuorumExit.Received when Phase == QuorumMemberPhase.Syncing => Assignment!.StartsWithoutGo
                 ? QuorumMemberPhase.Running
                 : QuorumMemberPhase.Ready,
@@ -121,6 +125,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
             Phase = phase,
             Commit = exit == QuorumExit.Failed || isRefusal ? null : held,
             HasDiverged = exit == QuorumExit.Diverged,
+            LacksGoal = exit == QuorumExit.LacksGoal,
             LostPeer = phase == QuorumMemberPhase.PeerLost ? lostPeer : null,
             Reason = reason,
         };

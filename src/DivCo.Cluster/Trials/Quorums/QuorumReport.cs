@@ -55,6 +55,9 @@ public sealed record QuorumReport(
     /// <summary>True if the worker refuses to train, because the training has diverged.</summary>
     public bool HasDiverged { get; init; }
 
+    /// <summary>True if the worker refuses to train, because the loop doesn't report its sweep's goal.</summary>
+    public bool LacksGoal { get; init; }
+
     /// <summary>Returns true if this report differs from an earlier one. Ignores the number of updates and the room, which change all the time.</summary>
     public bool IsNews(QuorumReport? before) =>
         this != (before is null ? null : before with { Updates = Updates, Room = Room });

@@ -23,6 +23,9 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
     /// <inheritdoc cref="LatestMetrics.Start"/>
     public Dictionary<string, double>? Start => _latest.Start;
 
+    /// <inheritdoc cref="LatestMetrics.OfCheckpoints"/>
+    public string[] OfCheckpoints => _latest.OfCheckpoints;
+
     /// <summary>The first skipped update in words, with its explanation. Null if there is none.</summary>
     public string? FirstSkip => _skips is [var first, ..] ? SkipText.Describe(first) : null;
 
@@ -50,10 +53,12 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
 
     /// <summary>Adds losses, except those that metrics.jsonl already has. The losses must be ordered by step.</summary>
     /// <param name="firstStep">The step at which the trial begins. A report of that step has the metrics of its start, and may come late.</param>
+    /// <param name="validations">The metrics of the checkpoints among these steps that a loop has validated.</param>
     public async Task AddLosses(
         uint epoch,
         IEnumerable<(int Step, Dictionary<string, double> Metrics)> losses,
-        int firstStep = 0
+        int firstStep = 0,
+        IReadOnlyDictionary<int, Dictionary<string, double>>? validations = null
     )
     {
         await RequireClaim();
@@ -67,6 +72,11 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
             {
                 await Add(epoch, step, LineKind.Losses, metrics);
             }
+
+            if (validations?.GetValueOrDefault(step) is { } validated)
+            {
+                await AddCheckpoint(epoch, step, validated);
+            }
         }
     }
 
@@ -77,14 +87,9 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
     public async Task Add(uint epoch, CheckpointEntry checkpoint)
     {
         await RequireClaim();
-        var known = _checkpoints ??= await _file.CountCheckpointMetrics();
-        if (
-            checkpoint is { HasMetrics: true, IsUnmeasured: false }
-            && checkpoint.Metrics.Count > known.GetValueOrDefault(checkpoint.Step)
-        )
+        if (checkpoint is { HasMetrics: true, IsUnmeasured: false })
         {
-            await Add(epoch, checkpoint.Step, LineKind.Checkpoint, checkpoint.Metrics);
-            known[checkpoint.Step] = checkpoint.Metrics.Count;
+            await AddCheckpoint(epoch, checkpoint.Step, checkpoint.Metrics);
         }
     }
 
@@ -131,6 +136,16 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
         }
     }
 
+    private async Task AddCheckpoint(uint epoch, int step, Dictionary<string, double> metrics)
+    {
+        var known = _checkpoints ??= await _file.CountCheckpointMetrics();
+        if (metrics.Count > known.GetValueOrDefault(step))
+        {
+            await Add(epoch, step, LineKind.Checkpoint, metrics);
+            known[step] = metrics.Count;
+        }
+    }
+
     private async Task Add(uint epoch, int step, LineKind kind, Dictionary<string, double> metrics)
     {
         var line = new MetricsLine($"{id}", step, epoch, kind, metrics) { At = time.GetUtcNow() };
@@ -151,6 +166,7 @@ internal sealed class LatestMetrics
     private const int FewestReports = 10;
 
     private readonly Dictionary<string, (int Step, double Value)> _metrics = [];
+    private readonly HashSet<string> _curves = [];
     private (double Sum, int Count) _contrast;
 
     /// <summary>The step of the latest checkpoint, and the mean <c>loss_contra</c> of the reports since the one before. Step 0 if there is none.</summary>
@@ -172,6 +188,18 @@ internal sealed class LatestMetrics
     public Dictionary<string, double> Values =>
         _metrics.ToDictionary(metric => metric.Key, metric => metric.Value.Value);
 
+    /// <summary>The names that only checkpoints have had, in alphabetical order. Empty until the first losses show which those are.</summary>
+    public string[] OfCheckpoints =>
+        StepOfLosses == 0
+            ? []
+            :
+            [
+                .. _metrics
+                    .Keys.Except(_curves)
+                    .Where(name => !MetricNames.IsAuxiliary(name))
+                    .Order(StringComparer.Ordinal),
+            ];
+
     public void Add(MetricsLine line)
     {
         if (line.Kind == LineKind.Start)
@@ -185,6 +213,7 @@ internal sealed class LatestMetrics
         if (line.Kind == LineKind.Losses)
         {
             StepOfLosses = Math.Max(StepOfLosses, line.Step);
+            _curves.UnionWith(line.Metrics.Keys);
             if (line.Metrics.TryGetValue(MetricNames.LossContra, out var loss) && double.IsFinite(loss))
             {
                 _contrast = (_contrast.Sum + loss, _contrast.Count + 1);
@@ -196,9 +225,13 @@ internal sealed class LatestMetrics
             _contrast = default;
         }
 
-        foreach (var (name, value) in line.Metrics.Where(metric => !MetricNames.IsDiagnostic(metric.Key)))
+        foreach (var (name, value) in line.Metrics)
         {
-            if (!_metrics.TryGetValue(name, out var known) || line.Step >= known.Step)
+            // A checkpoint has no diagnostic metrics. If it has such a name, that's a loop's own, such as lr/g.
+            var isNewest = _metrics.TryGetValue(name, out var known)
+                ? line.Step >= known.Step
+                : line.Kind == LineKind.Checkpoint || !MetricNames.IsDiagnostic(name);
+            if (isNewest)
             {
                 _metrics[name] = (line.Step, value);
             }

@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -26,8 +27,7 @@ internal sealed record TrialValues(
         IEnumerable<LiveValue>[] parts =
         [
             ListResults(),
-            ListNamed(LiveGauge.Loss, "divco.loss", Latest, MetricNames.LossPrefix),
-            ListNamed(LiveGauge.Loss, "divco.loss", Latest, MetricNames.TrainPrefix),
+            ListLosses(),
             ListNamed(LiveGauge.GradientNorm, "divco.network", LastReport, Norms),
             ListNamed(LiveGauge.LearningRate, "divco.network", LastReport, MetricNames.RatePrefix),
             [LiveGauge.CheckpointTime.Measure(saved.Max(), Tags)],
@@ -44,6 +44,18 @@ internal sealed record TrialValues(
             [.. Tags, new(ClusterTelemetry.State, State.StateName), new(ClusterTelemetry.Reason, reason)]
         );
         return ListResults().Append(end);
+    }
+
+    private IEnumerable<LiveValue> ListLosses()
+    {
+        if (TrainingWay.Of(State.Order!.Trial).MeasuresCheckpoints)
+        {
+            return ListNamed(LiveGauge.Loss, "divco.loss", Latest, MetricNames.LossPrefix);
+        }
+
+        // Only the values of a loop's training have a mean.
+        var curves = Latest.Where(metric => LastReport.ContainsKey(MetricNames.MeanPrefix + metric.Key));
+        return ListNamed(LiveGauge.Loss, "divco.loss", curves.ToDictionary(), prefix: "");
     }
 
     private IEnumerable<LiveValue> ListResults()

@@ -179,7 +179,7 @@ internal abstract class DeviceTrial<TReplica>(
             StopRequested = stopRequested,
             Halt = Halt,
             Patience = Ticket.FindPatience(),
-            Goals = Ticket.WatchedMetric is { } goal ? [goal.Name] : [],
+            Goals = Ticket.Goals,
         };
         _roomMeasuredAt = null;
         if (communicator.Rank == 0)

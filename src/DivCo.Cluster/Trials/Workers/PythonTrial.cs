@@ -240,6 +240,8 @@ internal sealed class PythonTrial(
 
         switch (failure)
         {
+            case ChildException { LacksGoal: true }:
+                return (QuorumExit.LacksGoal, failure.Message);
             case ChildException { Fault: ChildFault.Raised } raised when IsAtStart(raised):
             case ChildException { Fault: ChildFault.Refused }:
                 return (QuorumExit.Refused, Explain(failure));

@@ -112,13 +112,18 @@ internal sealed class ReportSender : IDisposable
         while (await _losses.Reader.WaitToReadAsync())
         {
             List<(int Step, Dictionary<string, double> Metrics)> reports = [];
+            Dictionary<int, Dictionary<string, double>> validations = [];
             while (reports.Count < MostPerCall && _losses.Reader.TryRead(out var report))
             {
                 reports.Add((report.Step, report.Metrics.ToDictionary()));
+                if (report.Validated is { } validated)
+                {
+                    validations[report.Step] = validated.ToDictionary();
+                }
             }
 
             _output.Open(_losses);
-            await Send(() => _trial.Report(_epoch, [.. reports]));
+            await Send(() => _trial.Report(_epoch, [.. reports], validations));
         }
     }
 

@@ -30,7 +30,8 @@ public sealed class Patience(EarlyTerminate rule, Metric goal)
     }
 
     /// <summary>Returns the reason why the trial ends at the plateau's last step. Null if it goes on.</summary>
-    public string? FindEnd(Plateau plateau)
+    /// <param name="counted">The word for what the plateau counts.</param>
+    public string? FindEnd(Plateau plateau, string counted = "checkpoint")
     {
         if (plateau.Length < rule.Patience || plateau.Step < rule.MinSteps)
         {
@@ -38,7 +39,7 @@ public sealed class Patience(EarlyTerminate rule, Metric goal)
         }
 
         var start = $"stopped early after step {plateau.Step}: {goal.Name}";
-        var checkpoints = $"{CountText.Format(plateau.Length, "checkpoint")} (early_terminate.patience)";
+        var checkpoints = $"{CountText.Format(plateau.Length, counted)} (early_terminate.patience)";
         var margin = rule.MinDelta > 0 ? $" by more than {rule.MinDelta}" : "";
         return double.IsNaN(plateau.Best)
             ? $"{start} has had no finite value in {checkpoints}"

@@ -127,8 +127,14 @@ internal sealed record TrainingHistory
         return metrics;
     }
 
+    /// <summary>Returns true if the reports of the training have a metric of this name, or may get one from divco.</summary>
+    public bool HasMetric(string name) =>
+        IsCurve(name) || MetricNames.IsSummary(name, IsCurve) || MetricNames.IsAuxiliary(name);
+
     /// <summary>Returns the history after a report, from which the next means and maxima count.</summary>
     public TrainingHistory AfterReport() => this with { Summaries = Empty.Summaries };
+
+    private bool IsCurve(string name) => Losses.ContainsKey(name) || Gauges.ContainsKey(name);
 
     private static SortedDictionary<string, T> Sort<T>(IReadOnlyDictionary<string, T> values) =>
         new(values.ToDictionary(), StringComparer.Ordinal);

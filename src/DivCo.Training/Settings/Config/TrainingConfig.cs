@@ -135,9 +135,9 @@ public sealed record TrainingConfig
     /// <summary>Number of steps between checkpoints. There is always a checkpoint after the last step.</summary>
     [Setting(
         CheckpointSteps.Path,
-        "Steps between two checkpoints with a picture and metrics. In between, a trial also saves its state by the clock.",
+        "Steps between two checkpoints. A built-in task measures each. A loop also gets one at each validation, and only those have its metrics. In between, a trial saves its state by the clock.",
         Min = 1,
-        Max = CheckpointSteps.Most,
+        Max = CheckpointSteps.Never,
         DefaultFrom = nameof(CheckpointEveryDefault),
         OtherNames = ["save_every", "save_steps", "checkpoint_interval"]
     )]
@@ -302,7 +302,9 @@ public sealed record TrainingConfig
         };
 
     internal static FieldDefault CheckpointEveryDefault =>
-        new("1000; more if samples would take over a tenth of the time, fewer if early_terminate needs them")
+        new(
+            "1000; more if samples would take over a tenth of the time, fewer if early_terminate needs them; 10000000, or never, for a loop that validates"
+        )
         {
             OfSweep = spec => CheckpointSteps.Choose(spec),
         };

@@ -12,7 +12,8 @@ public static class CheckpointSteps
 {
     public const string Path = "checkpoint.every";
 
-    internal const int Most = 10_000_000;
+    /// <summary>The largest value, and the default of a loop that validates. Its only regular checkpoints are then those of its validations.</summary>
+    public const int Never = 10_000_000;
 
     /// <summary>The time for hashing, auditing and copying the state, and for the features of the samples, in steps.</summary>
     private const int FixedCost = 90;
@@ -62,7 +63,7 @@ public static class CheckpointSteps
     {
         if (validates)
         {
-            return Most;
+            return Never;
         }
 
         var space = new FieldValues(new(given) { Trial = given.Trial ?? new() });
@@ -78,11 +79,11 @@ public static class CheckpointSteps
         if (given.EarlyTerminate is { HasPatience: true })
         {
             var usual = every;
-            every = Math.Clamp(space.Corners.Min(trial => ChooseForPatience(trial, usual)), 1, Most);
+            every = Math.Clamp(space.Corners.Min(trial => ChooseForPatience(trial, usual)), 1, Never);
         }
 
         // Only checkpoints are evaluated.
-        var evaluated = space.Integers("evaluation.every").Where(steps => steps is > 0 and <= Most);
+        var evaluated = space.Integers("evaluation.every").Where(steps => steps is > 0 and <= Never);
         var common = evaluated.Aggregate(0, (divisor, steps) => (int)BigInteger.GreatestCommonDivisor(divisor, steps));
         return common == 0 ? every : FindDivisor(common, least: every);
     }
@@ -90,7 +91,7 @@ public static class CheckpointSteps
     private static int ChooseForSamples(FieldValues space)
     {
         var cost = space.Corners.Max(EstimateCost);
-        return (int)Math.Clamp(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding, Most);
+        return (int)Math.Clamp(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding, Never);
     }
 
     /// <summary>A patience counts checkpoints. Whoever sets <c>epochs</c> expects it to count those, as in Lightning.</summary>

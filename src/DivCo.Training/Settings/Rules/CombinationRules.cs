@@ -198,7 +198,7 @@ internal static class CombinationRules
     {
         var kept = space.Corners.Max(trial =>
             Math.Min(
-                (trial.Steps / Math.Max(1, trial.Checkpoint.Every)) + 1L,
+                (trial.Steps / TrainingWay.Of(trial).FindPeriod(trial, metrics: [])) + 1L,
                 (long)trial.Checkpoint.KeepLast + trial.Checkpoint.KeepBest
             )
         );

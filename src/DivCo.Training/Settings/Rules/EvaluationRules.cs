@@ -19,7 +19,7 @@ internal static class EvaluationRules
         ).OfType<Violation>();
 
     private static Violation? CheckNeedsEvaluation(SweepSpec spec) =>
-        MetricNames.IsEvaluated(spec.Goal[0].Name)
+        TrainingWay.Of(spec).IsEvaluated(spec.Goal[0].Name)
             ? new(
                 SweepGoal.Field,
                 $"{spec.Goal[0].Name} needs evaluation, which the trials don't have; write evaluation: {{}} below trial"

@@ -27,10 +27,23 @@ public static class GoalRules
         (MetricNames.LossKl, "an encoder of latents: task: paired or unpaired", FieldConditions.LatentEncoder.Holds),
     ];
 
+    /// <inheritdoc cref="TrainingWay.FindPeriod"/>
+    private delegate int PeriodFinder(TrialSpec trial, IEnumerable<Metric> metrics);
+
+    /// <summary>Checks that <c>early_terminate</c> gets enough checkpoints from a loop without a validation.</summary>
+    /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    public static IEnumerable<Violation> CheckWithoutValidation(SweepSpec complete)
+    {
+        var space = new FieldValues(complete);
+        return CheckRungs(complete, space, FindPeriod).Concat(CheckPatience(complete, space, FindPeriod));
+
+        static int FindPeriod(TrialSpec trial, IEnumerable<Metric> _) => trial.Checkpoint.Every;
+    }
+
     internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         CheckMetrics(spec)
-            .Concat(CheckRungs(spec, space))
-            .Concat(CheckPatience(spec, space))
+            .Concat(CheckRungs(spec, space, TrainingWay.Of(spec).FindPeriod))
+            .Concat(CheckPatience(spec, space, TrainingWay.Of(spec).FindPeriod))
             .Concat(CheckRepeats(spec));
 
     /// <summary>Checks that a built-in task reports the metrics of its goals.</summary>
@@ -64,7 +77,7 @@ public static class GoalRules
             {
                 yield return new(SweepGoal.Field, $"{metrics[k].Name} is listed twice; remove one");
             }
-            else if (k > 0 && MetricNames.IsEvaluated(metrics[k].Name) && spec.Trial.Evaluation is null)
+            else if (k > 0 && TrainingWay.Of(spec).IsEvaluated(metrics[k].Name) && spec.Trial.Evaluation is null)
             {
                 yield return new(
                     SweepGoal.Field,
@@ -93,7 +106,7 @@ public static class GoalRules
     }
 
     /// <summary>Checks that trials reach a rung, which is a checkpoint with the metric, before they end.</summary>
-    private static IEnumerable<Violation> CheckRungs(SweepSpec spec, FieldValues space)
+    private static IEnumerable<Violation> CheckRungs(SweepSpec spec, FieldValues space, PeriodFinder findPeriod)
     {
         if (spec.EarlyTerminate is not { } rule || !StoppingRules.ComparesTrials(spec))
         {
@@ -108,11 +121,9 @@ public static class GoalRules
             );
         }
 
-        long every = space.Corners.Max(trial =>
-            Evaluated(spec) ? trial.Evaluation?.Every ?? 1 : trial.Checkpoint.Every
-        );
+        long every = space.Corners.Max(trial => findPeriod(trial, spec.Goal));
         var steps = space.Corners.Min(trial => trial.Steps);
-        var first = (Math.Max(rule.HasMinSteps ? rule.MinSteps : 1, 1) + every - 1) / Math.Max(1, every) * every;
+        var first = (Math.Max(rule.HasMinSteps ? rule.MinSteps : 1, 1) + every - 1) / every * every;
         if (first >= steps)
         {
             yield return new(
@@ -124,7 +135,7 @@ public static class GoalRules
     }
 
     /// <summary>Checks that the patience can run out before the longest trial ends.</summary>
-    private static IEnumerable<Violation> CheckPatience(SweepSpec spec, FieldValues space)
+    private static IEnumerable<Violation> CheckPatience(SweepSpec spec, FieldValues space, PeriodFinder findPeriod)
     {
         if (spec.EarlyTerminate is { HasMinDelta: true, HasPatience: false })
         {
@@ -139,7 +150,7 @@ public static class GoalRules
             yield break;
         }
 
-        var isEvaluated = MetricNames.IsEvaluated(spec.Goal[0].Name);
+        var isEvaluated = TrainingWay.Of(spec).IsEvaluated(spec.Goal[0].Name);
         var most = space.Corners.Max(CountCheckpoints);
         if (most <= rule.Patience)
         {
@@ -150,8 +161,7 @@ public static class GoalRules
             );
         }
 
-        int CountCheckpoints(TrialSpec trial) =>
-            (trial.Steps - 1) / Math.Max(1, isEvaluated ? trial.Evaluation?.Every ?? 1 : trial.Checkpoint.Every);
+        int CountCheckpoints(TrialSpec trial) => (trial.Steps - 1) / findPeriod(trial, [spec.Goal[0]]);
     }
 
     private static IEnumerable<Violation> CheckRepeats(SweepSpec spec)
@@ -173,5 +183,6 @@ public static class GoalRules
         }
     }
 
-    private static bool Evaluated(SweepSpec spec) => spec.Goal.Any(metric => MetricNames.IsEvaluated(metric.Name));
+    private static bool Evaluated(SweepSpec spec) =>
+        spec.Goal.Any(metric => TrainingWay.Of(spec).IsEvaluated(metric.Name));
 }

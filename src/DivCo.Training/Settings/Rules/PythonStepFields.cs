@@ -46,17 +46,12 @@ public static class PythonStepFields
         UploadFields.ValuesIn(spec).Where(one => IsStepField(one.Field));
 
     /// <summary>Returns true for a name of a function, a network, a curve or a metric.</summary>
-    public static bool IsName(string name) => name.Length <= MaxNameLength && IsMetric(name);
+    public static bool IsName(string name) =>
+        !string.IsNullOrWhiteSpace(name) && name.Length <= MaxNameLength && !name.Any(char.IsControl);
 
     /// <summary>Returns true if a path, or its start, is a field that a trial with its own step can have.</summary>
     public static bool HasMeaning(string path) =>
         _fields.Contains(path.Split('.')[0]) || (ParameterPath.Find(path) is not null && IsShared(path));
-
-    /// <summary>Returns true if a step could report a metric of this name.</summary>
-    internal static bool IsMetric(string name) =>
-        !string.IsNullOrWhiteSpace(name)
-        && name.Length <= MetricNames.TrainPrefix.Length + MaxNameLength
-        && !name.Any(char.IsControl);
 
     /// <summary>Returns true if a field means the same with and without an own step.</summary>
     internal static bool IsShared(string path) => _fields.Contains(path) || _groups.Contains(path.Split('.')[0]);
@@ -92,7 +87,7 @@ public static class PythonStepFields
 
         foreach (var group in _namedGroups)
         {
-            foreach (var name in named[group].OfType<string>().Distinct().Where(name => !IsMetric(name)))
+            foreach (var name in named[group].OfType<string>().Distinct().Where(name => !IsName(name)))
             {
                 yield return new(
                     $"trial.{group}",

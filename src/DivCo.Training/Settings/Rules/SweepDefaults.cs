@@ -48,8 +48,7 @@ public static class SweepDefaults
     {
         if (spec.Goal.Count == 0)
         {
-            var isLoop = TrainingWay.Of(spec) == TrainingWay.Python;
-            spec.Goal.Add(new Metric { Name = isLoop ? MetricNames.RecentLoss : MetricNames.ImageDistance });
+            spec.Goal.Add(new Metric { Name = TrainingWay.Of(spec).DefaultGoal });
         }
 
         foreach (var metric in spec.Goal)

@@ -46,7 +46,7 @@ public static class SweepFields
         "Metric that ranks trials and checkpoints. List up to 4 to optimise them together: [coverage, density]. Your own metric needs its direction, minimize or maximize: {psnr: maximize}."
     )
     {
-        Default = new(MetricNames.ImageDistance),
+        Default = new($"{MetricNames.ImageDistance}; {MetricNames.RecentLoss} for your own loop"),
         OtherNames = ["metric"],
     };
 
@@ -235,7 +235,7 @@ public static class SweepFields
         new(
             "early_terminate.patience",
             new FieldRule.Range(1, 1_000_000),
-            "A trial ends once this many of its checkpoints in a row have no better value of the goal's first metric."
+            "A trial ends once this many of its validations in a row have no better value of the goal's first metric. Without a validation of its own, its checkpoints count."
         )
         {
             Default = new("none"),
@@ -402,8 +402,7 @@ public static class SweepFields
         metric.Name switch
         {
             _ when metric.HasDirection => metric.Direction,
-            var name when OwnMetricRules.NamesIn(spec).Contains(name) || TrainingWay.Of(spec).IsMeasured(name) => null,
-            var name when name.StartsWith(MetricNames.TrainPrefix, StringComparison.Ordinal) => null, // may be an accuracy
+            var name when OwnMetricRules.NamesIn(spec).Contains(name) || !TrainingWay.Of(spec).Defines(name) => null,
             var name when MetricNames.IsMaximized(name) => SweepSpecRules.Maximize,
             _ => SweepSpecRules.Minimize,
         };

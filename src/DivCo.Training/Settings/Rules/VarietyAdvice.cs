@@ -22,6 +22,7 @@ public static class VarietyAdvice
         var ratio = best?.Metrics.GetValueOrDefault(MetricNames.SpreadRatio, double.NaN);
         if (
             best is not { State: State.Succeeded or State.Stopped or State.CutShort, Step: >= LeastSteps }
+            || !TrainingWay.Of(sweep.Spec).Defines(MetricNames.SpreadRatio)
             || ratio is not < LeastRatio
             || best.Metrics.GetValueOrDefault(MetricNames.FitGap, 1) < ExactFit
         )
@@ -30,8 +31,23 @@ public static class VarietyAdvice
         }
 
         var isRandom = best.Metrics.ContainsKey(MetricNames.SampleVariance);
-        var advice = TrainingWay.Of(sweep.Spec).AdviseVariety(sweep.Spec, best, isRandom);
+        var advice = AdviseChange(sweep.Spec, best, isRandom);
         return $"{best.Id} generates nearly the same image each time for one input: its {MetricNames.SpreadRatio} is {ratio:0.00}, where 1 is as varied as the real images. "
             + $"That's fine if an input has only one right answer, as in denoising. For more variety, train longer, or {advice}.";
+    }
+
+    /// <summary>Returns the change that would make a trial's samples vary more.</summary>
+    /// <param name="isRandom">False if the generator has no latents.</param>
+    private static string AdviseChange(SweepSpec spec, Trial trial, bool isRandom)
+    {
+        if (!isRandom)
+        {
+            return "set model.latent_dim: 8 and diversity_loss: divco";
+        }
+
+        var settings = SweepDefaults.Resolve(SweepDefaults.Apply(spec), trial.Parameters);
+        return Declarations.Objectives.FirstOrDefault(objective => objective.IsIn(settings)) is { } term
+            ? $"raise {term.Weight} above {term.WeightIn(settings):G3}"
+            : "set diversity_loss: divco, and search lambda_contra";
     }
 }

@@ -8,16 +8,41 @@ internal sealed class BuiltInWay : TrainingWay
 {
     public override TrialRuntime Runtime => TrialRuntime.Libtorch;
 
+    public override string DefaultGoal => MetricNames.ImageDistance;
+
+    public override bool MeasuresCheckpoints => true;
+
     /// <remarks>BicycleGAN and DRIT show a second image to a discriminator.</remarks>
     public override int CountImagesPerCondition(TrialSpec trial) =>
         BuiltInGan.FindNearest(trial)?.Scheme is GanScheme.BicycleGan or GanScheme.Drit ? 2 : 1;
 
-    public override bool IsMeasured(string metric) => false;
+    public override bool Defines(string metric) => true;
+
+    public override bool IsOfCheckpoint(string metric, Trial trial) =>
+        metric
+            is MetricNames.ImageDistance
+                or MetricNames.RealismGap
+                or MetricNames.FitGap
+                or MetricNames.SpreadRatio
+                or MetricNames.CopiedShare
+                or MetricNames.Diversity
+                or MetricNames.SampleVariance
+        || MetricNames.IsError(metric)
+        || MetricNames.IsEvaluated(metric);
+
+    public override bool IsOfBatch(string metric, Trial trial) => MetricNames.IsLoss(metric);
+
+    public override int FindPeriod(TrialSpec trial, IEnumerable<Metric> metrics)
+    {
+        var areEvaluated = metrics.Any(metric => IsEvaluated(metric.Name));
+        return Math.Max(1, areEvaluated ? trial.Evaluation?.Every ?? 1 : trial.Checkpoint.Every);
+    }
 
     public override string DescribeMetric(string metric) => KnownMetrics.Describe(metric);
 
-    public override string[] ChooseColumns(IEnumerable<string> reported, string[] losses)
+    public override string[] ChooseColumns(IReadOnlyList<Trial> trials, string[] losses)
     {
+        var reported = KnownMetrics.Sort(trials.SelectMany(trial => trial.Metrics.Keys));
         var gaps = reported.Intersect([MetricNames.RealismGap, MetricNames.FitGap, MetricNames.SpreadRatio]).ToList();
         var terms = KnownMetrics.DiversityTerms.Intersect(reported);
 
@@ -92,19 +117,6 @@ internal sealed class BuiltInWay : TrainingWay
             shards => batches.TrueForAll(batch => batch % shards == 0 && batch / shards >= FewestConditions),
             defaultValue: 1
         );
-    }
-
-    internal override string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom)
-    {
-        if (!isRandom)
-        {
-            return "set model.latent_dim: 8 and diversity_loss: divco";
-        }
-
-        var settings = SweepDefaults.Resolve(SweepDefaults.Apply(spec), trial.Parameters);
-        return Declarations.Objectives.FirstOrDefault(objective => objective.IsIn(settings)) is { } term
-            ? $"raise {term.Weight} above {term.WeightIn(settings):G3}"
-            : "set diversity_loss: divco, and search lambda_contra";
     }
 
     private static IEnumerable<Violation> CheckData(FieldValues space)

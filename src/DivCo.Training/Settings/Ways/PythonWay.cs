@@ -8,43 +8,35 @@ internal sealed class PythonWay : TrainingWay
 {
     public override TrialRuntime Runtime => TrialRuntime.Python;
 
+    public override string DefaultGoal => MetricNames.RecentLoss;
+
+    public override bool MeasuresCheckpoints => false;
+
     public override int CountImagesPerCondition(TrialSpec trial) => 1;
 
-    public override bool IsMeasured(string metric) =>
-        !MetricNames.IsReserved(metric) && !KnownMetrics.All.Contains(metric);
+    public override bool Defines(string metric) => MetricNames.IsAuxiliary(metric);
 
-    /// <remarks>A step gives its own meaning to its losses, even if they have the usual names.</remarks>
-    public override string DescribeMetric(string metric) =>
-        metric switch
-        {
-            _ when IsMeasured(metric) => "a metric of your validation",
-            _ when metric.StartsWith(MetricNames.LossPrefix, StringComparison.Ordinal) =>
-                "a loss of the module, on one batch",
-            _ when metric.StartsWith(MetricNames.TrainPrefix, StringComparison.Ordinal) =>
-                "a value that your training loop returns, on one batch",
-            _ => KnownMetrics.Describe(metric),
-        };
+    public override bool IsOfCheckpoint(string metric, Trial trial) => trial.ValidationMetrics.Contains(metric);
 
-    /// <remarks>What a step returns is stored with a prefix, because its method measure may use the same names.</remarks>
-    public override string ShortenName(string metric, ICollection<string> others)
+    public override bool IsOfBatch(string metric, Trial trial)
     {
-        if (MetricNames.FindCurvePrefix(metric) is not { } prefix)
-        {
-            return metric;
-        }
-
-        // A loss that is returned alone has only the name of its function.
-        var isAlone = others.Count(name => MetricNames.FindCurvePrefix(name) is not null) == 1;
-        var written = isAlone && prefix == MetricNames.LossPrefix ? "loss" : metric[prefix.Length..];
-        return others.Contains(written) ? metric : written;
+        var isOwn = trial.Metrics.ContainsKey(metric) || !MetricNames.IsDiagnostic(metric);
+        return isOwn && !Defines(metric) && !IsOfCheckpoint(metric, trial);
     }
 
-    public override string[] ChooseColumns(IEnumerable<string> reported, string[] losses)
+    /// <remarks>Only the loop's code knows when it validates.</remarks>
+    public override int FindPeriod(TrialSpec trial, IEnumerable<Metric> metrics) => 1;
+
+    public override string DescribeMetric(string metric) =>
+        Defines(metric) ? KnownMetrics.Describe(metric) : "a value that your code reports";
+
+    public override string[] ChooseColumns(IReadOnlyList<Trial> trials, string[] losses)
     {
-        var shown = reported.Where(name =>
-            name is not (MetricNames.SamplesPerS or MetricNames.SkippedUpdates) && !MetricNames.IsError(name)
-        );
-        return [.. shown.OrderBy(MetricNames.IsLoss)];
+        var validated = trials.SelectMany(trial => trial.ValidationMetrics).Distinct();
+        var others = trials
+            .SelectMany(trial => trial.Metrics.Keys)
+            .Except([MetricNames.SamplesPerS, MetricNames.SkippedUpdates]);
+        return [.. validated.Order(StringComparer.Ordinal).Union(others.Order(StringComparer.Ordinal))];
     }
 
     public override string NameMethod(TrialSpec trial) => Path.GetFileName(UploadName.Split(trial.Module).Name);
@@ -100,15 +92,10 @@ internal sealed class PythonWay : TrainingWay
 
     internal override IEnumerable<Violation> Warn(SweepSpec complete) => [];
 
-    internal override bool MayReportUnlisted(string metric) => PythonStepFields.IsMetric(metric);
+    internal override bool MayReportUnlisted(string metric) => PythonStepFields.IsName(metric);
 
     /// <remarks>With one shard, a step computes what the user's loop computes.</remarks>
     internal override int ChooseDefaultShards(SweepSpec spec) => 1;
-
-    internal override string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom) =>
-        isRandom
-            ? "add DivCo's contrastive loss or raise its weight, or lower the weight of a loss term that compares samples with their targets"
-            : "give the generator a random latent";
 
     private static string AdviseActivations(TrialSpec trial, int shards, int workers)
     {

@@ -15,27 +15,50 @@ public abstract class TrainingWay
 
     public abstract TrialRuntime Runtime { get; }
 
+    /// <summary>The metric of a sweep that names none.</summary>
+    public abstract string DefaultGoal { get; }
+
+    /// <summary>
+    /// True if divco computes a checkpoint's metrics from its samples. It can then compute them again, and knows what they say about a training.
+    /// A loop validates itself, only once.
+    /// </summary>
+    public abstract bool MeasuresCheckpoints { get; }
+
     public static TrainingWay Of(TrialSpec? trial) => trial is { HasModule: true } ? Python : BuiltIn;
 
-    public static TrainingWay Of(SweepSpec spec) =>
-        spec.Parameters.ContainsKey(PythonStepFields.Path) ? Python : Of(spec.Trial);
-
-    /// <summary>Returns the name under which the progress of a training shows a metric.</summary>
-    /// <param name="others">All metrics that are shown with it. None of them gets the same name.</param>
-    public virtual string ShortenName(string metric, ICollection<string> others) => metric;
+    public static TrainingWay Of(SweepSpec? spec) =>
+        spec?.Parameters.ContainsKey(PythonStepFields.Path) == true ? Python : Of(spec?.Trial);
 
     /// <summary>Returns the number of real images that a step takes for each condition.</summary>
     public abstract int CountImagesPerCondition(TrialSpec trial);
 
-    /// <summary>Returns true for a metric of a step's method <c>measure</c>. Only the user knows whether higher values are better.</summary>
-    public abstract bool IsMeasured(string metric);
+    /// <summary>Returns true if a name has the meaning that <see cref="MetricNames"/> gives it. A loop's own names mean nothing to divco.</summary>
+    public abstract bool Defines(string metric);
+
+    /// <inheritdoc cref="MetricNames.IsEvaluated"/>
+    public bool IsEvaluated(string metric) => Defines(metric) && MetricNames.IsEvaluated(metric);
+
+    /// <summary>Returns true for divco's image distance, whose third decimal is noise.</summary>
+    public bool IsImageDistance(string metric) => Defines(metric) && metric == MetricNames.ImageDistance;
+
+    /// <summary>Returns the heading of a metric's column. Image distance has an arrow, because lower is better.</summary>
+    public string NameColumn(string metric) => IsImageDistance(metric) ? "Image distance \u2193" : metric;
+
+    /// <summary>Returns true if only checkpoints have a trial's metric, so that its latest value may be that of an earlier step.</summary>
+    public abstract bool IsOfCheckpoint(string metric, Trial trial);
+
+    /// <summary>Returns true if a trial's metric is a loss or another value of one training batch.</summary>
+    public abstract bool IsOfBatch(string metric, Trial trial);
+
+    /// <summary>Returns the number whose multiples are the steps at which a trial can get a value of these metrics.</summary>
+    public abstract int FindPeriod(TrialSpec trial, IEnumerable<Metric> metrics);
 
     /// <summary>Describes a metric in words. Empty if the metric is unknown.</summary>
     public abstract string DescribeMetric(string metric);
 
     /// <summary>Returns the metrics for the columns of a table, the most important first.</summary>
     /// <param name="losses">The losses to show for a built-in task, besides its diversity terms.</param>
-    public abstract string[] ChooseColumns(IEnumerable<string> reported, string[] losses);
+    public abstract string[] ChooseColumns(IReadOnlyList<Trial> trials, string[] losses);
 
     /// <summary>Returns a word for what a trial trains: its objective, or its step's file.</summary>
     public abstract string NameMethod(TrialSpec trial);
@@ -60,8 +83,4 @@ public abstract class TrainingWay
 
     /// <summary>Returns the default of <c>shards.data</c>. It changes the weights, so it must not depend on workers or devices.</summary>
     internal abstract int ChooseDefaultShards(SweepSpec spec);
-
-    /// <summary>Returns the change that would make a trial's samples vary more.</summary>
-    /// <param name="isRandom">False if the generator has no latents.</param>
-    internal abstract string AdviseVariety(SweepSpec spec, Trial trial, bool isRandom);
 }

@@ -12,6 +12,7 @@ from divco._core import arguments
 from divco._program import Json, Message, write_notice
 
 _MOST_ROWS = 20
+_MOST_OWN_COLUMNS = 8
 _TABLE_PAUSE = 1  # seconds between two updates
 _PICTURE_PAUSE = 5
 _ENDED = ("stopped", "succeeded", "failed", "interrupted")
@@ -122,16 +123,14 @@ def _choose_parts(sweep: Json) -> list[str]:
 
 
 def _choose_losses(sweep: Json) -> list[str]:
+    """A loop may log hundreds of values. Those of its validation come first."""
     if "module" not in sweep["spec"]["trial"] | sweep["spec"]["parameters"]:
         return ["loss_d", "loss_g"]
-    return sorted(
-        {
-            name
-            for trial in sweep["status"]["trials"]
-            for name in trial["metrics"]
-            if name.startswith(("loss_", "train_"))
-        }
-    )
+    trials = sweep["status"]["trials"]
+    validated = {name for trial in trials for name in trial.get("validation_metrics", [])}
+    reported = {name for trial in trials for name in trial["metrics"]}
+    shown = {sweep["spec"]["goal"][0]["name"], "recent_loss", "samples_per_s", *_choose_parts(sweep)}
+    return sorted(reported - shown, key=lambda name: (name not in validated, name))[:_MOST_OWN_COLUMNS]
 
 
 def read_state(status: Json) -> str:

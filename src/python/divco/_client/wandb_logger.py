@@ -42,7 +42,8 @@ class WandbLogger:
             _open_runs[key] = self._start_run(report)
         values: dict[str, Any] = dict(report.metrics)
         if report.picture:
-            values["samples"] = self._wandb.Image(self._images.open(io.BytesIO(report.picture.png)))
+            name = "samples/picture" if "samples" in values else "samples"
+            values[name] = self._wandb.Image(self._images.open(io.BytesIO(report.picture.png)))
         _open_runs[key].log(values, step=report.step, commit=True)
         if report.state != "running":
             _open_runs.pop(key).finish(exit_code=int(report.state == "failed"))
