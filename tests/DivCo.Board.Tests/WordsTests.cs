@@ -13,7 +13,19 @@ public sealed class WordsTests
     [InlineData(-0.006, "\u22120.01")]
     [InlineData(1.236, "1.24")]
     public void An_image_distance_has_two_decimals_and_zero_has_no_sign(double value, string expected) =>
-        Assert.Equal(expected, DisplayText.Metric(value, "image_distance"));
+        Assert.Equal(expected, DisplayText.Metric(value, new() { Goal = { new Metric { Name = "image_distance" } } }));
+
+    [Fact]
+    public void The_image_distance_of_a_loop_is_a_name_like_any_other()
+    {
+        SweepSpec spec = new()
+        {
+            Trial = new() { Module = "train.py:main" },
+            Goal = { new Metric { Name = "image_distance" } },
+        };
+        Assert.Equal(("image_distance", "0.004"), (DisplayText.Goal(spec), DisplayText.Metric(0.004, spec)));
+        Assert.Equal("", DisplayText.Hint("recall", spec));
+    }
 
     [Fact]
     public void A_step_on_own_files_is_described_by_their_names()

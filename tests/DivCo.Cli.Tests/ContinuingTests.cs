@@ -15,7 +15,7 @@ public sealed class ContinuingTests
     {
         Checkpoint[] kept = [CreateCheckpoint(step: 10, value: 0.5), CreateCheckpoint(step: 20, value: 0.8)];
         List<string> messages = [];
-        BestCheckpoint.Mention("s/0", kept, new Metric { Name = metric, Direction = "minimize" }, messages.Add);
+        BestCheckpoint.Mention(new() { Id = "s/0" }, kept, Minimize(metric), messages.Add);
         Assert.Equal(expected, messages.Count);
 
         Checkpoint CreateCheckpoint(int step, double value) =>
@@ -38,7 +38,25 @@ public sealed class ContinuingTests
             new() { Name = "last", Metrics = { [metric] = 0.8 } },
         ];
         List<string> messages = [];
-        BestCheckpoint.Mention("s/0", kept, new Metric { Name = metric, Direction = "minimize" }, messages.Add);
+        BestCheckpoint.Mention(new() { Id = "s/0" }, kept, Minimize(metric), messages.Add);
+        Assert.Equal(expected, messages.Count);
+    }
+
+    [Theory]
+    [InlineData("loss_g", true, 1)]
+    [InlineData("image_distance", true, 1)]
+    [InlineData("accuracy", false, 0)]
+    public void Only_a_loops_validation_recommends_an_earlier_checkpoint(string metric, bool isValidated, int expected)
+    {
+        Checkpoint[] kept =
+        [
+            new() { Name = "early", Metrics = { [metric] = 0.5, [$"{metric}_error"] = 9 } },
+            new() { Name = "last", Metrics = { [metric] = 0.8 } },
+        ];
+        Trial trial = new() { Id = "s/0", ValidationMetrics = { isValidated ? metric : "other" } };
+        var spec = new SweepSpec(Minimize(metric)) { Trial = new() { Module = "train.py:main" } };
+        List<string> messages = [];
+        BestCheckpoint.Mention(trial, kept, spec, messages.Add);
         Assert.Equal(expected, messages.Count);
     }
 
@@ -91,5 +109,14 @@ public sealed class ContinuingTests
             Id = id,
             Spec = SweepDefaults.Apply(new SweepSpec { Name = "photos", Trial = trial }),
             Status = new SweepStatus { Best = $"{id}/0", Trials = { new Trial { State = State.Running } } },
+        };
+
+    private static SweepSpec Minimize(string metric) =>
+        new()
+        {
+            Goal =
+            {
+                new Metric { Name = metric, Direction = "minimize" },
+            },
         };
 }

@@ -35,34 +35,45 @@ public sealed class ProgressLineTests
     }
 
     [Fact]
-    public void Brief_lines_have_the_names_that_a_step_has_written_and_only_the_goal_of_a_checkpoint()
+    public void A_line_has_the_values_of_a_loops_training_under_their_names_and_only_the_goal_of_its_validation()
     {
         _sweep.Status.State = State.Running;
-        _sweep.Spec.Trial = new() { Module = "train.py:Step" };
+        _sweep.Spec.Trial = new() { Module = "train.py:main" };
         _sweep.Spec.Goal.Clear();
-        _sweep.Spec.Goal.Add(new Metric { Name = "image_distance" });
+        _sweep.Spec.Goal.Add(new Metric { Name = "val/acc" });
+        First.Metrics.Clear();
         First.Metrics.Add(
             new Dictionary<string, double>
             {
-                ["train_loss"] = 1,
-                ["loss_psnr"] = 3,
-                ["psnr"] = 4,
+                ["loss"] = 1,
+                ["loss_g"] = 3,
+                ["precision"] = 4,
+                ["loss_val"] = 5,
+                ["val/acc"] = 2,
+                ["samples_per_s"] = 7,
             }
         );
+        First.ValidationMetrics.Add(["loss_val", "val/acc"]);
         var lines = new SweepLines(_time, isBrief: true).Take(_sweep);
         Assert.Equal(2, lines.Count);
-        Assert.Mentions(lines[1].Text, "step 30/40", " g 5", " loss_psnr 3", " loss 1", "image_distance 2");
+        Assert.Mentions(
+            lines[1].Text,
+            "step 30/40 loss 1 loss_g 3 precision 4 samples_per_s 7",
+            "val/acc 2",
+            "validation"
+        );
     }
 
     [Fact]
-    public void A_loss_that_a_loop_returns_alone_is_called_loss_and_comes_before_the_speed()
+    public void A_hundred_values_of_a_loop_give_a_short_line_that_ends_with_the_speed()
     {
         _sweep.Status.State = State.Running;
         _sweep.Spec.Trial = new() { Module = "train.py:main" };
         First.Metrics.Clear();
-        First.Metrics.Add(new Dictionary<string, double> { ["loss_denoise"] = 3, ["samples_per_s"] = 7 });
+        First.Metrics.Add(Enumerable.Range(100, 100).ToDictionary(index => $"v{index}", _ => 1.0));
+        First.Metrics["samples_per_s"] = 7;
         var lines = new SweepLines(_time, isBrief: true).Take(_sweep);
-        Assert.Mentions(lines[1].Text, "step 30/40 loss 3 samples_per_s 7");
+        Assert.Mentions(lines[1].Text, "step 30/40 v100 1", "v107 1 samples_per_s 7", "92 more");
     }
 
     [Fact]

@@ -402,7 +402,7 @@ public sealed class FieldLimitTests
     {
         var alone = new Curve(0, spec.Trial.Steps, [(spec.Trial.Steps - 1, 1.0)]);
         Assert.All(StoppingRules.All, rule =>
-            Assert.NotEqual(TrialAction.Stop, rule.Rule.Decide(Curves.Create(spec, [alone]), alone).Action)
+            Assert.NotEqual(TrialAction.Stop, rule.Rule.Decide(Curves.Create(spec, [alone], every: 1), alone).Action)
         );
     }
 }

@@ -104,13 +104,11 @@ def main(lr=0.1):
         optimizer.zero_grad()
         return loss
 
-    def sample(batch):
-        return {"x": net(batch["x"])}
+    def validate():
+        error = sum((net(row["x"]) - row["x"]).square().mean() for row in rows[16:])
+        return {"error": error, "samples": net.weight.detach().view(1, 1, 2, 2)}
 
-    def validate(batch, sample):
-        return {"error": (sample["x"] - batch["x"]).square().mean()}
-
-    return divco.Loop(train_step, rows[:16], validate=validate, validation_data=rows[16:], sample=sample)
+    return divco.Loop(train_step, rows[:16], validate=validate, validate_every=10)
 
 
 def meet_test():
@@ -124,7 +122,7 @@ def meet_test():
 
 
 SETTINGS = {"module": main, "goal": {"error": "minimize"}, "steps": 20, "batch_size": 4}
-SETTINGS |= {"report_every": 1, "checkpoint": {"every": 10}}
+SETTINGS |= {"report_every": 1}
 RATES = {"parameters": {"arguments.lr": [0.1, 0.2]}, "method": "grid"}
 
 
@@ -144,14 +142,15 @@ class Recorder:
                 pathlib.Path("logged").touch()
 
     def assert_complete(self, trial):
-        own = [report for report in self.reports if report.trial == trial.index]
-        assert [report.step for report in own] == list(range(21))
+        reports = [report for report in self.reports if report.trial == trial.index]
+        own = {report.step: report for report in reports}
+        assert [report.step for report in reports] == list(range(1, 21))
         assert (own[10].state, own[20].state) == ("running", "succeeded")
-        assert {0, 10, 20} <= {report.step for report in own if report.picture and "error" in report.metrics}
-        assert len({report.run_id for report in own}) == 1
-        assert own[0].parameters == trial.parameters
+        assert {10, 20} <= {report.step for report in reports if report.picture and "error" in report.metrics}
+        assert len({report.run_id for report in reports}) == 1
+        assert own[1].parameters == trial.parameters
         searched = {f"arguments.{name}": value for name, value in trial.parameters.items()}
-        assert own[0].settings.items() >= (searched | {"batch_size": 4}).items()
+        assert own[1].settings.items() >= (searched | {"batch_size": 4}).items()
 
         history = pathlib.Path("results", trial.id.replace("/", "/trials/"), "metrics.jsonl")
         for line in map(json.loads, history.read_text().splitlines()):
@@ -185,8 +184,8 @@ class TestTheProgram:
         rates = []
         for folder in pathlib.Path("wandb").glob("offline-run-*"):
             records = read_wandb_records(folder)
-            assert [record.history.step.num for record in records if record.HasField("history")] == list(range(21))
-            assert len(list(folder.glob("files/media/images/samples_*"))) == 3
+            assert [record.history.step.num for record in records if record.HasField("history")] == list(range(1, 21))
+            assert len(list(folder.glob("files/media/images/samples_*"))) == 2
             run = next(record.run for record in records if record.HasField("run"))
             rates += [json.loads(item.value_json) for item in run.config.update if item.key == "arguments.lr"]
         assert sorted(rates) == [0.1, 0.2]
@@ -204,7 +203,7 @@ class TestTheProgram:
 
         steps = []
         sweep.wait(callback=lambda report: steps.append(report.step))
-        assert steps == list(range(21))
+        assert steps == list(range(1, 21))
 
 
 @pytest.mark.long

@@ -23,13 +23,13 @@ def main(shift=0):
         optimizer.zero_grad()
         return {"loss": loss}
 
-    def validate(batch):
-        return {"error": shift + net(batch["x"]).square()}
+    def validate():
+        return {"error": shift + sum(net(example["x"]).square() for example in examples[2:]) / 2}
 
-    return divco.Loop(train_step, examples[:2], validate=validate, validation_data=examples[2:])
+    return divco.Loop(train_step, examples[:2], validate=validate, validate_every=2)
 """
 
-SWEEP = """{module: "step.py:main", dataset: {name: python}, name: shifts, steps: 2, batch_size: 2,
+SWEEP = """{module: "step.py:main", name: shifts, steps: 2, batch_size: 2,
     goal: {error: minimize}, parameters: {arguments.shift: [10, 20]}, resources: {dataloader_workers: 0}}"""
 
 
@@ -60,4 +60,3 @@ def test_a_run_prints_its_progress_the_verdict_the_best_settings_and_the_next_co
         r"Next: .*divco export shifts",
     ]
     assert re.fullmatch("\n".join(expected), "\n".join(lines)), printed
-    assert "loss_loss" not in printed

@@ -41,13 +41,10 @@ def main(config=None, lr=0.01):
         optimizer.zero_grad()
         return loss
 
-    def sample(batch):
-        return {"x": G(batch["x"])}
+    def validate():
+        return {"error": 1 * (G(rows[0]["x"]) - rows[0]["x"]).abs().mean()}
 
-    def validate(batch, sample):
-        return {"error": 1 * (sample["x"] - batch["x"]).abs()}
-
-    return divco.Loop(fit, divco.Data(rows, validation=rows[:4]), validate=validate, sample=sample)
+    return divco.Loop(fit, rows, validate=validate)
 """
 DOUBLE_ERROR = ("1 * (", "2 * (")
 OTHER_LOSS = ("square()", "abs()")
@@ -100,24 +97,26 @@ class TestHere:
         assert_mentions(shown, "metrics", f"{first.id}-before-1")
         assert (kept.best.value, kept.best.changed_at) == (value, [2])
 
-    def test_a_changed_validate_measures_again_and_resume_false_trains_anew(self):
+    def test_a_changed_validate_leaves_old_metrics_as_they_are_and_resume_false_trains_anew(self):
         write_step()
-        first, _ = run()
+        first, _ = run(steps=10)
         write_step(DOUBLE_ERROR)
-        second, shown = run(resume=first.id)
+        second, shown = run(steps=10, resume=first.id)
         assert second.id == first.id
         assert_mentions(shown, f"{first.id}-before-1")
         old, kept = divco.Sweep(f"results/{first.id}-before-1").best, second.best
-        assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (old.weights_sha256, [8], False)
-        assert kept.value == pytest.approx(2 * old.value)
+        assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (old.weights_sha256, [10], False)
+        assert kept.value == old.value
+        assert_mentions(kept.warning, "step 10", "metrics", "earlier code")
         assert old.changed_at == []
         with pytest.raises(LookupError, match=old.id):
             kept.export("before", at_step=6)
 
-        again, shown = run(resume=True)
+        again, shown = run(steps=10, resume=True)
         assert again.id == second.id
         assert_mentions(shown, second.id, "compared", "examples")
-        assert run(resume=False)[0].best.changed_at == []
+        anew = run(steps=10, resume=False)[0].best
+        assert (anew.changed_at, anew.value) == ([], pytest.approx(2 * old.value))
 
     def test_a_requeued_job_finishes_its_stored_code_and_a_new_job_trains_the_edit(self, monkeypatch):
         write_step()
@@ -170,20 +169,18 @@ class TestHere:
         assert_mentions(shown, "job2", "arguments.config.roots.0")
         added = second.extend(1)[1]
         assert (added.state, added.changed_at) == ("succeeded", [])
-        assert added.evaluate()["error"] == pytest.approx(added.value)
+        assert float(added.load().validate()["error"]) == pytest.approx(added.value)
 
 
 class TestOnServer:
     def test_each_fold_has_its_own_weights_and_a_restarted_loop_repeats_no_work(self, server):
         def train(fold):
             others = [row for row in range(16) if row % 4 != fold]  # whole batches, so that each row is trained on
-            data = divco.Data(torch.utils.data.Subset(rows, others), validation=rows[fold::4])
+            data = torch.utils.data.Subset(rows, others)
             return run(data=data, server=server, name="folds", resume=True)[0]
 
         rows = [{"x": torch.tensor([1.0, number / 16])} for number in range(16)]
-        write_step(
-            ("divco.Data(rows, validation=rows[:4])", "None"), ("!= -1", "!= 6 or not pathlib.Path('fail').exists()")
-        )
+        write_step(("fit, rows,", "fit, None,"), ("!= -1", "!= 6 or not pathlib.Path('fail').exists()"))
         first = train(0)
         pathlib.Path("fail").touch()
         with pytest.raises(RuntimeError, match="AssertionError"):

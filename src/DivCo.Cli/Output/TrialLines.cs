@@ -221,9 +221,9 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
     {
         var way = TrainingWay.Of(spec);
         var names =
-            from name in KnownMetrics.Sort(trial.Metrics.Keys)
+            from name in way.Sort(trial.Metrics.Keys)
             where !way.IsOfCheckpoint(name, trial) && !(isBrief && name == MetricNames.RecentLoss)
-            orderby name == MetricNames.SamplesPerS
+            orderby name == MetricNames.SamplesPerS, way.Defines(name)
             select name;
         var metrics = FormatValues([.. names], trial.Metrics, way);
         var left = Display.EstimateTimeLeft(trial, spec) is { } time ? $" eta {Display.Format(time)}" : "";
@@ -237,7 +237,7 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
     private static string FormatMetrics(Trial trial, TrainingWay way)
     {
         var metrics = trial.Checkpoint.Metrics;
-        var names = KnownMetrics.Sort(metrics.Keys).Where(name => way.IsOfCheckpoint(name, trial));
+        var names = way.Sort(metrics.Keys).Where(name => way.IsOfCheckpoint(name, trial));
         return FormatValues([.. names], metrics, way);
     }
 

@@ -49,29 +49,12 @@ public sealed class CollapseTests
         Assert.Equal(200, found?.Step);
     }
 
-    /// <summary>A diffusion model begins with noise, whose variance is far above that of good images.</summary>
     [Fact]
-    public void A_Python_step_that_loses_its_variance_has_collapsed_unless_its_images_have_become_better()
+    public void No_value_of_a_loop_shows_a_collapse()
     {
-        Assert.Mentions(Find(laterDistance: 2)?.Reason, "mode collapse");
-        Assert.Null(Find(laterDistance: 0.5));
-
-        static CollapseFinding? Find(double laterDistance)
-        {
-            var later = Enumerable.Range(2, 3).Select(i => Judged(100 * i, variance: 0.01, laterDistance));
-            var trial = new TrialSpec(_trial) { Module = "train.py:Step" };
-            return new CollapseWatch().Add([Judged(100, variance: 1, distance: 1), .. later], trial).Found;
-        }
-
-        // A step's loss_d can mean anything.
-        static CheckpointEntry Judged(int step, double variance, double distance)
-        {
-            var checkpoint = Figures(step, variance, lossD: -1000);
-            return checkpoint with
-            {
-                Metrics = checkpoint.Metrics.Append(new("image_distance", distance)).ToDictionary(),
-            };
-        }
+        CheckpointEntry[] checkpoints = [.. Enumerable.Range(1, 4).Select(i => Figures(100 * i, 1e-7))];
+        Assert.NotNull(new CollapseWatch().Add(checkpoints, _trial).Found);
+        Assert.Null(new CollapseWatch().Add(checkpoints, new(_trial) { Module = "train.py:main" }).Found);
     }
 
     [Fact]

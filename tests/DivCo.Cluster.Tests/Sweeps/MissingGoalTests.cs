@@ -9,7 +9,7 @@ public sealed class MissingGoalTests
     {
         Index = 0,
         Parameters = new(),
-        Phase = TrialPhase.Running,
+        Phase = TrialPhase.Succeeded,
         Checkpoints =
         [
             Specs.Checkpoint(10, lossG: 1) with
@@ -20,9 +20,9 @@ public sealed class MissingGoalTests
     };
 
     [Fact]
-    public void The_first_checkpoint_with_metrics_shows_a_mistyped_goal()
+    public void A_trial_that_has_finished_without_its_goal_names_its_metrics()
     {
-        Assert.Mentions(MissingGoal.Warn("pnsr", _trial)!, "goal pnsr", "psnr, loss_g", "did you mean psnr?");
+        Assert.Mentions(MissingGoal.Warn("pnsr", _trial)!, "goal pnsr", "loss_g, psnr", "did you mean psnr?");
         Assert.Null(MissingGoal.Warn("psnr", _trial));
     }
 
@@ -35,11 +35,8 @@ public sealed class MissingGoalTests
     }
 
     [Theory]
-    [InlineData("loss_d")]
-    [InlineData("precision")]
-    public void A_loss_or_the_result_of_an_evaluation_may_come_until_the_end(string goal)
-    {
-        Assert.Null(MissingGoal.Warn(goal, _trial));
-        Assert.Mentions(MissingGoal.Warn(goal, _trial with { Phase = TrialPhase.Succeeded })!, goal);
-    }
+    [InlineData(TrialPhase.Running)]
+    [InlineData(TrialPhase.Failed)]
+    public void The_goal_may_come_until_the_end_and_a_failure_has_its_own_reason(TrialPhase phase) =>
+        Assert.Null(MissingGoal.Warn("pnsr", _trial with { Phase = phase }));
 }

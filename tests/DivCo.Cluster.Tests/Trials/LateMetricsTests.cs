@@ -11,6 +11,30 @@ namespace DivCo.Cluster.Tests.Trials;
 public sealed class LateMetricsTests
 {
     [Fact]
+    public async Task A_validation_is_recorded_once_and_before_the_losses_of_later_steps()
+    {
+        using var folder = new TemporaryFolder();
+        var path = Path.Combine(folder.Path, "metrics.jsonl");
+        var metrics = await TrialMetrics.Open(TrialId.Parse("t/0"), path, TimeProvider.System);
+        Dictionary<int, Dictionary<string, double>> validations = new() { [10] = Sampled(10).Metrics };
+        await metrics.AddLosses(
+            1,
+            [(10, new() { ["loss"] = 1 }), (20, new() { ["loss"] = 2 })],
+            firstStep: 0,
+            validations
+        );
+        await metrics.Add(1, Sampled(10));
+        metrics.Close();
+
+        Assert.Equal(
+            [(10, LineKind.Losses), (10, LineKind.Checkpoint), (20, LineKind.Losses)],
+            File.ReadLines(path)
+                .Select(line => MetricsLine.Parse(Encoding.UTF8.GetBytes(line))!)
+                .Select(line => (line.Step, line.Kind))
+        );
+    }
+
+    [Fact]
     public async Task Each_checkpoint_gets_one_line_for_its_samples_and_one_for_its_evaluation()
     {
         using var folder = new TemporaryFolder();

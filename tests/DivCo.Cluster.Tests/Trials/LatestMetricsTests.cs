@@ -32,6 +32,25 @@ public sealed class LatestMetricsTests
     }
 
     [Fact]
+    public void Only_checkpoints_have_the_metrics_of_a_validation_and_they_show_which_names_are_a_loops_own()
+    {
+        var latest = new LatestMetrics();
+        latest.Add(OfLosses(4, ("loss", 1), ("lr/g", 1), ("lr/model", 1)));
+        latest.Add(OfCheckpoint(4, ("loss", 1), ("lr/g", 1), ("mean/iou", 3)));
+        latest.Add(OfLosses(6, ("loss", 2), ("lr/g", 2), ("lr/model", 2)));
+        Assert.Equal(
+            new Dictionary<string, double>
+            {
+                ["loss"] = 2,
+                ["lr/g"] = 2,
+                ["mean/iou"] = 3,
+            },
+            latest.Values
+        );
+        Assert.Equal(["mean/iou"], latest.OfCheckpoints);
+    }
+
+    [Fact]
     public void A_repeated_report_of_a_step_replaces_the_first()
     {
         var latest = new LatestMetrics();

@@ -177,6 +177,7 @@ public sealed class TrialLifecycleTests
     [Theory]
     [InlineData(nameof(QuorumExit.Refused), false)]
     [InlineData(nameof(QuorumExit.Diverged), true)]
+    [InlineData(nameof(QuorumExit.LacksGoal), false)]
     public void Only_the_exit_of_its_worker_decides_why_a_trial_has_failed(string exit, bool hasDiverged)
     {
         var worker = new QuorumParticipant("a/cpu0", "1") { Promised = 1, Phase = QuorumMemberPhase.Running };
@@ -200,6 +201,7 @@ public sealed class TrialLifecycleTests
         var next = TrialLifecycle.Next(state, new TrialView(_lease, "", quorum, default), QuorumTimeouts.Default).State;
 
         Assert.Equal((TrialPhase.Failed, hasDiverged), (next.Phase, next.HasDiverged));
+        Assert.Equal(exit == nameof(QuorumExit.LacksGoal), next.LacksGoal);
         Assert.False(TrialLifecycle.ApplyOrder(next, Order(run: 2)).HasDiverged);
     }
 

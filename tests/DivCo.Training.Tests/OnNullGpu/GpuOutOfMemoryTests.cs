@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using DivCo.Collectives.Exchange;
+using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
@@ -117,7 +118,7 @@ public sealed class GpuOutOfMemoryTests : NullGpuTest
     private static List<KeyValuePair<string, double>> Losses(CheckpointManifest manifest) =>
         [
             .. manifest
-                .Metrics.Where(metric => !ReportedMetrics.IsAuxiliary(metric.Key))
+                .Metrics.Where(metric => !MetricNames.IsAuxiliary(metric.Key))
                 .OrderBy(metric => metric.Key, StringComparer.Ordinal),
         ];
 }

@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Diagnosis;
 using DivCo.Training.Python;
 
 namespace DivCo.Training.Tests.Python;
@@ -12,7 +13,7 @@ public sealed class LoopMetricsTests
     {
         var returned = Number("precision", "loss_g", "val/acc", "top 1", "train_loss", "größe");
         Assert.Equal(returned, LoopMetrics.SelectCurves(returned, known: [], _warnings.Add));
-        Assert.Equal(returned, LoopMetrics.NameValidation(returned, curves: ["loss"], _warnings.Add));
+        Assert.Equal(returned, Validate(returned, "loss").Metrics);
         Assert.Empty(_warnings);
     }
 
@@ -38,14 +39,14 @@ public sealed class LoopMetricsTests
     public void A_validation_has_its_own_room()
     {
         var returned = Number([.. ListNames(LoopMetrics.MaxCount + 1).Select(name => $"val/{name}")]);
-        var metrics = LoopMetrics.NameValidation(returned, ListNames(LoopMetrics.MaxCount), _warnings.Add);
+        var metrics = Validate(returned, ListNames(LoopMetrics.MaxCount)).Metrics;
         Assert.Equal(returned.Take(LoopMetrics.MaxCount), metrics);
     }
 
     [Fact]
     public void A_metric_with_the_name_of_a_curve_gets_a_prefix_and_a_warning()
     {
-        var metrics = LoopMetrics.NameValidation(Number("loss", "accuracy"), curves: ["loss"], _warnings.Add);
+        var metrics = Validate(Number("loss", "accuracy"), "loss").Metrics;
         Assert.Equal(Number("val_loss", "accuracy"), metrics);
         Assert.Mentions(Assert.Single(_warnings), "loss", "training", "validation", "val_loss");
     }
@@ -53,7 +54,7 @@ public sealed class LoopMetricsTests
     [Fact]
     public void A_renamed_metric_replaces_no_other()
     {
-        var metrics = LoopMetrics.NameValidation(Number("loss", "val_loss"), curves: ["loss"], _warnings.Add);
+        var metrics = Validate(Number("loss", "val_loss"), "loss").Metrics;
         Assert.Equal(Number("val_val_loss", "val_loss"), metrics);
     }
 
@@ -62,18 +63,54 @@ public sealed class LoopMetricsTests
     [InlineData("loss")]
     [InlineData(MetricNames.RecentLoss)]
     public void A_goal_may_come_from_the_validation_or_from_the_training(string goal) =>
-        Assert.Null(LoopMetrics.ExplainMissingGoal([goal], validation: ["accuracy"], curves: ["loss"]));
+        Assert.Null(LoopMetrics.ExplainWrongGoal([goal], Validate(Number("accuracy")), curves: ["loss"]));
 
     [Fact]
     public void A_missing_goal_gets_the_names_and_the_nearest_one()
     {
-        var message = LoopMetrics.ExplainMissingGoal(["loss", "acuracy"], ["error", "accuracy"], curves: ["loss"]);
+        var message = LoopMetrics.ExplainWrongGoal(
+            ["loss", "acuracy"],
+            Validate(Number("error", "accuracy")),
+            curves: ["loss"]
+        );
         Assert.Mentions(message!, "acuracy", "accuracy", "error", "training", "loss", "accuracy");
     }
 
     [Fact]
     public void A_validation_without_numbers_is_named_as_such() =>
-        Assert.Mentions(LoopMetrics.ExplainMissingGoal(["fid"], validation: [], curves: [])!, "fid", "no number");
+        Assert.Mentions(LoopMetrics.ExplainWrongGoal(["fid"], Validate([]), curves: [])!, "fid", "no number");
+
+    [Fact]
+    public void A_metric_does_not_hide_behind_a_name_that_divco_reports()
+    {
+        var validation = Validate(Number("recent_loss", "mean/loss", "mean/iou"), "loss");
+        Assert.Equal(Number("val_recent_loss", "val_mean/loss", "mean/iou"), validation.Metrics);
+    }
+
+    [Fact]
+    public void A_goal_that_may_mean_the_training_or_the_validation_is_refused()
+    {
+        var validation = Validate(Number("loss"), "loss");
+        Assert.Mentions(LoopMetrics.ExplainWrongGoal(["loss"], validation, curves: ["loss"])!, "loss", "val_loss");
+        Assert.Null(LoopMetrics.ExplainWrongGoal(["val_loss"], validation, curves: ["loss"]));
+    }
+
+    [Fact]
+    public void Only_the_first_validation_must_return_the_goal()
+    {
+        var history = TrainingHistory.Empty with { Validation = Validate(Number("fid", "loss")) };
+        foreach (var step in (int[])[20, 30])
+        {
+            history = history with
+            {
+                Validation = LoopMetrics.NameValidation(step, Number("loss"), history, _warnings.Add),
+            };
+            Assert.Null(LoopMetrics.ExplainWrongGoal(["fid"], history.Validation, curves: []));
+        }
+    }
+
+    private LatestValidation Validate(Dictionary<string, double> returned, params string[] curves) =>
+        LoopMetrics.NameValidation(step: 10, returned, new() { Losses = Number(curves) }, _warnings.Add);
 
     /// <summary>Gives each name its position as its value.</summary>
     private static Dictionary<string, double> Number(params string[] names) =>

@@ -44,6 +44,13 @@ public abstract class TrainingWay
     /// <summary>Returns the heading of a metric's column. Image distance has an arrow, because lower is better.</summary>
     public string NameColumn(string metric) => IsImageDistance(metric) ? "Image distance \u2193" : metric;
 
+    /// <summary>Returns metrics in the order in which a line shows them.</summary>
+    public string[] Sort(ICollection<string> metrics) =>
+        [
+            .. KnownMetrics.Sort(metrics.Where(Defines)),
+            .. metrics.Where(name => !Defines(name)).Order(StringComparer.Ordinal),
+        ];
+
     /// <summary>Returns true if only checkpoints have a trial's metric, so that its latest value may be that of an earlier step.</summary>
     public abstract bool IsOfCheckpoint(string metric, Trial trial);
 

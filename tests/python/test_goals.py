@@ -1,0 +1,101 @@
+"""Tests how sweeps rank and stop loops that validate themselves. LoopSweepTests has the rules."""
+
+import json
+import pathlib
+
+import divco
+import pytest
+import torch
+from assertions import assert_mentions
+from torch.utils.data import DataLoader
+
+NAMES = ["precision", "frechet_distance", "image_distance", "loss_g", "val/acc", "mean/iou", "a,b", "step", "epoch"]
+
+
+def main(shift=0, every=4, logs_all=False):
+    """The validation's error is lowest at step 8, as if the model then overfitted."""
+    model = torch.nn.Linear(4, 4)
+    optimizer = torch.optim.SGD(model.parameters(), 0.01)
+
+    def train_step(batch):
+        loss = model(batch).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return {"loss": loss, "lr/g": 0.5} | ({f"part {index}": loss for index in range(100)} if logs_all else {})
+
+    def validate(step):
+        error = shift + 0.1 + abs(step - 8) / 10
+        if logs_all:
+            return dict.fromkeys(NAMES, error) | {"sample_variance": 0, "copied_share": 1}
+        return {"error": error, "loss": error}
+
+    loader = DataLoader(torch.linspace(0, 1, 64).view(16, 4), 4)
+    return divco.Loop(train_step, loader, validate=validate, validate_every=every)
+
+
+def run(**settings):
+    return divco.run(main, **{"steps": 24, "devices": "cpu:1", "goal": {"error": "minimize"}} | settings)
+
+
+def read_curve(trial, name):
+    file = pathlib.Path("results", trial.id.replace("/", "/trials/"), "metrics.jsonl")
+    lines = map(json.loads, file.read_text().splitlines())
+    return [(line["step"], line["metrics"][name]) for line in lines if name in line["metrics"]]
+
+
+def list_saved(trial):
+    folders = pathlib.Path("results", trial.id.replace("/", "/trials/"), "checkpoints").glob("step-*")
+    return sorted(int(folder.name.split("-")[1]) for folder in folders)
+
+
+@pytest.mark.slow
+def test_any_name_ranks_the_checkpoints_of_the_validations():
+    sweep = run(steps=120, arguments={"logs_all": True}, goal={"precision": "minimize"}, checkpoint={"every": 118})
+    trial = sweep.best
+    assert (trial.state, trial.warning, trial.value) == ("succeeded", "", pytest.approx(11.3))
+    assert trial.metrics.keys() >= {*NAMES, "loss", "lr/g", "part 99"}
+    assert [step for step, _ in read_curve(trial, "precision")] == list(range(4, 121, 4))
+    assert list_saved(trial) == [8, 118, 120]
+
+
+@pytest.mark.long
+class TestSearches:
+    @pytest.mark.needs("pandas", "pyarrow")
+    def test_the_tables_have_a_column_for_any_name(self):
+        import pandas
+
+        sweep = run(arguments={"logs_all": True}, goal={"loss_g": "minimize"})
+        assert sweep.best.history()["step"].dropna().idxmin() == 8
+        table = pandas.read_parquet(f"results/{sweep.id}/history.parquet").set_index("step")
+        assert table["metrics.step"].idxmin() == table["a,b"].idxmin() == 8
+
+    @pytest.mark.parametrize(("wrong", "right"), [("eror", "error"), ("loss", "val_loss")])
+    def test_a_wrong_goal_fails_the_first_trial_and_a_corrected_one_goes_on(self, wrong, right):
+        search = {"parameters": {"shift": [1, 0]}, "method": "grid", "limits": {"max_concurrent": 1}}
+        with pytest.raises(RuntimeError) as failure:
+            run(**search, goal={"recent_loss": "minimize", wrong: "minimize"})
+        assert_mentions(str(failure.value), wrong, right, "resume=True")
+        assert [folder.name for folder in pathlib.Path("results").glob("*/trials/*/checkpoints/*")] == [
+            "step-000004-e1"
+        ]
+
+        sweep = run(**search, goal={right: "minimize"}, resume=True)
+        assert (sweep.best.index, sweep.best.value) == (1, pytest.approx(1.7))
+        assert [step for step, _ in read_curve(sweep[0], right)] == [4, 8, 12, 16, 20, 24]
+        assert len(list(pathlib.Path("results").glob("*-before-1"))) == 1
+
+    def test_the_patience_counts_validations(self):
+        trial = run(early_terminate={"patience": 2}, checkpoint={"every": 3}).best
+        assert (trial.state, trial.step) == ("succeeded", 16)
+        assert_mentions(trial.reason, "error", "2 validations", "step 8")
+
+    def test_asha_compares_trials_that_validate_at_different_steps(self):
+        search = {"parameters": {"every": [7, 11, 13]}, "method": "grid", "limits": {"max_concurrent": 1}}
+        sweep = run(**search, steps=2000, early_terminate={"type": "asha", "min_steps": 12})
+        assert [sweep[index].state for index in range(3)] == ["stopped", "stopped", "succeeded"]
+
+    def test_a_server_ranks_by_the_recent_loss_and_names_the_validation(self, server, capsys):
+        trial = run(server=server, devices=None, goal=None).best
+        assert trial.value == trial.metrics["recent_loss"]
+        assert_mentions(capsys.readouterr().err, "goal", "recent_loss", "validation")
