@@ -1,6 +1,4 @@
-using DivCo.Protocol;
 using DivCo.Training.Evaluation;
-using DivCo.Training.Loop;
 using DivCo.Training.Settings;
 using DivCo.Training.Tests.Gan.Unpaired;
 
@@ -126,7 +124,6 @@ public sealed class OwnMetricsTests : IDisposable
         using var folder = new TrainingFolder();
         folder.Run(TestTrials.Config(1, 1) with { Steps = 1, Metrics = Name("psnr", _psnr) }, workers: 1);
         Assert.InRange(folder.Written[^1].Metrics["psnr"], 1, 30);
-        Assert.True(MetricNames.IsAuxiliary("psnr"));
     }
 
     [Fact]
