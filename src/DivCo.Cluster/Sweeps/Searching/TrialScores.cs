@@ -129,16 +129,24 @@ internal static class TrialScores
             return (trial, values) => trial.Collapse.Found is null ? ToScore(metrics[0], values.Values[0]) : double.NaN;
         }
 
-        // A score depends on the first values of all trials from its step on, because they may validate at different steps.
-        var steps = state
-            .Trials.Where(trial => trial.Collapse.Found is null)
+        // A score depends on the values of all trials at its step. Loops may validate at different steps, so each counts with its next values, or else its last.
+        var haveSameSteps = TrainingWay.Of(state.Spec).MeasuresCheckpoints;
+        var trials = state.Trials.Where(trial => trial is { Collapse.Found: null, Values.Count: > 0 }).ToList();
+        var steps = trials
             .SelectMany(trial => trial.Values, (trial, at) => (trial.Index, at.Step, at.Values))
             .GroupBy(entry => entry.Step)
             .OrderByDescending(step => step.Key);
-        SortedDictionary<int, StepValues> next = [];
+        SortedDictionary<int, StepValues> next = new(
+            trials.ToDictionary(trial => trial.Index, trial => trial.Values[^1])
+        );
         Dictionary<(int Index, int Step), double> scores = [];
         foreach (var step in steps)
         {
+            if (haveSameSteps)
+            {
+                next.Clear();
+            }
+
             foreach (var entry in step)
             {
                 next[entry.Index] = new(step.Key, entry.Values);
