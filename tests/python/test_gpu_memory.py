@@ -120,4 +120,4 @@ def test_fsdp_trains_validates_and_resumes_a_model_that_no_gpu_can_hold(has_froz
     assert not os.path.exists("kill")
     assert (trial.state, trial.step, trial.inexact) == ("succeeded", 4, False)
     assert trial.metrics["validated_step"] == 4
-    assert_mentions(capfd.readouterr(), "shard 7", "killed", "8 devices from step")
+    assert_mentions(capfd.readouterr(), "shard 7", "killed", "8 devices from the checkpoint")
