@@ -271,7 +271,7 @@ class TestLoaders:
 
     def test_each_batch_and_each_call_of_a_network_is_a_sign_of_progress(self, monkeypatch):
         reports = []
-        monkeypatch.setattr("divco._child.training.validation._SECONDS_BETWEEN_REPORTS", -1)
+        monkeypatch.setattr("divco._core.progress._SECONDS_BETWEEN_REPORTS", -1)
         monkeypatch.setattr("divco._core.progress.report", lambda: reports.append(None))
 
         def count_reports(validate):
