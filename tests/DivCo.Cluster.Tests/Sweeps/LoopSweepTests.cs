@@ -19,7 +19,10 @@ public sealed class LoopSweepTests
     [InlineData("lr/g")]
     public void Any_name_can_be_the_goal_with_a_direction(string name)
     {
-        Assert.Empty(SweepSpecRules.Check(CreateSpec(new() { Type = "asha", Patience = 3 }, name)).Where(IsAboutGoal));
+        Assert.DoesNotContain(
+            SweepSpecRules.Check(CreateSpec(new() { Type = "asha", Patience = 3 }, name)),
+            IsAboutGoal
+        );
 
         var spec = CreateSpec(rule: null, name);
         spec.Goal[0].ClearDirection();
