@@ -116,7 +116,8 @@ internal static class LoopMetrics
                     ? "It has no validation"
                     : $"Its validation returns {List(validated)}";
                 return $"the loop doesn't report {goal}. {ofValidation}, and its training returns {List(trained)}"
-                    + NearestKey.Suggest(goal, [.. validated, .. trained]);
+                    + NearestKey.Suggest(goal, [.. validated, .. trained])
+                    + PythonStepFields.AdviseBuiltInGoal(goal);
             }
         }
 

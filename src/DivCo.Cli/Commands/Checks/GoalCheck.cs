@@ -62,6 +62,7 @@ internal static class GoalCheck
                 SweepGoal.Field,
                 $"the module doesn't report {name}; {choice}. A loop must return its loss, from its first step on. "
                     + "For a metric that only some steps compute, pass validate= to divco.Loop"
+                    + PythonStepFields.AdviseBuiltInGoal(name)
             );
         }
     }

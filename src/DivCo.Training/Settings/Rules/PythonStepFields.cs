@@ -73,6 +73,12 @@ public static class PythonStepFields
         return $"belongs to the built-in tasks, but your own loop trains as it's written. Remove it; {fix}";
     }
 
+    /// <summary>Returns a further sentence for a missing goal, if only the built-in tasks compute a metric of its name. Otherwise empty.</summary>
+    public static string AdviseBuiltInGoal(string goal) =>
+        goal is MetricNames.ImageDistance or MetricNames.RealismGap or MetricNames.FitGap or MetricNames.Frechet
+            ? $". Only the built-in tasks compute {goal}; let validate return a metric of your own, such as torchmetrics' FID"
+            : "";
+
     /// <summary>Checks the names in the groups that have any.</summary>
     internal static IEnumerable<Violation> CheckNames(SweepSpec spec)
     {
