@@ -162,7 +162,9 @@ class Trial:
         if not self.is_exact:
             return set()
         epoch = self.steps_per_epoch
-        return {0, *(2**power for power in range(until.bit_length())), *([epoch - 1, epoch] if epoch else [])}
+        validation = self.probed["first_validation"]
+        others = ([epoch - 1, epoch] if epoch else []) + ([validation - 1] if validation else [])
+        return {0, *(2**power for power in range(until.bit_length())), *others}
 
     def prove(self) -> messages.StateProof:
         return self.rehearse(self.worker.checks.prove)

@@ -118,7 +118,7 @@ class TestShards:
     def test_a_scheduler_that_only_rank_0_steps_is_refused(self):
         def train(seat):
             main = functools.partial(validating_steps.create_loop, validating_steps.STEERS_ALONE)
-            with pytest.raises(StepError, match="different values"):
+            with pytest.raises(StepError, match="different values.*step a scheduler in all of them"):
                 Shard(seat, main).train(STEPS, audits=()).compare()
 
         run_shards(SHARDS, train)
@@ -161,6 +161,22 @@ class TestPeriods:
     def test_each_epoch_ends_with_a_validation(self, data):
         validations = open_trial(return_position, data).train(8).validations
         assert validations == {3: {"step": 3, "epoch": 0}, 6: {"step": 6, "epoch": 1}}
+
+    @pytest.mark.parametrize(
+        ("data", "every"),
+        [(POINTS, None), (DataLoader(POINTS, 5), None), (DataLoader(POINTS, 5, drop_last=True), None), (POINTS, 7)],
+    )
+    def test_the_server_learns_which_step_to_audit_for_the_first_validation(self, data, every):
+        trial = open_trial(return_position, data, every)
+        assert trial.probed["first_validation"] == min(trial.train(8).validations)
+
+    def test_an_audit_refuses_a_validation_that_steers_by_chance(self):
+        def main():
+            model = nn.Linear(4, 4)
+            return create_loop(lambda: model.bias.data.add_(random.SystemRandom().random()).sum(), None, 6, model)
+
+        with pytest.raises(StepError, match="exact: false"):
+            Trial(main).train(6)
 
     def test_validate_every_replaces_the_epochs(self):
         trial = open_trial(return_position, every=2).train(7)

@@ -86,13 +86,15 @@ internal sealed record AuditResult(
 );
 
 /// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
-/// <param name="Curves">Names of the returned values, without the prefix that they have as metrics.</param>
+/// <param name="Curves">Names of the returned values.</param>
+/// <param name="FirstValidation">Number of completed steps at the first validation. Null if there is none, or if that's unknown.</param>
 /// <param name="Summary">Lines that say how the step is trained.</param>
 /// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
 /// <param name="Weights">The tensors that a checkpoint's first file would have after the rehearsal.</param>
 /// <param name="Optimizer">Those of its second file.</param>
 internal sealed record ProbeResult(
     IReadOnlyList<string> Curves,
+    int? FirstValidation,
     IReadOnlyList<string> Summary,
     IReadOnlyList<string> Warnings,
     StateProof Proof,

@@ -6,6 +6,7 @@ After an error, the server ends the child.
 
 import contextlib
 import dataclasses
+import math
 import sys
 from typing import Any
 
@@ -68,7 +69,7 @@ class _Opened:
 
     Attributes:
         common, equal_generators: Only for a loop with several shards.
-        epoch_steps: About the steps of an epoch that a sampler ends. None if the data have no length.
+        epoch_steps: The steps of the first epoch of a DataLoader. None if the data have no length.
     """
 
     source: bundle.Bundle
@@ -79,7 +80,7 @@ class _Opened:
     optimizers: Optimizers
     common: list[str]
     equal_generators: list[object]
-    epoch_steps: float | None
+    epoch_steps: int | None
 
 
 class Worker(messages.Child):
@@ -257,7 +258,7 @@ class Worker(messages.Child):
             optimizers,
             common,
             equal,
-            _estimate_epoch_steps(described_rows, shards),
+            _count_epoch_steps(described_rows, shards),
         )
         self.device.release_host_memory()
         versions = construction.list_versions(module, data)
@@ -359,7 +360,7 @@ class Worker(messages.Child):
                 'as in divco.run("train.py:main")'
             )
 
-    def _create_training(self, opened: _Opened, positions: Positions, epoch_steps: float | None) -> Runner:
+    def _create_training(self, opened: _Opened, positions: Positions, epoch_steps: int | None) -> Runner:
         roots = _list_roots(opened.step, opened.optimizers)
         sampler = self.dataset.rows.data.batch_sampler
         generators = Generators(roots, self.device.name, opened.equal_generators)
@@ -406,11 +407,15 @@ def _list_roots(step: Step, optimizers: Optimizers) -> dict[str, object]:
     return {ROOT: step.module, "optimizers": [entry.optimizer for entry in optimizers.entries]}
 
 
-def _estimate_epoch_steps(rows: messages.RowsDefinition | None, shards: int) -> float | None:
+def _count_epoch_steps(rows: messages.RowsDefinition | None, shards: int) -> int | None:
+    """Returns the steps until the first epoch of a DataLoader has ended. None if it has no length."""
     loader = rows["loader"] if rows else None
     if loader is None or loader["epoch_rows"] is None:
         return None
-    return loader["epoch_rows"] / (loader["batch_size"] * shards)
+    round_batches = math.floor if loader["drops_last"] else math.ceil
+    if loader["is_distributed"]:
+        return round_batches(math.ceil(loader["epoch_rows"] / shards) / loader["batch_size"])
+    return math.ceil(round_batches(loader["epoch_rows"] / loader["batch_size"]) / shards)
 
 
 def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:

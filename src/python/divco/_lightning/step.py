@@ -177,6 +177,13 @@ class LightningStep(nn.Module):
             self._lightning.trainer.call._call_teardown_hook(trainer)
         return _merge([logged, *outputs])
 
+    def count_steps_to_validation(self) -> int | None:
+        """Returns the steps until the Trainer's first validation. None if that depends on the end of a stream."""
+        skipped_epochs = (self.trainer.check_val_every_n_epoch or 1) - 1
+        skipped_steps = skipped_epochs * self.trainer.num_training_batches if skipped_epochs else 0
+        steps = skipped_steps + self.trainer.val_check_batch
+        return None if math.isinf(steps) else int(steps)
+
     def list_validation_loaders(self) -> list[object]:
         """Returns them as the user has given them, and as Lightning reads them. Call it only if `validates`."""
         loop = self._validation_loop

@@ -104,6 +104,7 @@ class Checks(messages.ChecksRole):
         rare = training.validation.list_warnings(length.steps, length.epochs)
         return {
             "curves": curves,
+            "first_validation": training.validation.first_step,
             "summary": step_summary.describe(training) + self.constructor.describe(),
             "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *lengths, *rare],
             "proof": proof,

@@ -43,7 +43,7 @@ class Validation:
 
     Args:
         generators: Those of the training.
-        epoch_steps: The steps of an epoch. It need not be exact. None if the data have no length.
+        epoch_steps: The steps of the first epoch. None if the data have no length.
 
     Attributes:
         pictures: Those of the latest validation.
@@ -56,7 +56,7 @@ class Validation:
         switches: Switches,
         positions: Positions,
         shard: int,
-        epoch_steps: float | None,
+        epoch_steps: int | None,
     ):
         self.pictures: list[messages.ValidationPicture] = []
         self._step = step
@@ -67,6 +67,16 @@ class Validation:
         self._loaders = vars(step.module).get(objects.VALIDATION_DATA, [])
         self._loader_generators = Generators({"validation": self._loaders}, step.device)
         self._generators = [generators, self._loader_generators]
+
+    @property
+    def first_step(self) -> int | None:
+        """The number of completed steps at the first validation. None if there is none, or if that's unknown."""
+        module: Any = self._step.module
+        if not validates(module):
+            return None
+        if isinstance(module, LightningStep):
+            return module.count_steps_to_validation()
+        return module.validate_every or self._epoch_steps or WITHOUT_EPOCHS
 
     def prepare_step(self) -> None:
         """Seeds the generators of Lightning's loaders, since any step may validate. Seed the step's own afterwards."""

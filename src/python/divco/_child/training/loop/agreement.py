@@ -119,7 +119,8 @@ def _refuse_weights(step: Step, leftovers: Leftovers, names: list[str]) -> StepE
     elif step.parameters[first] in wrapped:
         cause = (
             "The loop probably bypasses its DistributedDataParallel, as a call of its attribute module does, "
-            "or steps the optimizer after no_sync. Call the wrapper itself"
+            "or steps the optimizer after no_sync. Call the wrapper itself. Or the shards have different learning "
+            "rates; step a scheduler in all of them, with the same value"
         )
     elif leftovers.has_wrapper:
         cause = (
