@@ -188,6 +188,7 @@ class ChildMemory(TypedDict):
 
 class ProbeResult(TypedDict):
     curves: list[str]
+    first_validation: int | None
     summary: list[str]
     warnings: list[str]
     proof: StateProof
