@@ -47,7 +47,7 @@ internal static class LoopMetrics
 
     /// <summary>Returns the validation of a step. A value whose name the training has too gets the prefix val_.</summary>
     /// <param name="history">The history with the step's curves.</param>
-    /// <param name="warn">Gets the reason if a value is renamed or left out.</param>
+    /// <param name="warn">Gets the reason if a value is renamed, left out or not finite.</param>
     public static LatestValidation NameValidation(
         int step,
         IReadOnlyDictionary<string, double> returned,
@@ -73,6 +73,11 @@ internal static class LoopMetrics
                 warn(
                     $"gets {name} from its training and from its validation, so the validation's value is called {free}"
                 );
+            }
+
+            if (!double.IsFinite(value))
+            {
+                warn($"has a validation whose {free} is NaN or infinite");
             }
 
             metrics[free] = value;

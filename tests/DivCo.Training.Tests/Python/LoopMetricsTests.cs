@@ -18,6 +18,14 @@ public sealed class LoopMetricsTests
     }
 
     [Fact]
+    public void A_metric_that_is_not_finite_is_kept_with_a_warning()
+    {
+        var validation = Validate(new Dictionary<string, double> { ["fid"] = double.NaN }, "loss");
+        Assert.Equal(double.NaN, validation.Metrics["fid"]);
+        Assert.Mentions(Assert.Single(_warnings), "fid", "NaN");
+    }
+
+    [Fact]
     public void An_impossible_name_is_left_out_with_a_warning()
     {
         var returned = Number("", "two\nlines", new string('a', 1000), "kept");

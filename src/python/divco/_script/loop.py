@@ -17,7 +17,7 @@ from torch.utils.data import DataLoader
 
 from divco._core.errors import StepError, format_traceback, summarize
 from divco._core.keywords import suggest
-from divco._script.variables import find_validation_data, find_variables
+from divco._script.variables import find_validation_loaders, find_variables
 from divco._state import objects
 from divco.data import Data
 
@@ -31,7 +31,7 @@ _UNRESTORED = (
 
 _OWN_VALIDATION = "validate=, a function without a batch that reads its own loader and returns numbers and images"
 
-VALIDATION_DATA_ERROR = f"divco.Data(validation=) is only for a LightningModule; give divco.Loop {_OWN_VALIDATION}"
+VALIDATION_LOADERS_ERROR = f"divco.Data(validation=) is only for a LightningModule; give divco.Loop {_OWN_VALIDATION}"
 
 _VALIDATION_PARAMETERS = ("step", "epoch")
 
@@ -41,7 +41,6 @@ loaded_loops: weakref.WeakSet[nn.Module] = weakref.WeakSet()
 
 @suggest(
     validation=_OWN_VALIDATION,
-    validation_data=_OWN_VALIDATION,
     val_loader=_OWN_VALIDATION,
     sample=_OWN_VALIDATION,
     val_check_interval="validate_every",
@@ -92,7 +91,7 @@ class Loop(nn.Module):
             raise TypeError(f"train_step: expected a function that takes a batch, found {train_step!r:.60}")
         _check_validation(validate, validate_every)
         if isinstance(data, Data) and data.validation is not None:
-            raise TypeError(VALIDATION_DATA_ERROR)
+            raise TypeError(VALIDATION_LOADERS_ERROR)
 
         self.per_shard = per_shard
         self.validate_every = validate_every
@@ -104,7 +103,7 @@ class Loop(nn.Module):
             own["load_data"] = lambda: data  # inside a function, the data don't count as state
         if validate is not None:
             own["validate"] = validate
-            own[objects.VALIDATION_DATA] = find_validation_data(validate, train_step, training_data)
+            own[objects.VALIDATION_LOADERS] = find_validation_loaders(validate, train_step, training_data)
         self.divco_body = self._find_free_name(_name_function(train_step))
         own[self.divco_body] = functools.partial(train_step)
         self._add_variables([train_step] if validate is None else [train_step, validate])

@@ -67,7 +67,7 @@ def find_variables(functions: Iterable[Callable[..., Any]]) -> Variables:
     return Variables(list(search.cells.values()), networks, weights)
 
 
-def find_validation_data(validate: Callable[..., Any], train_step: Callable[..., Any], data: object) -> list[object]:
+def find_validation_loaders(validate: Callable[..., Any], train_step: Callable[..., Any], data: object) -> list[object]:
     """Returns the DataLoaders and Datasets that `validate` uses, with their parts, but without those of the training.
 
     Args:

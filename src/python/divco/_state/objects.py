@@ -60,7 +60,7 @@ CELLS = "_divco_cells"
 LOADERS = "_divco_loaders"
 """The attribute with the loaders and samplers of a `divco.Loop`. divco reads the batches, so they are no state."""
 
-VALIDATION_DATA = "_divco_validation_data"
+VALIDATION_LOADERS = "_divco_validation_loaders"
 """The attribute with the loaders, samplers and Datasets that only its validation uses. They are no state either."""
 
 _PLAIN_BASES = (object, types.SimpleNamespace, collections.defaultdict, torch.Size, *CONTAINERS)
@@ -108,9 +108,9 @@ def find_cells(value: object) -> dict[str, types.CellType]:
 
 
 def list_data(module: torch.nn.Module) -> list[object]:
-    """Returns the objects in `LOADERS` and in `VALIDATION_DATA`. Empty for a module that's no loop."""
+    """Returns the objects in `LOADERS` and in `VALIDATION_LOADERS`. Empty for a module that's no loop."""
     own = _get_dictionary(module)
-    return [*own.get(LOADERS, ()), *own.get(VALIDATION_DATA, ())]
+    return [*own.get(LOADERS, ()), *own.get(VALIDATION_LOADERS, ())]
 
 
 def list_loader_parts(loader: DataLoader[Any]) -> list[object]:

@@ -28,7 +28,7 @@ from divco._core.errors import (
 from divco._core.placement import Redirection
 from divco._lightning.step import Length, LightningStep, adapt
 from divco._script.calls import read_field
-from divco._script.loop import VALIDATION_DATA_ERROR
+from divco._script.loop import VALIDATION_LOADERS_ERROR
 from divco._script.variables import select_own_data
 from divco._state import objects
 from divco.data import Data
@@ -89,7 +89,7 @@ class Constructor:
                 module.start()
             if module.validates:
                 own = select_own_data(module.list_validation_loaders(), [module.trainer.train_dataloader])
-                vars(module)[objects.VALIDATION_DATA] = own
+                vars(module)[objects.VALIDATION_LOADERS] = own
 
     def describe(self) -> list[str]:
         """Returns lines about the switches and the GPUs that the user's code has chosen."""
@@ -128,7 +128,7 @@ def _check_given_data(loop: nn.Module, data: object) -> None:
             "remove data= from divco.run, or write divco.Loop(train_step)"
         )
     if isinstance(data, Data) and data.validation is not None:
-        raise StepError(VALIDATION_DATA_ERROR)
+        raise StepError(VALIDATION_LOADERS_ERROR)
 
 
 def _load_data(module: nn.Module, source: bundle.Bundle) -> Any:

@@ -64,7 +64,7 @@ class Validation:
         self._positions = positions
         self._shard = shard
         self._epoch_steps = epoch_steps
-        self._loaders = vars(step.module).get(objects.VALIDATION_DATA, [])
+        self._loaders = vars(step.module).get(objects.VALIDATION_LOADERS, [])
         self._loader_generators = Generators({"validation": self._loaders}, step.device)
         self._generators = [generators, self._loader_generators]
 
