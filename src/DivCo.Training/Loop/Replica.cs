@@ -50,11 +50,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>
     /// True if training from the start might not give exactly the same state. The trial has <c>exact: false</c>, has failed an audit, or has resumed from a checkpoint of
-    /// another hardware class, from one whose proof has failed, or from one that lacks state which an audit has named.
+    /// another hardware class, from one whose proof has failed, or from one that lacks state which an audit has named. Or its libraries have changed.
     /// </summary>
     public bool IsInexact
     {
-        get => field || !PromisesEqualBits || HasFailedAudit;
+        get => field || !PromisesEqualBits || HasFailedAudit || HasOtherLibraries;
         private protected set;
     }
 
@@ -108,6 +108,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         get => IsLoaded ? field : null;
         private set;
     }
+
+    /// <summary>The versions of the libraries that a user's step has imported. Empty for a built-in task, whose hardware class names its libraries.</summary>
+    private protected virtual IReadOnlyDictionary<string, string> Libraries => new Dictionary<string, string>();
+
+    /// <summary>True if other <see cref="Libraries"/> have trained the state so far. A proof is only a sample, so it can't show that they compute the same.</summary>
+    private protected virtual bool HasOtherLibraries => false;
 
     /// <summary>True if the training is known to carry state that checkpoints don't hold.</summary>
     private protected virtual bool HasUnsavedState => false;
@@ -423,7 +429,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     private protected abstract void FreeDevice();
 
     private byte[] EncodeTrailer() =>
-        new StateTrailer(ReadHistory(), RecentReports, IsInexact) { Proofs = Proofs }.Encode();
+        new StateTrailer(ReadHistory(), RecentReports, IsInexact) { Proofs = Proofs, Libraries = Libraries }.Encode();
 
     private protected sealed record LoadedCheckpoint(string Path, bool AcceptsInexact, bool IsUnproven);
 }

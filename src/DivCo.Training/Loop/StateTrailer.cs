@@ -30,6 +30,9 @@ internal sealed record StateTrailer(TrainingHistory History, IReadOnlyList<StepR
     /// <inheritdoc cref="Replica.Proofs"/>
     public IReadOnlyList<TrainedProof> Proofs { get; init; } = [];
 
+    /// <summary>The versions of the sender's libraries.</summary>
+    public IReadOnlyDictionary<string, string> Libraries { get; init; } = new Dictionary<string, string>();
+
     /// <summary>Returns how many reports like this one surely fit, from 1 to <paramref name="most"/>. A step can have hundreds of metrics with long names.</summary>
     public static int CountFitting(StepReport report, int most)
     {

@@ -28,5 +28,21 @@ internal static class LibraryVersions
         return all.Count <= MaxShown ? all : [.. all[..MaxShown], $"{all.Count - MaxShown} more differ"];
     }
 
+    /// <summary>Returns a text for each library that has changed, such as "torch was 2.10.0, and is 2.11.0".</summary>
+    public static List<string> ListChanges(
+        IReadOnlyDictionary<string, string> before,
+        IReadOnlyDictionary<string, string> now
+    ) => Compare(before, now, (name, old, current) => $"{name} was {old}, and is {current}");
+
+    /// <summary>Returns a warning that names the libraries in which a trial's workers differ. Null if they have the same ones.</summary>
+    public static string? DescribeMixture(IEnumerable<IReadOnlyDictionary<string, string>> workers)
+    {
+        var all = workers.ToList();
+        var differences = all.SelectMany(other => Compare(all[0], other, (name, one, two) => $"{name} {one} and {two}"))
+            .Distinct()
+            .ToList();
+        return differences is [] ? null : $"has workers with different libraries: {string.Join("; ", differences)}";
+    }
+
     private static string ReadVersion(string entry) => entry.Split(DigestMark)[0];
 }

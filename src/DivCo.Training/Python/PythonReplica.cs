@@ -29,6 +29,9 @@ public sealed class PythonReplica : Replica
     /// <summary>Null unless the untrained state is kept.</summary>
     private KeptStart? _start;
 
+    /// <summary>The libraries that differ from those which have trained the state, or from another rank's. Null if none does.</summary>
+    private string? _libraryChange;
+
     /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses its first step.</summary>
     /// <param name="dataset">Null if the step has its own Dataset.</param>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
@@ -106,6 +109,10 @@ public sealed class PythonReplica : Replica
 
     private protected override bool HasUnsavedState => Python.Carried is not null;
 
+    private protected override IReadOnlyDictionary<string, string> Libraries => _state.Definition.Libraries;
+
+    private protected override bool HasOtherLibraries => _libraryChange is not null;
+
     private protected override bool HasFailedAudit => _state.HasFailedAudit;
 
     private protected override int UpdatesPerStep => 1;
@@ -166,6 +173,11 @@ public sealed class PythonReplica : Replica
         if (WaitsForShards)
         {
             StartShards(run);
+        }
+
+        if (_libraryChange is not null && PromisesEqualBits)
+        {
+            _host.Warned(_libraryChange);
         }
 
         return new PythonStepRunner(_state, run);
@@ -312,6 +324,7 @@ public sealed class PythonReplica : Replica
 
     private protected override void ResetTensors()
     {
+        _libraryChange = null;
         if (!_state.IsInitial)
         {
             EndResults();
@@ -335,6 +348,7 @@ public sealed class PythonReplica : Replica
         if (WaitsForShards)
         {
             Store(files, manifest.Step, history);
+            NoteLibraries(outline.Versions);
             return;
         }
 
@@ -354,6 +368,8 @@ public sealed class PythonReplica : Replica
         {
             throw CreateRefusal(manifest, outline, e.Message, fits: false);
         }
+
+        NoteLibraries(outline.Versions);
 
         // Changed code may declare that state now.
         Python.Note(manifest.KeptFrom is null ? outline.Carried : null);
@@ -408,6 +424,7 @@ public sealed class PythonReplica : Replica
             _state.Load(files.Share(), checked((int)transfer.Updates), trailer.History);
         }
 
+        NoteLibraries(trailer.Libraries);
         return trailer;
     }
 
@@ -449,7 +466,7 @@ public sealed class PythonReplica : Replica
     {
         var messages = new RankMessages(run.Communicator, () => 0);
         _fingerprint.Compare(run.Communicator, messages);
-        var ranks = messages.Gather(new RankStart(Loaded, Python.Carried));
+        var ranks = messages.Gather(new RankStart(Loaded, Python.Carried, Libraries, _libraryChange));
         var checkpoint = ranks.Select(rank => rank.Loaded).FirstOrDefault(one => one is not null);
         var hasTrained = HasTrained;
         var seat = new ShardSeat(Config.DataShards, run.Communicator.Size > 1 ? run.Communicator : null);
@@ -473,6 +490,8 @@ public sealed class PythonReplica : Replica
                 IsInexact |= HasUnsavedState;
             }
 
+            _libraryChange = ranks.Select(rank => rank.LibraryChange).FirstOrDefault(change => change is not null)
+                ?? LibraryVersions.DescribeMixture(ranks.Select(rank => rank.Libraries));
             shards.Assemble();
         }
         finally
@@ -481,6 +500,13 @@ public sealed class PythonReplica : Replica
             shards.IsInitial = false;
         }
     }
+
+    /// <summary>Compares this step's libraries with those that have trained the state that it has just got. After the last step, they don't matter.</summary>
+    private void NoteLibraries(IReadOnlyDictionary<string, string> trainedWith) =>
+        _libraryChange =
+            Step < Config.Steps && LibraryVersions.ListChanges(trainedWith, Libraries) is [_, ..] changes
+                ? $"continues with other libraries after step {Step}: {string.Join("; ", changes)}"
+                : null;
 
     /// <inheritdoc cref="PythonState.Store"/>
     private void Store(StateFiles files, int step, TrainingHistory history)
@@ -491,7 +517,7 @@ public sealed class PythonReplica : Replica
 
     private Exception CreateRefusal(CheckpointManifest manifest, PythonStepOutline outline, string change, bool fits)
     {
-        var versions = outline.CompareVersions(_state.Definition).ToList();
+        var versions = LibraryVersions.ListChanges(outline.Versions, Libraries);
         var suspect = manifest.IsOfOtherBuild
             ? "divco, or a file that the module reads,"
             : "a file that the module reads";
@@ -533,7 +559,7 @@ public sealed class PythonReplica : Replica
             : $"{call} sees the whole batch of {rows}";
     }
 
-    private sealed record RankStart(LoadedCheckpoint? Loaded, CarriedState? Carried);
+    private sealed record RankStart(LoadedCheckpoint? Loaded, CarriedState? Carried, IReadOnlyDictionary<string, string> Libraries, string? LibraryChange);
 
     private sealed record KeptStart(IReadOnlyDictionary<string, string> Frozen, StateFiles Files, string Sha256);
 

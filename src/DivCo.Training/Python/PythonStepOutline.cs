@@ -89,8 +89,4 @@ internal sealed record PythonStepOutline(
 
         return saved.State == proof.State ? null : "the next step computes other values, or the loop has other state";
     }
-
-    /// <summary>Returns a text for each library that a child has in another version, such as "torch was 2.10.0, and is 2.11.0".</summary>
-    public IEnumerable<string> CompareVersions(PythonStepDefinition step) =>
-        LibraryVersions.Compare(Versions, step.Libraries, (name, before, now) => $"{name} was {before}, and is {now}");
 }

@@ -116,7 +116,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         }
 
         return trial.Checkpoints is [.., { IsInexact: true }]
-            ? "it failed an audit or a proof, or continued on another hardware class"
+            ? "it failed an audit or a proof, or continued with other libraries or on another hardware class"
             : null;
     }
 

@@ -13,7 +13,7 @@ internal sealed record PythonStepDefinition(
 )
 {
     /// <summary>
-    /// The <see cref="Versions"/>, and those of all other imported libraries. Workers may differ in these; they only explain a difference.
+    /// The <see cref="Versions"/>, and those of all other imported libraries. Workers may differ in these, but the trial is then inexact.
     /// For a library that the user's code imports itself, a # and a digest of its files follow.
     /// </summary>
     public IReadOnlyDictionary<string, string> Libraries { get; init; } = new Dictionary<string, string>();
