@@ -30,6 +30,9 @@ internal sealed record Assignment(DeviceRequest Request)
     /// <summary>True if the trial can't train until it gets devices. A trial that only waits to grow doesn't count.</summary>
     public bool IsWaiting => Wait is not null && Held.Count < Request.Min;
 
+    /// <summary>True if the trial would use more workers than it has after this turn.</summary>
+    public bool CanGrow => Held.Count + Added.Count - Surplus.Count < Request.Max;
+
     /// <summary>Null if the trial has no devices.</summary>
     public string? Group => Held.Concat(Added.Select(worker => worker[0])).FirstOrDefault()?.Group;
 }

@@ -1,6 +1,8 @@
 namespace DivCo.Cluster.Devices;
 
-/// <summary>The number of devices that an owner has recently used in a group. It's a mean over time, in which older use counts less.</summary>
+/// <summary>
+/// The number of devices that an owner has recently used in a group while another owner waited. It's a mean over time, in which older use counts less.
+/// </summary>
 /// <param name="Mean">The mean up to the time <paramref name="At"/>.</param>
 /// <param name="Present">The devices that count from then on. So the record stays true until a lease changes, also after a restart.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
@@ -41,14 +43,20 @@ public sealed record RecentUse(string Owner, string Group, double Mean, double P
 
             // While a trial waits, the running ones also answer for the idle devices. Otherwise, a trial
             // with one device would look modest for ever, and keep one that needs all from its turn.
-            var isWanted = assignments.Exists(trial =>
+            var waiting = assignments.FindAll(trial =>
                 trial.Wait?.Cause == WaitCause.Turn && trial.Request.IsInGroups(group.Key)
             );
-            var scale = isWanted ? Math.Max(1, sizes.GetValueOrDefault(group.Key) / held.Values.Sum()) : 1;
+            var size = sizes.GetValueOrDefault(group.Key);
+            var scale = waiting.Count > 0 ? Math.Max(1, size / held.Values.Sum()) : 1;
+
+            // A range that lacks workers waits too. Otherwise, it would get less than a trial that insists on all of them.
+            var growing = assignments.Where(trial => trial.Group == group.Key && trial.CanGrow);
+            var delayed = waiting.Concat(growing).Select(trial => trial.Request.Owner).ToHashSet();
             foreach (var (owner, count) in held)
             {
                 var mean = uses.GetValueOrDefault((owner, group.Key))?.Mean ?? 0;
-                uses[(owner, group.Key)] = new(owner, group.Key, mean, scale * count, now);
+                var delaysOthers = delayed.Any(other => other != owner);
+                uses[(owner, group.Key)] = new(owner, group.Key, mean, delaysOthers ? scale * count : 0, now);
             }
         }
 
