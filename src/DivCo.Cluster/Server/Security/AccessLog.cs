@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -22,9 +23,17 @@ internal sealed class AccessLog(ILogger<AccessLog> log) : CallWrapper
 
     protected override async Task Wrap(MethodType type, object? request, ServerCallContext context, Func<Task> call)
     {
+        // Before the call, so that no request can change something and then fail to be logged.
+        var (text, fault) = AccessRules.IsChange(context.Method) ? Describe(request) : (null, null);
         var outcome = StatusCode.OK;
         try
         {
+            if (fault is not null)
+            {
+                var reason = $"the request has an invalid value: {fault}; correct it, or leave that field out";
+                throw new RpcException(new Status(StatusCode.InvalidArgument, reason));
+            }
+
             await call();
         }
         catch (Exception e) when (AccessGate.RevocationOf(context.GetHttpContext()) is { } reason)
@@ -39,19 +48,44 @@ internal sealed class AccessLog(ILogger<AccessLog> log) : CallWrapper
         }
         finally
         {
-            if (AccessRules.IsChange(context.Method))
+            if (text is not null)
             {
                 log.LogInformation(
                     "{Caller} at {Peer}: {Method} {Request}: {Outcome}",
                     AccessGate.CallerOf(context.GetHttpContext()).Name,
                     context.Peer,
                     context.Method,
-                    Shorten(request is IMessage message ? JsonFormatter.Default.Format(message) : "{ }"),
+                    text,
                     outcome
                 );
             }
         }
     }
+
+    /// <summary>Returns a request as the log shows it. The fault is null unless the request has a value that JSON can't show, such as an impossible time.</summary>
+    private static (string? Text, string? Fault) Describe(object? request)
+    {
+        if (request is not IMessage message)
+        {
+            return ("{ }", null);
+        }
+
+        try
+        {
+            var json = JsonFormatter.Default.Format(message);
+            return (json.Length <= MaxRequest ? json : Shorten(json) + NameSweep(message), null);
+        }
+        catch (Exception e)
+        {
+            return ("{ invalid }" + NameSweep(message), Shorten(e.Message));
+        }
+    }
+
+    /// <summary>Returns the id of the request's sweep or trial, for a line that doesn't show the whole request.</summary>
+    private static string NameSweep(IMessage request) =>
+        request.Descriptor.FindFieldByName("id")?.Accessor.GetValue(request) is string { Length: > 0 } id
+            ? $" for {JsonFormatter.Default.Format(new StringValue { Value = Shorten(id) })}"
+            : "";
 
     private static string Shorten(string text) => text.Length <= MaxRequest ? text : text[..MaxRequest] + "...";
 }
