@@ -16,6 +16,7 @@ namespace DivCo.Cluster.Trials;
 /// of <see cref="SimulatedCurve"/> and writes real but tiny checkpoints. Its state can be computed from
 /// its settings and the step, so a killed process loses nothing and no state is sent between devices.
 /// </summary>
+/// <remarks>It only loads the scheduler in tests and benchmarks. Its loop isn't <see cref="TrainingLoop"/>, so don't add that loop's features here.</remarks>
 internal sealed class SimulatedTrial(
     WorkerTicket ticket,
     Simulation simulation,
