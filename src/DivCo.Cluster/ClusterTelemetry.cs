@@ -96,7 +96,7 @@ internal static class ClusterTelemetry
     public static readonly UpDownCounter<long> Stalled = _meter.CreateUpDownCounter<long>(
         "divco.trial.stalled",
         "{trial}",
-        "Trials that have all their devices, but have made no progress for much longer than usual"
+        "Trials that have devices, but have made no progress for much longer than usual"
     );
 
     public static readonly UpDownCounter<long> Blocked = _meter.CreateUpDownCounter<long>(

@@ -96,6 +96,9 @@ internal sealed record TrialDecision(TrialState State, string Reason)
     /// <summary>True if the trial can't continue until it gets devices, or until its workers have read their images.</summary>
     public bool IsWaiting { get; init; }
 
+    /// <inheritdoc cref="QuorumDecision.IsShort"/>
+    public bool IsShort { get; init; }
+
     /// <summary>The kind of wait that <see cref="Reason"/> names. Null if there is none, or the trial only waits for its own workers.</summary>
     public WaitCause? Wait { get; init; }
 

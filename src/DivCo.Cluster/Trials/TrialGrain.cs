@@ -41,6 +41,8 @@ internal sealed class TrialGrain(
     private TrialDecision? _lastDecision;
     private Blocker? _writeBlocker;
     private TrialTimes _times = null!;
+    private ProgressWatch _progress = null!;
+    private long _decidedAt;
 
     private TrialState State => record.State;
 
@@ -200,6 +202,7 @@ internal sealed class TrialGrain(
         _metrics = await TrialMetrics.Open(_id, folders.Metrics, time, claim);
         _environment = new TrialEnvironment(_id, folders, _metrics, claim, GrainFactory, silos, time);
         _lastDecision = null;
+        _progress = new ProgressWatch(options.Patience);
         _times = State.Times ?? TrialTimes.Begin(time.GetUtcNow(), hasTrained: State.StartedAt is not null);
         _times = GetTimes(_metrics.ReportedAt);
         _meter.Record(null, State, _metrics);
@@ -240,6 +243,7 @@ internal sealed class TrialGrain(
 
     private void Rest()
     {
+        _progress = new ProgressWatch(options.Patience);
         _timer?.Dispose();
         _timer = null;
         _metrics.Close();
@@ -303,7 +307,7 @@ internal sealed class TrialGrain(
             decision = TrialLifecycle.Next(State, view, QuorumTimeouts.Default);
         }
 
-        UpdateStatus(decision, _writeBlocker);
+        UpdateStatus(WatchProgress(view, decision), _writeBlocker);
 
         await Write(decision.State);
         _meter.Record(decision.Cause, State.Quorum.Phase);
@@ -316,6 +320,21 @@ internal sealed class TrialGrain(
 
         await Write(decision.Done ?? State);
         return !decision.LeavesPool && (isNew || !ReferenceEquals(state, State));
+    }
+
+    /// <summary>Returns the decision as users see it, with the stall if there is one.</summary>
+    private TrialDecision WatchProgress(TrialView view, TrialDecision decision)
+    {
+        var elapsed = _decidedAt == 0 ? TimeSpan.Zero : time.GetElapsedTime(_decidedAt);
+        _decidedAt = time.GetTimestamp();
+        _progress = _progress.Next(State, view, decision, elapsed);
+        var shown = _progress.Explain(decision);
+        if (decision.Blocker is null && shown.Blocker is { } stall && _lastDecision?.Blocker is null)
+        {
+            log.LogWarning("{Trial} {Stall}", _id, stall.Text);
+        }
+
+        return shown;
     }
 
     /// <summary>Reads the trial's folder, and adds the checkpoints that the record lacks, as if a worker had reported them.</summary>

@@ -278,8 +278,15 @@ internal static class TrialLifecycle
             };
         }
 
+        // Workers that can't reach each other would never agree on a last step.
+        var isCutOff = quorum.Cause == QuorumCause.PeerLost && QuorumProblem.IsCutOff(state.Quorum, view);
+        if (isCutOff && next is { Phase: TrialPhase.Running, Order.Stop: true })
+        {
+            next = StopWaiting(next) with { Reason = "stopped on request while its workers couldn't reach each other" };
+        }
+
         var isWaiting = quorum.IsShort || quorum.Reading is not null;
-        if (isWaiting && next is { Phase: TrialPhase.Running, PauseReason: not null })
+        if ((isWaiting || isCutOff) && next is { Phase: TrialPhase.Running, PauseReason: not null })
         {
             return GiveUpDevices(next) with { Cause = quorum.Cause };
         }
@@ -295,6 +302,7 @@ internal static class TrialLifecycle
             Blocker = quorum.Blocker,
             Warning = quorum.Warning,
             IsWaiting = isWaiting,
+            IsShort = quorum.IsShort,
         };
     }
 

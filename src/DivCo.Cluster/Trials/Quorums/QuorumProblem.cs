@@ -44,6 +44,11 @@ internal sealed record QuorumProblem(string Reason, string? LeftOut, QuorumCause
             : new QuorumProblem(string.Join("; ", reasons), FindSuspect(state, view, timeouts), cause);
     }
 
+    /// <summary>Returns true if a member has lost a peer before the quorum has made any update.</summary>
+    public static bool IsCutOff(QuorumState state, QuorumView view) =>
+        view.FindUpdates(state) is null
+        && state.Members.Any(member => view.FindReport(member, state.Epoch)?.LostPeer is not null);
+
     private static string? DescribeProblem(Device member, QuorumState state, QuorumView view, QuorumTimeouts timeouts)
     {
         if (!view.Has(member))

@@ -40,6 +40,15 @@ internal sealed record QuorumView(
         return false;
     }
 
+    /// <summary>Returns the most updates that a member has. Null unless the quorum trains, and has made an update.</summary>
+    public long? FindUpdates(QuorumState state) =>
+        state.Phase == QuorumPhase.Running
+            ? state
+                .Members.Select(member => FindReport(member, state.Epoch)?.Updates)
+                .Where(updates => updates > state.Source!.Commit.Updates)
+                .Max()
+            : null;
+
     /// <summary>Returns the latest report from the device's current process. Null if there is none.</summary>
     public ReceivedReport? FindReport(Device member) =>
         Reports.TryGetValue(member.Id, out var received) && received.Report.Incarnation == member.Incarnation

@@ -44,7 +44,7 @@ internal sealed class DeviceAnnouncer(
                 LastAnnouncement = time.GetTimestamp();
                 _announced.TrySetResult();
             }
-            catch (Exception e) when (e is not OperationCanceledException)
+            catch (Exception e) when (!stoppingToken.IsCancellationRequested)
             {
                 log.LogWarning("Cannot send this silo's devices to the device pool: {Message}", e.Message);
             }
