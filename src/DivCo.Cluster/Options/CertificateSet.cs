@@ -43,6 +43,11 @@ internal sealed record CertificateSet(PeerTrust Trust, X509Certificate2 Own, X50
             );
         }
 
+        if (errors.Count > 0 && new[] { own, api }.Any(one => one?.NotBefore.ToUniversalTime() > now.UtcDateTime))
+        {
+            errors.Add($"this machine's clock shows {now:u}; if it's behind, set it, for example with NTP");
+        }
+
         return errors.Count == 0
             ? new CertificateSet(trust, own!, api!)
             : throw new TlsException(string.Join("; ", errors) + "; 'divco certs' creates development certificates");

@@ -65,8 +65,6 @@ internal sealed class OrleansLog(TimeProvider time)
                 or TimeoutException
                 or OperationCanceledException
                 or System.Net.Sockets.SocketException
-                or Orleans.Reminders.Redis.RedisRemindersException
-                or Orleans.Clustering.Redis.RedisClusteringException
         || Blocker.FromException(exception) is not null
         || (exception.InnerException is { } inner && IsTemporary(inner));
 }

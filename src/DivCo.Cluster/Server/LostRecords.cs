@@ -6,8 +6,8 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace DivCo.Cluster.Server;
 
 /// <summary>
-/// A service that notices if Redis loses the records (the cluster's stored state) while the server runs. The service logs the loss once. If another
-/// server creates new records, the service restarts this one, because everything in its memory belongs to the lost records.
+/// A service that notices if Redis can't be used, or loses the records (the cluster's stored state) while the server runs. The service logs each
+/// change once. If Redis has new or older records, the service restarts this server, because everything in its memory belongs to other ones.
 /// </summary>
 internal sealed class LostRecords(
     RedisRecords records,
@@ -44,27 +44,20 @@ internal sealed class LostRecords(
         using var timer = new PeriodicTimer(_period, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
-            try
+            if (await records.Refresh() is { } reason)
             {
-                if (await records.Refresh())
-                {
-                    Supervisor.RequestRestart("the records were lost and replaced, so this server must reload them");
-                }
-            }
-            catch (Exception e) when (RedisCheck.IsUnreachable(e))
-            {
-                // Until Redis answers, the server can't know whether the records are lost. Calls that need Redis report that Redis is unreachable.
+                Supervisor.RequestRestart(reason);
             }
 
-            var loss = records.Loss;
-            if (loss != logged)
+            var problem = records.Outage is { } cause ? $"This server {Blocker.ForRedis(cause).Text}" : records.Loss;
+            if (problem != logged)
             {
                 log.Log(
-                    loss is null ? LogLevel.Warning : LogLevel.Error,
+                    records.Loss is null ? LogLevel.Warning : LogLevel.Error,
                     "{Records}",
-                    loss ?? "The records are back; decisions continue"
+                    problem ?? "The records are back; decisions continue"
                 );
-                logged = loss;
+                logged = problem;
             }
         }
     }

@@ -26,9 +26,9 @@ internal static class Server
     private static readonly TimeSpan _redisWait = TimeSpan.FromMinutes(4);
 
     /// <returns>
-    /// The exit code: 0 after a clean stop, or 2 if the machine, the network or the storage can't be used. With exit code 2, a line on standard error
+    /// The exit code: 0 after a stop that somebody has asked for, or 2 if the machine, the network or the storage can't be used. With exit code 2, a line on standard error
     /// gives the reason. 1 after any other error, which is printed with its stack trace. <see cref="ServerExitCode.OrderlyRestart"/>
-    /// after a clean stop that asks for a new process.
+    /// after a clean stop that asks for a new process, and <see cref="ServerExitCode.Restart"/> after any other stop.
     /// </returns>
     public static async Task<int> Run(ServerOptions options, StartProgress progress, CancellationToken cancellation)
     {
@@ -87,10 +87,11 @@ internal static class Server
             );
         }
 
+        var silo = options.Role == ServerRole.Gateway ? null : options.Name;
         await using var records = options.Redis is null
             ? null
-            : new RedisRecords(options.Redis, options.Cluster, options.Results);
-        if (records is not null && await records.Open(isReadOnly: options.Role == ServerRole.Gateway) is { } loss)
+            : new RedisRecords(options.Redis, options.Cluster, options.Results, silo);
+        if (records is not null && await records.Open() is { } loss)
         {
             warnings = [.. warnings, loss];
         }
@@ -102,6 +103,8 @@ internal static class Server
         await using var app = Build(options, certificates, key, records, progress);
         await loading;
         progress.Begin("joining the cluster");
+        var restart = app.Services.GetRequiredService<ServerRestart>();
+        restart.WatchForStop(cancellation);
         earlyStop.Dispose();
         try
         {
@@ -138,7 +141,7 @@ internal static class Server
         progress.Dispose();
         LogStart(app.Logger, options, [.. warnings, .. WritableFolder.FindWarnings(options.Records)]);
         await app.WaitForShutdownAsync(cancellation);
-        return app.Services.GetRequiredService<ServerRestart>();
+        return restart;
     }
 
     private static async Task LoadLibTorch(ServerOptions options, StartProgress progress)
@@ -268,7 +271,7 @@ internal static class Server
             or TlsException
             or ClusterRefusalException
             or TorchUnusableException => e.Message,
-            _ when RedisCheck.IsUnreachable(e) => $"--redis: a call failed while the server started: {e.Message}",
+            _ when RedisOutage.FindCause(e) is { } cause => $"--redis: a call failed while the server started: {cause}",
             AggregateException many => many
                 .InnerExceptions.Select(FindEnvironmentError)
                 .FirstOrDefault(reason => reason is not null),

@@ -7,13 +7,14 @@ using DivCo.Collectives.Exchange;
 namespace DivCo.Cluster.Server;
 
 /// <summary>Metrics of the resources that this server needs: devices, disk space, valid certificates and Redis. Runs only if metrics are exported.</summary>
-/// <param name="redis">Null without Redis, and in a gateway, which doesn't write to Redis.</param>
+/// <param name="records">Null without Redis.</param>
+/// <param name="redisConnection">Null without Redis, and in a gateway, which doesn't write to Redis.</param>
 /// <param name="results">Null in a gateway.</param>
 internal sealed class ServerMetrics(
     ServerOptions options,
     CertificatesInUse certificates,
     TimeProvider time,
-    RedisHealth? redis = null,
+    RedisRecords? records = null,
     RedisConnection? redisConnection = null,
     ResultsWatch? results = null
 ) : BackgroundService
@@ -105,11 +106,11 @@ internal sealed class ServerMetrics(
             "s",
             "Time from the beginning to the end of the certificate's validity"
         );
-        if (redis is not null)
+        if (records is not null && redisConnection is not null)
         {
             _meter.CreateObservableGauge(
                 "divco.redis.up",
-                () => redis.IsUp ? 1 : 0,
+                () => records.Outage is null ? 1 : 0,
                 null,
                 "1 if this server can write to its Redis, 0 if not"
             );

@@ -89,7 +89,7 @@ internal sealed class DrainOnShutdown(
 internal sealed class IdleWatch(
     ServerOptions options,
     IGrainFactory grains,
-    IHostApplicationLifetime lifetime,
+    ServerRestart restart,
     TimeProvider time,
     ILogger<IdleWatch> log
 ) : BackgroundService
@@ -108,7 +108,7 @@ internal sealed class IdleWatch(
                     "No trial has used this server's devices for {Minutes} minutes: it is shutting down (--idle-minutes)",
                     options.Settings.IdleMinutes
                 );
-                lifetime.StopApplication();
+                restart.StopForGood();
                 return;
             }
         }
@@ -125,7 +125,7 @@ internal sealed class IdleWatch(
             var servers = await grains.GetGrain<IDevicePoolGrain>(0).Servers().WaitAsync(_period, time, cancellation);
             return servers.Any(server => server.Name == options.Name && server.IsIdle);
         }
-        catch (Exception e) when (e is not OperationCanceledException)
+        catch (Exception) when (!cancellation.IsCancellationRequested)
         {
             return false; // DeviceAnnouncer already logs that the pool can't be reached
         }
@@ -152,7 +152,7 @@ internal sealed class IdleTime(TimeSpan limit, TimeProvider time)
 /// <summary>A service that stops the server when its parent process has ended, so that a killed <c>divco run</c> leaves no servers behind.</summary>
 internal sealed class ParentWatch(
     ServerOptions options,
-    IHostApplicationLifetime lifetime,
+    ServerRestart restart,
     TimeProvider time,
     ILogger<ParentWatch> log
 ) : BackgroundService
@@ -168,7 +168,7 @@ internal sealed class ParentWatch(
                     "The parent process {Pid} has ended: this server is shutting down",
                     options.Settings.ParentPid
                 );
-                lifetime.StopApplication();
+                restart.StopForGood();
                 return;
             }
         }

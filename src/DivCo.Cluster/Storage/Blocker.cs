@@ -1,5 +1,3 @@
-using Orleans.Persistence.Redis;
-
 namespace DivCo.Cluster.Storage;
 
 /// <summary>
@@ -8,7 +6,7 @@ namespace DivCo.Cluster.Storage;
 /// </summary>
 /// <param name="Text">The problem and its cause. Completes a sentence that starts with a trial or a server.</param>
 /// <param name="IsRedis">
-/// True if the Redis server with the records doesn't respond, or has lost the records. Decisions then wait for Redis, but training continues.
+/// True if the Redis server with the records can't be used, or has lost the records. Decisions then wait for Redis, but training continues.
 /// </param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record Blocker(string Text, bool IsRedis = false)
@@ -23,6 +21,8 @@ public sealed record Blocker(string Text, bool IsRedis = false)
     internal static Blocker? FromException(Exception e) =>
         e switch
         {
+            _ when RedisOutage.FindCause(e) is { } cause => ForRedis(cause),
+
             // Orleans wraps exceptions from its storage.
             OrleansException { InnerException: { } inner } => FromException(inner),
 
@@ -30,16 +30,13 @@ public sealed record Blocker(string Text, bool IsRedis = false)
             OrleansException when e.GetType() == typeof(OrleansException) => new(
                 "can't find a server that leads the cluster"
             ),
-            RedisStorageException
-            or StackExchange.Redis.RedisConnectionException
-            or StackExchange.Redis.RedisTimeoutException => new(
-                $"cannot use the Redis server that keeps the records: {e.Message}",
-                IsRedis: true
-            ),
             FolderStoreException => null,
             IOException or UnauthorizedAccessException => new($"cannot write: {e.Message}"),
             _ => null,
         };
+
+    internal static Blocker ForRedis(string cause) =>
+        new($"cannot use the Redis server that keeps the records: {cause}", IsRedis: true);
 
     /// <summary>
     /// Runs a write to the file system. Returns null on success, otherwise the blocker, which is also logged. Throws if the Redis server

@@ -4,7 +4,7 @@ namespace DivCo.Protocol;
 public static class ServerExitCode
 {
     /// <summary>
-    /// This process can't continue, but a new one can: the cluster has removed the server, or a GPU no longer responds to this process. The value is
+    /// This process can't continue, but a new one can: the cluster has removed the server, its records have changed, or a GPU no longer responds. The value is
     /// <c>EX_TEMPFAIL</c> of <c>sysexits.h</c>.
     /// </summary>
     public const int Restart = 75;

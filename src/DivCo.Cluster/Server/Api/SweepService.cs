@@ -604,7 +604,7 @@ internal sealed class SweepService(
 
         static bool IsOutage(Exception e) =>
             e.GetBaseException() is OrleansException or TimeoutException or System.Net.Sockets.SocketException
-            || Blocker.FromException(e) is { IsRedis: true };
+            || RedisOutage.FindCause(e) is not null;
     }
 
     private RunNote? FindOtherRun(string id) => RunFolder.FindHolder(options.GetSweepFolder(id), except: _run?.Name);

@@ -38,17 +38,27 @@ internal sealed class TransientFailures(RedisRecords? records = null) : CallWrap
                 )
             );
         }
+        catch (Exception e) when (FindOutage(e) is { } cause)
+        {
+            var reason = $"the cluster {Blocker.ForRedis(cause).Text}; training continues, try again later";
+            throw new RpcException(new Status(StatusCode.Unavailable, reason, e));
+        }
         catch (Exception e) when (e is OrleansException or TimeoutException)
         {
-            var reason = Blocker.FromException(e) is { IsRedis: true }
-                ? "the Redis server with the cluster's records doesn't answer; training continues, try again later"
-                : $"a server of the cluster didn't answer; try again ({e.Message.Split('\n')[0].TrimEnd()})";
+            var reason = $"a server of the cluster didn't answer; try again ({e.Message.Split('\n')[0].TrimEnd()})";
             throw new RpcException(new Status(StatusCode.Unavailable, reason, e));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             throw ApiErrors.Refused($"the server cannot read a file: {e.Message}; try again later");
         }
+    }
+
+    /// <summary>Returns why Redis can't be used, if that has made a call fail. A grain that waits for Redis only lets its callers time out.</summary>
+    private string? FindOutage(Exception e)
+    {
+        var cause = RedisOutage.FindCause(e);
+        return cause is not null || e is OrleansException or TimeoutException ? records?.Outage ?? cause : null;
     }
 
     /// <summary>Returns the error of a damaged record, which Orleans may have wrapped. No retry repairs it. Null for other errors.</summary>

@@ -15,13 +15,13 @@ internal sealed class CheckedGrainStorage(IGrainStorage redis, RedisRecords reco
 
     public async Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
     {
-        await records.EnsurePresent();
+        await records.PrepareWrite();
         await redis.WriteStateAsync(stateName, grainId, grainState);
     }
 
     public async Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
     {
-        await records.EnsurePresent();
+        await records.PrepareWrite();
         await redis.ClearStateAsync(stateName, grainId, grainState);
     }
 }

@@ -62,7 +62,7 @@ internal static class RedisCheck
                 )
                 : FindWarnings(await server.InfoAsync("persistence").WaitAsync(_timeout, cancellation));
         }
-        catch (Exception e) when (IsUnreachable(e) || e is TimeoutException)
+        catch (Exception e) when (e is not RedisException && !cancellation.IsCancellationRequested)
         {
             var message = e.Message.Split(" To allow this multiplexer")[0];
             var isRejected =
@@ -77,10 +77,6 @@ internal static class RedisCheck
             );
         }
     }
-
-    /// <summary>Returns whether an exception only means that Redis doesn't answer now.</summary>
-    public static bool IsUnreachable(Exception e) =>
-        e is RedisConnectionException or RedisTimeoutException or RedisServerException;
 
     /// <summary>Returns warnings about persistence settings or errors that may make Redis lose data.</summary>
     /// <param name="persistence">The section "persistence" of Redis' response to INFO.</param>

@@ -2,7 +2,6 @@ using System.Text.Json;
 using Orleans.Providers;
 using Orleans.Runtime.Hosting;
 using Orleans.Storage;
-using StackExchange.Redis;
 
 namespace DivCo.Cluster.Storage;
 
@@ -36,7 +35,6 @@ internal static class RedisHosting
             })
             .AddSingleton(_ => new RedisConnection(settings))
             .AddSingleton<IJournal, RedisJournal>()
-            .AddSingleton<RedisHealth>()
             .AddSingleton<ILifecycleParticipant<ISiloLifecycle>, RedisNameLease>();
         return silo;
     }
@@ -44,27 +42,6 @@ internal static class RedisHosting
     /// <summary>Lets a process that isn't a silo find the cluster through the membership table in Redis.</summary>
     public static IClientBuilder UseRedisMembership(this IClientBuilder client, RedisSettings settings) =>
         client.UseRedisClustering(redis => redis.ConfigurationOptions = settings.ToConfiguration());
-}
-
-/// <summary>A connection to Redis that is opened at its first use.</summary>
-internal sealed class RedisConnection(RedisSettings settings) : IAsyncDisposable
-{
-    private readonly Lazy<Task<ConnectionMultiplexer>> _redis = new(() =>
-    {
-        var options = settings.ToConfiguration();
-        options.AllowAdmin = true; // for INFO
-        return ConnectionMultiplexer.ConnectAsync(options);
-    });
-
-    public async Task<IDatabase> GetDatabase() => (await _redis.Value).GetDatabase();
-
-    public async ValueTask DisposeAsync()
-    {
-        if (_redis is { IsValueCreated: true, Value.IsCompletedSuccessfully: true })
-        {
-            await (await _redis.Value).DisposeAsync();
-        }
-    }
 }
 
 /// <summary>Serializer that writes the same JSON as the folder storage.</summary>

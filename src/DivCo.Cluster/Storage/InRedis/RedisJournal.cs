@@ -20,11 +20,10 @@ internal sealed class RedisJournal(
 
     public async IAsyncEnumerable<JournalBatch> Read(string name, long after)
     {
-        var database = await redis.GetDatabase();
         StreamEntry[] entries;
         do
         {
-            entries = await database.StreamRangeAsync(Key(name), $"{after + 1}-0", "+", Page);
+            entries = await redis.Call(database => database.StreamRangeAsync(Key(name), $"{after + 1}-0", "+", Page));
             foreach (var entry in entries)
             {
                 after = NumberOf(entry);
@@ -32,53 +31,49 @@ internal sealed class RedisJournal(
             }
         } while (entries.Length == Page);
 
-        await EnsurePresent();
+        await (records?.EnsurePresent() ?? Task.CompletedTask);
     }
 
-    public async Task<bool> TryAppend(string name, long known, byte[] batch)
-    {
-        await EnsurePresent();
-        var database = await redis.GetDatabase();
+    public Task<bool> TryAppend(string name, long known, byte[] batch) =>
+        Write(database => TryAppend(database, Key(name), known, batch));
 
+    public Task Trim(string name, long before) =>
+        Write(async database =>
+            await database.StreamRangeAsync(Key(name), "-", "+", 1, Order.Descending) is [var newest]
+                ? await database.StreamTrimAsync(Key(name), (int)Math.Max(1, NumberOf(newest) - before + 1))
+                : 0
+        );
+
+    public Task Delete(string name) => Write(database => database.KeyDeleteAsync(Key(name)));
+
+    private static async Task<bool> TryAppend(IDatabase database, RedisKey key, long known, byte[] batch)
+    {
         // Two checks make the append a compare-and-swap. The first check is here: the last batch that the caller knows must exist, so that no batch
         // is missing. The second check is Redis' own: it rejects a batch number that is already taken.
-        if (known > 0 && await database.StreamRangeAsync(Key(name), $"{known}-0", $"{known}-0") is [])
+        if (known > 0 && await database.StreamRangeAsync(key, $"{known}-0", $"{known}-0") is [])
         {
             return false;
         }
 
         try
         {
-            await database.StreamAddAsync(Key(name), Field, batch, $"{known + 1}-0");
+            await database.StreamAddAsync(key, Field, batch, $"{known + 1}-0");
             return true;
         }
         catch (RedisServerException refused)
             when (refused.Message.Contains("equal or smaller", StringComparison.Ordinal))
         {
             // If Redis' response to an earlier attempt was lost, the stream already has this batch, and the append has succeeded.
-            return await database.StreamRangeAsync(Key(name), $"{known + 1}-0", $"{known + 1}-0") is [var there]
+            return await database.StreamRangeAsync(key, $"{known + 1}-0", $"{known + 1}-0") is [var there]
                 && ((byte[])there[Field]!).AsSpan().SequenceEqual(batch);
         }
     }
 
-    public async Task Trim(string name, long before)
+    private async Task<T> Write<T>(Func<IDatabase, Task<T>> write)
     {
-        await EnsurePresent();
-        var database = await redis.GetDatabase();
-        if (await database.StreamRangeAsync(Key(name), "-", "+", 1, Order.Descending) is [var newest])
-        {
-            await database.StreamTrimAsync(Key(name), (int)Math.Max(1, NumberOf(newest) - before + 1));
-        }
+        await (records?.PrepareWrite() ?? Task.CompletedTask);
+        return await redis.Call(write);
     }
-
-    public async Task Delete(string name)
-    {
-        await EnsurePresent();
-        var database = await redis.GetDatabase();
-        await database.KeyDeleteAsync(Key(name));
-    }
-
-    private Task EnsurePresent() => records?.EnsurePresent() ?? Task.CompletedTask;
 
     private static long NumberOf(StreamEntry entry) =>
         long.Parse($"{entry.Id}".Split('-')[0], System.Globalization.CultureInfo.InvariantCulture);

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Orleans.Persistence.Redis;
 
 namespace DivCo.Cluster.Storage;
 
@@ -11,10 +12,9 @@ internal sealed record RedisMemory(long UsedBytes, long LimitBytes)
     {
         try
         {
-            var database = await redis.GetDatabase();
-            return Parse($"{await database.ExecuteAsync("INFO", "memory")}");
+            return Parse($"{await redis.Call(database => database.ExecuteAsync("INFO", "memory"))}");
         }
-        catch (Exception e) when (e is StackExchange.Redis.RedisException or TimeoutException)
+        catch (RedisStorageException)
         {
             return null; // the metric divco.redis.up reports an outage
         }

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Persistence.Redis;
 using StackExchange.Redis;
 
 namespace DivCo.Cluster.Storage;
@@ -14,7 +15,6 @@ internal sealed class RedisNameLease(
     RedisConnection redis,
     IOptions<ClusterOptions> cluster,
     ILocalSiloDetails local,
-    RedisHealth health,
     TimeProvider time,
     ILogger<RedisNameLease> log
 ) : ILifecycleParticipant<ISiloLifecycle>, IDisposable
@@ -36,15 +36,14 @@ internal sealed class RedisNameLease(
 
     private async Task Acquire(CancellationToken cancellation)
     {
-        var database = await redis.GetDatabase();
         using var retry = new PeriodicTimer(_retry, time);
         using var timeout = new CancellationTokenSource(_term + _renewal, time);
-        while (!await database.StringSetAsync(Key, _holder, _term, When.NotExists))
+        while (!await TryTake())
         {
             if (timeout.IsCancellationRequested)
             {
                 throw new RedisException(
-                    $"--name {local.Name}: a silo with this name is already running at {await database.StringGetAsync(Key)}; stop it, or choose another name"
+                    $"--name {local.Name}: a silo with this name is already running at {await ReadHolder()}; stop it, or choose another name"
                 );
             }
 
@@ -66,27 +65,24 @@ internal sealed class RedisNameLease(
     {
         try
         {
-            var database = await redis.GetDatabase();
-            if (
-                !await database.LockExtendAsync(Key, _holder, _term)
-                && !await database.StringSetAsync(Key, _holder, _term, When.NotExists)
-            )
+            if (!await redis.Call(database => database.LockExtendAsync(Key, _holder, _term)) && !await TryTake())
             {
                 log.LogError(
                     "Another silo named {Name} is running at {Holder}; stop one of these two silos",
                     local.Name,
-                    await database.StringGetAsync(Key)
+                    await ReadHolder()
                 );
             }
-
-            health.IsUp = true;
         }
-        catch (Exception e) when (e is StackExchange.Redis.RedisException or TimeoutException)
+        catch (RedisStorageException)
         {
-            health.IsUp = false;
-            log.LogWarning("Cannot renew the lease on the name {Name}: {Message}", local.Name, e.Message);
+            // LostRecords logs the outage, and the next renewal takes the name again.
         }
     }
+
+    private Task<bool> TryTake() => redis.Call(database => database.StringSetAsync(Key, _holder, _term, When.NotExists));
+
+    private Task<RedisValue> ReadHolder() => redis.Call(database => database.StringGetAsync(Key));
 
     private async Task Release(CancellationToken cancellation)
     {
@@ -94,9 +90,9 @@ internal sealed class RedisNameLease(
         await _renewing;
         try
         {
-            await (await redis.GetDatabase()).LockReleaseAsync(Key, _holder);
+            await redis.Call(database => database.LockReleaseAsync(Key, _holder));
         }
-        catch (Exception e) when (e is StackExchange.Redis.RedisException or TimeoutException)
+        catch (RedisStorageException e)
         {
             log.LogInformation(
                 "Cannot release the lease on the name {Name} ({Message}); the lease expires automatically",

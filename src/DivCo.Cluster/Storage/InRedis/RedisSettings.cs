@@ -38,6 +38,7 @@ internal sealed record RedisSettings(string Endpoints, string? User, string? Pas
             options.AsyncTimeout = 5000;
             options.SyncTimeout = 5000;
             options.KeepAlive = 5;
+            options.ConfigCheckSeconds = 5; // the time until it notices that a replica has become the primary
             options.ReconnectRetryPolicy = new ExponentialRetry(250, 2000);
             options.BacklogPolicy = BacklogPolicy.FailFast;
             if (AuthorityFile is not null)
