@@ -46,6 +46,9 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
 
     public GrpcChannel Channel => _channel ?? throw new InvalidOperationException($"Server {name} does not serve.");
 
+    /// <summary>True if the current process has been ready.</summary>
+    public bool HasStarted => File.Exists(ReadyFile);
+
     private string ReadyFile => Path.Combine(scenario.Folder, $"{name}.ready");
 
     /// <summary>Starts the process on free ports and waits until it's ready.</summary>
@@ -61,6 +64,14 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
     public void Begin(bool isAtSameAddress = false, string? kill = null)
     {
         var (api, admin) = isAtSameAddress ? (Address.Port, Admin.Port) : (0, 0);
+        (string Option, int Number)[] ports =
+        [
+            ("--api-port", api),
+            ("--exchange-port", 0),
+            ("--silo-port", 0),
+            ("--gateway-port", 0),
+            ("--admin-port", admin),
+        ];
         File.Delete(ReadyFile);
         string[] place = node is null ? [] : ["--listen", node.Address, "--insecure"];
         string[] command = [.. scenario.ServerLauncher, Installation.Divco];
@@ -76,16 +87,7 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
                 "--results",
                 scenario.Results,
                 .. options.Contains("--devices") ? (string[])[] : ["--devices", $"cpu:{devices}"],
-                "--api-port",
-                $"{api}",
-                "--exchange-port",
-                "0",
-                "--silo-port",
-                "0",
-                "--gateway-port",
-                "0",
-                "--admin-port",
-                $"{admin}",
+                .. ports.Where(port => !options.Contains(port.Option)).SelectMany(port => new[] { port.Option, $"{port.Number}" }),
                 "--ready-file",
                 ReadyFile,
                 .. place,
@@ -102,7 +104,7 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
         await Deadline.Until(
             $"server {name} to be ready",
             () =>
-                File.Exists(ReadyFile)
+                HasStarted
                 || (Process.HasExited ? throw new InvalidOperationException($"{Process}") : false),
             instead: Process.ToString
         );

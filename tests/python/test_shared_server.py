@@ -117,6 +117,19 @@ def test_a_sweep_trains_in_its_own_python_and_names_the_libraries_that_differ(ca
             divco.run(**call | {"steps": 12}, resume=sweep.id)
 
 
+@pytest.mark.parametrize("shards", [1, 2])
+def test_a_trial_whose_library_has_changed_continues_as_inexact_although_its_proof_holds(shards):
+    with serve() as call:
+        call |= {"resources": {"python": install("own", "2.0", "abs")}, "shards": {"data": shards}}
+        sweep = divco.run(**call)
+        assert not divco.run(**call | {"steps": 12}, resume=sweep.id)[0].inexact
+
+        install("own", "3.0", "abs")
+        trial = divco.run(**call | {"steps": 16}, resume=sweep.id)[0]
+        assert (trial.state, trial.inexact) == ("succeeded", True)
+        assert_mentions(trial.warning, "12", "lablib was 2.0, and is 3.0")
+
+
 def test_only_the_trial_that_fills_its_scratch_folder_fails():
     assert_mentions(fill_beside_another_trial("disk", workers=2), "scratch folder", "10 MB")
 

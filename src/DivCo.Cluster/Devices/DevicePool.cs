@@ -160,7 +160,12 @@ internal sealed class DevicePool
         );
         var next = State.Follow(assignments, devices, now);
         var hasChanged = next.Leases.Values.Any(lease => lease != State.Leases.GetValueOrDefault(lease.TrialId));
+        hasChanged |= !ListCounted(next).SetEquals(ListCounted(State));
         return new(assignments, next, MustBeStored: hasChanged || _hasUnstoredChanges);
+
+        // A restarted pool would go on counting the stored use, although nobody waits any more.
+        static HashSet<(string, string)> ListCounted(DevicePoolState state) =>
+            [.. state.Uses.Where(use => use.Present > 0).Select(use => (use.Owner, use.Group))];
     }
 
     /// <summary>Answers from this turn from now on. Returns the trials that should ask again at once.</summary>

@@ -4,7 +4,7 @@ namespace DivCo.Cluster.Devices;
 /// The number of devices that an owner has recently used in a group while another owner waited. It's a mean over time, in which older use counts less.
 /// </summary>
 /// <param name="Mean">The mean up to the time <paramref name="At"/>.</param>
-/// <param name="Present">The devices that count from then on. So the record stays true until a lease changes, also after a restart.</param>
+/// <param name="Present">The devices that count from then on. So the record stays true until a lease or a wait changes, also after a restart.</param>
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record RecentUse(string Owner, string Group, double Mean, double Present, DateTimeOffset At)
 {

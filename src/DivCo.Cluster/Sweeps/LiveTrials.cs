@@ -11,6 +11,9 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan _deadline = TimeSpan.FromSeconds(10);
 
+    /// <summary>Time without an answer after which users see that a trial's report is old. A trial whose silo has died answers again sooner.</summary>
+    private static readonly TimeSpan _outdated = TimeSpan.FromSeconds(30);
+
     /// <summary>If a client asks for the sweep, reports that are younger than this are used without polling the trials again.</summary>
     private static readonly TimeSpan _fresh = TimeSpan.FromMilliseconds(200);
 
@@ -27,6 +30,7 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
     private readonly Dictionary<int, long> _revisions = [];
     private readonly Dictionary<int, (int Run, bool Stop, int Checkpoints, string? Last)> _sentOrders = [];
     private readonly Dictionary<int, long> _answeredAt = [];
+    private readonly Dictionary<int, long> _silentSince = [];
     private readonly HashSet<int> _notified = [];
     private Task _poll = Task.CompletedTask;
     private long? _polledAt;
@@ -139,6 +143,7 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
                 {
                     log.LogWarning("trial {Index} did not answer: {Message}", trial.Index, e.Message);
                     _answeredAt.Remove(trial.Index);
+                    NoteSilence(trial.Index);
                     return (trial.Index, Report: null);
                 }
             })
@@ -152,6 +157,7 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
         foreach (var (index, report) in reports)
         {
             _reports[index] = report;
+            _silentSince.Remove(index);
         }
 
         if (changed.Count > 0)
@@ -160,6 +166,24 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
         }
 
         return reports;
+    }
+
+    /// <summary>Replaces the reason in the last report of a trial that has been silent for long, because it may no longer be true.</summary>
+    private void NoteSilence(int trial)
+    {
+        _silentSince.TryAdd(trial, time.GetTimestamp());
+        var reason =
+            $"hasn't answered its sweep for more than {_outdated.TotalSeconds} s, so its step may be out of date; check the network between the servers";
+        if (
+            time.GetElapsedTime(_silentSince[trial]) >= _outdated
+            && _reports.GetValueOrDefault(trial) is { } last
+            && last.Reason != reason
+        )
+        {
+            // With another revision, the trial's next answer counts as a change.
+            _reports[trial] = last with { Reason = reason, Waiting = reason, HasProblem = true, Revision = 0 };
+            BumpRevision(turn: 0, [trial]);
+        }
     }
 
     private bool HasUpdate(TrialRecord trial) =>

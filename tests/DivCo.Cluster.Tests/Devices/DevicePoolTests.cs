@@ -97,15 +97,22 @@ public sealed class DevicePoolTests
     [Fact]
     public void The_recent_use_survives_a_restart_without_further_writes()
     {
+        var other = _second with { Owner = "bob", Priority = -1 };
         Ask(_first);
+        Ask(other);
         var stored = JsonSerializer.Serialize(_pool.State, StateJson.Options);
         _time.Advance(TimeSpan.FromHours(4));
         Assert.False(_pool.Plan(_devices).MustBeStored);
         _pool = new(JsonSerializer.Deserialize<DevicePoolState>(stored, StateJson.Options)!, _time);
+        _pool.Request(other, token: 0);
         Ask(_first);
         Assert.Equal(1, Assert.Single(_pool.ListQueue(most: 0).Uses).Mean, tolerance: 1e-9);
-        _pool.Release(_first.TrialId, token: 0, keepsPlace: false);
-        _pool.Publish(_pool.Plan(_devices));
+
+        // No lease changes when the other user gives up, but the use ends.
+        _pool.Release(other.TrialId, token: 0, keepsPlace: false);
+        var turn = _pool.Plan(_devices);
+        Assert.True(turn.MustBeStored);
+        _pool.Publish(turn);
         _time.Advance(TimeSpan.FromHours(8));
         Assert.Equal(0.25, Assert.Single(_pool.Plan(_devices).State.Uses).Mean, tolerance: 1e-9);
     }

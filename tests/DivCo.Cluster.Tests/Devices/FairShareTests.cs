@@ -108,8 +108,43 @@ public sealed class FairShareTests
     {
         var pool = new TestPool(CreateServer("a", 4));
         pool.Ask(new("ann/0", 1) { Owner = "ann", Threads = 3 });
-        pool.Wait(Hour);
-        Assert.Equal(3, Assert.Single(pool.State.Uses).Present);
+        pool.Submit("bob", trials: 2);
+        Assert.Equal(3, pool.State.Uses.Single(use => use.Owner == "ann").Present);
+    }
+
+    [Theory]
+    [InlineData(8, 1)]
+    [InlineData(8, 3)]
+    [InlineData(64, 8)]
+    public void A_night_on_idle_devices_costs_no_wait_in_the_morning(int devices, int others)
+    {
+        var pool = new TestPool(CreateServer("a", devices));
+        pool.Submit("alice", trials: devices + 1); // her own queue doesn't count either
+        pool.Wait(12 * Hour);
+        for (var index = 0; index <= devices; index++)
+        {
+            pool.End($"alice/{index}");
+        }
+
+        for (var user = 0; user < others; user++)
+        {
+            pool.Submit($"user{user}", trials: devices);
+        }
+
+        pool.Wait(Payoff);
+        pool.Ask(new("debug/0", 1) { Owner = "alice" });
+        pool.Wait(Payoff);
+        Assert.Equal("a", pool.Locate("debug/0"));
+    }
+
+    [Fact]
+    public void A_range_that_lacks_workers_counts_as_waiting()
+    {
+        var pool = new TestPool(CreateServer("a", 8));
+        pool.Submit("ann", workers: 7);
+        pool.Ask(new("bob/0", 1) { Owner = "bob", Max = 8, Shards = 8 });
+        var means = pool.MeasureDay();
+        Assert.InRange(means["bob"], 4 / 1.5, 4 * 1.5);
     }
 
     [Fact]
@@ -118,6 +153,7 @@ public sealed class FairShareTests
         var pool = new TestPool([.. CreateGroup("a", 2), .. CreateGroup("b", 8)]);
         pool.Ask(new("ann/0", 8) { Owner = "ann" });
         pool.Submit("bob", trials: 2);
+        pool.Ask(new("cy/0", 8, Priority: -1) { Owner = "cy" }); // so that Ann's use counts
         pool.Wait(10 * Hour);
         pool.Ask(new("ann/1", 1) { Owner = "ann", Groups = new(["a"]) });
         Assert.Equal("a", pool.Locate("ann/1"));
@@ -129,6 +165,7 @@ public sealed class FairShareTests
         var pool = new TestPool([.. CreateGroup("a", 2), .. CreateGroup("b", 3)]);
         pool.Ask(new("ann/0", 2) { Owner = "ann", Groups = new(["b"]) });
         pool.Ask(new("bob/0", 2) { Owner = "bob", Groups = new(["a"]) });
+        pool.Ask(new("cy/0", 2, Priority: -1) { Owner = "cy", Groups = new(["a"]) }); // so that Bob's use counts
         pool.Wait(10 * Hour);
         pool.Ask(new("ann/1", 1) { Owner = "ann" });
         Assert.Equal(("b", 0), (pool.Locate("ann/1"), pool.Pauses.Count));

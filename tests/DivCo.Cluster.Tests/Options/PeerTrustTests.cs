@@ -50,6 +50,11 @@ public sealed class PeerTrustTests : IDisposable
         _ours.Write(folder, _ours.Expired());
         var expired = Assert.Throws<TlsException>(() => ServerCertificates.Load(files, TimeProvider.System));
         Assert.Mentions(expired.Message, "reject", "certificate");
+        Assert.DoesNotContain("clock", expired.Message, StringComparison.Ordinal);
+
+        _ours.Write(folder, _ours.NotYet());
+        var early = Assert.Throws<TlsException>(() => ServerCertificates.Load(files, TimeProvider.System));
+        Assert.Mentions(early.Message, "clock");
     }
 
     private void AssertRefused(X509Certificate2? peer, Oid purpose, string reason)

@@ -76,10 +76,28 @@ internal sealed class RedisProcess : IDisposable
         await _process.WaitForExitAsync().WaitAsync(_deadline);
     }
 
-    public async Task Empty()
+    public Task Empty() => Execute("FLUSHALL");
+
+    public async Task Execute(string command)
     {
+        var words = command.Split(' ');
         await using var connection = await ConnectionMultiplexer.ConnectAsync($"{Endpoints},allowAdmin=true");
-        await connection.GetServers().Single().FlushAllDatabasesAsync();
+        await connection.GetServers().Single().ExecuteAsync(words[0], [.. words[1..]]);
+    }
+
+    /// <summary>Returns the content of each of Redis' files. Nobody may write meanwhile.</summary>
+    public Dictionary<string, byte[]> BackUp() =>
+        Directory.GetFiles(_folder.Path, "*", SearchOption.AllDirectories).ToDictionary(file => file, File.ReadAllBytes);
+
+    public async Task Restore(Dictionary<string, byte[]> backup)
+    {
+        await Kill();
+        foreach (var (file, content) in backup)
+        {
+            await File.WriteAllBytesAsync(file, content);
+        }
+
+        await StartAgain();
     }
 
     public void Dispose()

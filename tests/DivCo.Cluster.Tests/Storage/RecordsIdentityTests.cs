@@ -16,6 +16,17 @@ public sealed class RecordsIdentityTests
     public void Only_the_expected_Redis_counts(string? stored, string address, bool expected) =>
         Assert.Equal(expected, new RecordsIdentity("a", "old:1").Accepts(stored, address));
 
+    [Theory]
+    [InlineData("a", "x", 7, "None")]
+    [InlineData("a", "x", 9, "None")] // the answer to a later call hasn't arrived yet
+    [InlineData("a", "x", 6, "RolledBack")]
+    [InlineData("a", "y", 7, "RolledBack")] // another server has noticed it
+    [InlineData("a", null, 7, "RolledBack")]
+    [InlineData(null, null, 0, "Emptied")]
+    [InlineData("b", null, 0, "Replaced")]
+    public void Records_must_be_at_least_as_far_as_a_server_knows_them(string? id, string? branch, int count, string change) =>
+        Assert.Equal(change, $"{new RecordsPosition("a", "x", 7).Compare(new(id, branch, count))}");
+
     [Fact]
     [Trait("speed", "slow")]
     public async Task An_emptied_Redis_is_reported_until_a_starting_silo_creates_new_records()
@@ -26,30 +37,113 @@ public sealed class RecordsIdentityTests
         var settings = new RedisSettings(redis.Endpoints, null, null, null);
 
         // A gateway may start first, and has no access to the results folder.
-        await using var gateway = new RedisRecords(settings, "divco", unseen.Path);
+        await using var gateway = new RedisRecords(settings, "divco", unseen.Path, silo: null);
         Assert.Equal(
-            (null, false, null),
-            (await gateway.Open(isReadOnly: true), await gateway.Refresh(), gateway.Loss)
+            (null, null, null),
+            (await gateway.Open(), await gateway.Refresh(), gateway.Loss)
         );
-        await using var running = new RedisRecords(settings, "divco", results.Path);
-        Assert.Null(await running.Open(isReadOnly: false));
+        await using var running = new RedisRecords(settings, "divco", results.Path, "north");
+        Assert.Null(await running.Open());
         await running.EnsurePresent();
-        Assert.Equal((false, false, null), (await running.Refresh(), await gateway.Refresh(), gateway.Loss));
+        Assert.Equal((null, null, null), (await running.Refresh(), await gateway.Refresh(), gateway.Loss));
 
         await redis.Empty();
         await Assert.ThrowsAsync<RedisStorageException>(running.EnsurePresent);
         Assert.Mentions(running.Loss!, results.Path, redis.Endpoints);
-        Assert.False(await running.Refresh());
+        Assert.Null(await running.Refresh());
 
         // A cluster with another name may use the same Redis server and results folder. The loss doesn't affect it.
-        await using var other = new RedisRecords(settings, "other", results.Path);
-        Assert.Null(await other.Open(isReadOnly: false));
+        await using var other = new RedisRecords(settings, "other", results.Path, "north");
+        Assert.Null(await other.Open());
 
-        await using var restarted = new RedisRecords(settings, "divco", results.Path);
-        Assert.Mentions((await restarted.Open(isReadOnly: false))!, redis.Endpoints, results.Path);
+        await using var restarted = new RedisRecords(settings, "divco", results.Path, "south");
+        Assert.Mentions((await restarted.Open())!, redis.Endpoints, results.Path);
         await restarted.EnsurePresent();
         await Assert.ThrowsAsync<RedisStorageException>(running.EnsurePresent);
-        Assert.Equal((true, true), (await running.Refresh(), await gateway.Refresh()));
+        Assert.NotNull(await running.Refresh());
+        Assert.NotNull(await gateway.Refresh());
         Assert.Empty(Directory.GetFileSystemEntries(unseen.Path));
+    }
+
+    [Fact]
+    [Trait("speed", "slow")]
+    public async Task If_Redis_loses_one_write_of_one_server_all_servers_restart_once()
+    {
+        using var redis = await RedisProcess.Start();
+        using var results = new TemporaryFolder();
+        await using var writer = await Open(redis, results, "north");
+        await using var idle = await Open(redis, results, "south");
+        await using var gateway = await Open(redis, results, silo: null);
+        var backup = redis.BackUp();
+        await writer.PrepareWrite();
+        await redis.Restore(backup);
+
+        // However much the others write, that can't hide the loss.
+        await Reconnect(idle);
+        await idle.PrepareWrite();
+        Assert.Mentions(await Reconnect(writer), redis.Endpoints, "older");
+        await Assert.ThrowsAsync<RedisStorageException>(writer.PrepareWrite);
+
+        await using var restarted = await Open(redis, results, "north");
+        Assert.NotNull(await Reconnect(idle));
+        Assert.NotNull(await Reconnect(gateway));
+        Assert.Null(await restarted.Refresh());
+    }
+
+    [Theory]
+    [Trait("speed", "slow")]
+    [InlineData("REPLICAOF 127.0.0.1 1", "REPLICAOF NO ONE", "read")]
+    [InlineData("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0", "OOM")]
+    [InlineData("CONFIG SET min-replicas-to-write 1", "CONFIG SET min-replicas-to-write 0", "NOREPLICAS")]
+    public async Task A_Redis_that_refuses_writes_is_an_outage_and_no_loss(string fault, string repair, string cause)
+    {
+        using var redis = await RedisProcess.Start();
+        using var results = new TemporaryFolder();
+        await using var records = await Open(redis, results, "north");
+        await redis.Execute(fault);
+
+        var failure = await Assert.ThrowsAsync<RedisStorageException>(records.PrepareWrite);
+        Assert.True(Blocker.FromException(failure)!.IsRedis);
+        Assert.Equal((null, null), (await records.Refresh(), records.Loss));
+        Assert.Mentions(records.Outage, cause);
+
+        await redis.Execute(repair);
+        Assert.Null(await Reconnect(records));
+        await records.PrepareWrite();
+    }
+
+    [Fact]
+    [Trait("speed", "slow")]
+    public async Task A_server_without_the_shared_folder_is_refused_and_leaves_no_note()
+    {
+        using var redis = await RedisProcess.Start();
+        using var results = new TemporaryFolder();
+        using var unmounted = new TemporaryFolder();
+        await using var first = await Open(redis, results, "north");
+
+        var refusal = await Assert.ThrowsAsync<RedisException>(() => Open(redis, unmounted, "south"));
+        Assert.Mentions(refusal.Message, "--results", unmounted.Path, "mount", results.Path);
+        Assert.Empty(Directory.GetFileSystemEntries(unmounted.Path));
+    }
+
+    private static async Task<RedisRecords> Open(RedisProcess redis, TemporaryFolder results, string? silo)
+    {
+        var records = new RedisRecords(new(redis.Endpoints, null, null, null), "divco", results.Path, silo);
+        await records.Open();
+        return records;
+    }
+
+    /// <summary>Waits until a server can use Redis, and returns why it must restart.</summary>
+    private static async Task<string?> Reconnect(RedisRecords records)
+    {
+        using var deadline = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        using var timer = new PeriodicTimer(TimeSpan.FromMilliseconds(50));
+        var restart = await records.Refresh();
+        while (records.Outage is not null && await timer.WaitForNextTickAsync(deadline.Token))
+        {
+            restart = await records.Refresh();
+        }
+
+        return restart;
     }
 }

@@ -14,6 +14,31 @@ public sealed class LiveTrialsTests : IDisposable
 
     private readonly TemporaryFolder _folder = new();
 
+    [Fact]
+    public async Task A_trial_that_stays_silent_is_not_shown_as_training()
+    {
+        var time = new FakeTimeProvider();
+        var live = new LiveTrials(time, NullLogger.Instance);
+        var trials = SweepPlan.Next(SweepPlan.Create(Specs.Random(maxTrials: 1, maxConcurrent: 1), _now)).Trials.ToList();
+        var training = TrialReport.None with { Reason = "trains", Revision = 7 };
+
+        Assert.Equal(training, await Poll(training));
+        Assert.Equal(training, await Poll(null));
+        var silent = await Poll(null);
+        Assert.Mentions(silent.Waiting, "30 s", "network");
+
+        var seen = (ulong)live.Revision;
+        Assert.Equal(training, await Poll(training));
+        Assert.True(live.HasChanged(0, seen));
+
+        async Task<TrialReport> Poll(TrialReport? answer)
+        {
+            time.Advance(TimeSpan.FromSeconds(30));
+            await live.Refresh(trials, _ => Task.FromResult(answer ?? throw new TimeoutException()));
+            return live.Reports[0];
+        }
+    }
+
     [Theory]
     [InlineData(1)]
     [InlineData(0)]

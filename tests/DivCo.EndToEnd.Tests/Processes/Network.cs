@@ -33,6 +33,9 @@ internal sealed class Network : IDisposable
         RunIp("link", "set", Bridge(_number), "up");
     }
 
+    /// <summary>The address at which the nodes reach the test's own processes.</summary>
+    public string HostAddress => AddressOf(1);
+
     /// <summary>Returns the reason why this machine can't create a network. Null if it can.</summary>
     public static string? FindSkipReason()
     {

@@ -5,6 +5,9 @@ internal sealed class NetworkNode(string bridge, string @namespace, string cable
 {
     private const string Inner = "eth0";
 
+    /// <summary>A routing table whose only gateway doesn't exist. Senders get no error from it, unlike from a blackhole route.</summary>
+    private const string DroppingTable = "9";
+
     public string Namespace => @namespace;
 
     public string Address => address;
@@ -41,6 +44,19 @@ internal sealed class NetworkNode(string bridge, string @namespace, string cable
         Network.RunIp("link", "set", cable, "master", bridge);
         IsIsolated = false;
     }
+
+    /// <summary>Silently drops the packets that this node sends to an address. Packets in the other direction still arrive.</summary>
+    /// <param name="port">Null for all ports.</param>
+    public void Drop(string target, int? port = null)
+    {
+        var nobody = address[..address.LastIndexOf('.')] + ".254";
+        Inside("neighbour", "replace", nobody, "lladdr", "02:00:00:00:00:01", "dev", Inner, "nud", "permanent");
+        Inside("route", "replace", "default", "via", nobody, "table", DroppingTable);
+        string[] only = port is null ? [] : ["ipproto", "tcp", "dport", $"{port}"];
+        Inside(["rule", "add", "to", target, .. only, "table", DroppingTable]);
+    }
+
+    public void StopDropping() => Inside("rule", "flush", "table", DroppingTable);
 
     /// <summary>
     /// Limits the cable's bandwidth in both directions. It uses a token bucket

@@ -23,6 +23,8 @@ internal sealed class Redis
 
     public string Endpoints => $"127.0.0.1:{_port}";
 
+    public int Port => _port;
+
     private string Files => Path.Combine(_scenario.Folder, "appendonlydir");
 
     /// <summary>Returns the reason why Redis can't be started here. Null if it can.</summary>
@@ -47,6 +49,16 @@ internal sealed class Redis
     }
 
     public Task Kill() => _process.Kill();
+
+    /// <summary>Suspends the process. It still accepts connections, but answers nothing.</summary>
+    public void Pause() => _process.Send(Signal.Stop);
+
+    public void Resume() => _process.Send(Signal.Continue);
+
+    /// <summary>Makes Redis a read-only replica of a primary that doesn't exist, so that it keeps its data.</summary>
+    public Task Demote() => Execute("REPLICAOF 127.0.0.1 1");
+
+    public Task Promote() => Execute("REPLICAOF NO ONE");
 
     public async Task StartAgain()
     {
@@ -76,14 +88,14 @@ internal sealed class Redis
     /// <summary>Copies the records of the running server, for <see cref="RestoreBackup"/>.</summary>
     public void BackUp()
     {
-        _process.Send(Signal.Stop);
+        Pause();
         Directory.CreateDirectory(Files + ".backup");
         foreach (var file in Directory.GetFiles(Files))
         {
             File.Copy(file, Path.Combine(Files + ".backup", Path.GetFileName(file)));
         }
 
-        _process.Send(Signal.Continue);
+        Resume();
     }
 
     /// <summary>Restarts Redis with the records that <see cref="RestartEmpty"/> removed or <see cref="BackUp"/> copied.</summary>
@@ -94,32 +106,6 @@ internal sealed class Redis
         Directory.Move(Files + ".backup", Files);
         await StartAgain();
     }
-
-    /// <summary>
-    /// Simulates a power failure. Redis writes its file to disk once per second, so it restarts without the changes of the last second.
-    /// </summary>
-    public async Task SimulatePowerFailure()
-    {
-        var (file, length) = Journal();
-        await Task.Delay(TimeSpan.FromSeconds(1), TestContext.Current.CancellationToken);
-        await Kill();
-        if (Journal() is var (after, _) && after == file)
-        {
-            using var journal = File.OpenHandle(file, FileMode.Open, FileAccess.Write);
-            RandomAccess.SetLength(journal, length);
-        }
-
-        await StartAgain();
-    }
-
-    /// <summary>Returns the newest part of the append-only file and its length.</summary>
-    private (string File, long Length) Journal() =>
-        Directory
-            .EnumerateFiles(Files, "*.incr.aof")
-            .Select(file => (file, new FileInfo(file).Length))
-            .OrderBy(file => file.file.Length)
-            .ThenBy(file => file.file, StringComparer.Ordinal)
-            .Last();
 
     private static DivcoProcess Begin(Scenario scenario, int port, string[] options) =>
         scenario.Start(

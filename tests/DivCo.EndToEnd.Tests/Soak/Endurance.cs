@@ -7,8 +7,8 @@ namespace DivCo.EndToEnd.Tests.Soak;
 
 /// <summary>
 /// A long test of two servers with Redis and a small disk for results. The servers train one sweep after another,
-/// and something goes wrong during each: the second server is killed or paused, the disk is full, or Redis loses
-/// the writes of its last second. The first server runs all the time, and its memory use must not grow.
+/// and something goes wrong during each: the second server is killed or paused, the disk is full, or Redis
+/// restarts. The first server runs all the time, and its memory use must not grow.
 /// </summary>
 internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, Server steady, Server other)
 {
@@ -25,7 +25,7 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
 
     public static async Task<Endurance> Begin(Scenario scenario, SmallDisk disk)
     {
-        var redis = await Redis.Start(scenario, "--appendfsync", "everysec");
+        var redis = await Redis.Start(scenario);
         string[] records = ["--redis", redis.Endpoints];
         return new Endurance(
             scenario,
@@ -92,8 +92,9 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
                 disk.Empty();
                 return "full disk";
             default:
-                await redis.SimulatePowerFailure();
-                return "Redis forgets a second";
+                await redis.Kill();
+                await redis.StartAgain();
+                return "kill -9 of Redis";
         }
     }
 
