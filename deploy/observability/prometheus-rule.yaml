@@ -179,7 +179,7 @@ spec:
           expr: sum(divco_trial_stalled) > 0
           labels: {severity: critical}
           annotations:
-            summary: "a trial has all its devices, but makes no progress ({{ $value }} in total)"
+            summary: "a trial has devices, but makes no progress ({{ $value }} in total)"
             runbook: "Search the servers' logs for 'has made no progress' to see which. Run divco logs TRIAL to see why. If a server is frozen, kill it."
         - alert: DivcoTrialNeedsDecision
           expr: sum(divco_trial_undecided) > 0

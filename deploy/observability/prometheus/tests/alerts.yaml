@@ -376,7 +376,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "a trial has all its devices, but makes no progress (1 in total)"
+              summary: "a trial has devices, but makes no progress (1 in total)"
               runbook: "Search the servers' logs for 'has made no progress' to see which. Run divco logs TRIAL to see why. If a server is frozen, kill it."
     promql_expr_test:
       - expr: 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))'
