@@ -46,7 +46,7 @@ internal sealed record ProgressWatch(TimeSpan Patience)
             next = new(Patience) { Furthest = updates.Value, HasProgressed = true };
         }
 
-        if (decision.Cause is { } cause)
+        if (decision.Cause is { } cause and not QuorumCause.First)
         {
             next = next.EndQuorum(cause, DescribeBrokenLink(state.Quorum, quorum) ?? decision.State.Quorum.Reason);
         }
@@ -54,7 +54,7 @@ internal sealed record ProgressWatch(TimeSpan Patience)
         // A quorum that repeats lost steps only counts if it fails too.
         var isRepeating = updates is not null && decision.Cause is null;
         var waited = next.Wasted + (isRepeating ? TimeSpan.Zero : next.Current);
-        var limit = next.FindLimit(decision);
+        var limit = next.FindLimit(state, decision);
         return next with { Exceeded = waited >= limit ? limit : null };
     }
 
@@ -107,18 +107,18 @@ internal sealed record ProgressWatch(TimeSpan Patience)
     private ProgressWatch EndQuorum(QuorumCause cause, string failure)
     {
         var next = this with { HasProgressed = false, Current = TimeSpan.Zero };
-        var isRoutine = cause is QuorumCause.First or QuorumCause.Join or QuorumCause.Leave;
+        var isRoutine = cause is QuorumCause.Join or QuorumCause.Leave;
         return isRoutine || HasProgressed ? next : next with { Wasted = Wasted + Current, Failure = failure };
     }
 
     /// <summary>Null if only the workers can tell a hang from a slow step.</summary>
-    private TimeSpan? FindLimit(TrialDecision decision)
+    private TimeSpan? FindLimit(TrialState state, TrialDecision decision)
     {
         if (Failure is not null || decision.IsShort)
         {
             return Patience / 2;
         }
 
-        return decision.State.Quorum.Phase == QuorumPhase.Running ? null : Patience * StallWatch.FirstFactor / 2;
+        return state.Quorum.Phase == QuorumPhase.Running ? null : QuorumTimeouts.Default.Sync;
     }
 }

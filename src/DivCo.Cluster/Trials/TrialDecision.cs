@@ -153,7 +153,7 @@ internal sealed record TrialStatus(string Reason, string Waiting)
         }
 
         var reason = last is null or { Reason: "" } ? state.Reason : last.Reason;
-        var redis = writeBlocker is null ? "" : "; can't save its decisions, because Redis doesn't answer";
+        var redis = writeBlocker is null ? "" : "; can't save its decisions, because it can't use Redis";
         var isQueued = state.Phase == TrialPhase.Queued;
         var isWaiting = (last is { IsWaiting: true } || isQueued) && last?.Wait != WaitCause.Undecided;
         var warning = last?.Conflict == TrialConflict.Unusable ? "" : checkpointWarning; // the reason has it

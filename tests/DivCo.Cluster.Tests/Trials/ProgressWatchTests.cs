@@ -94,6 +94,16 @@ public sealed class ProgressWatchTests
     }
 
     [Fact]
+    public void A_first_quorum_that_never_forms_stalls_later()
+    {
+        _canSave = false;
+        Play(QuorumMemberPhase.Idle, seconds: 299);
+        Assert.False(IsStalled);
+        Play(QuorumMemberPhase.Idle);
+        Assert.True(IsStalled);
+    }
+
+    [Fact]
     public void Reading_images_and_a_full_disk_are_no_stall()
     {
         TrainAndLosePeer(seconds: 1, updates: 0);

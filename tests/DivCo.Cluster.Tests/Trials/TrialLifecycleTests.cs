@@ -265,11 +265,11 @@ public sealed class TrialLifecycleTests
 
         Assert.Equal(
             new TrialStatus(
-                "trains on a/cpu0; can't save its decisions, because Redis doesn't answer; step-000010-e1 is not used: torn",
+                "trains on a/cpu0; can't save its decisions, because it can't use Redis; step-000010-e1 is not used: torn",
                 ""
             )
             {
-                Warning = "can't save its decisions, because Redis doesn't answer; step-000010-e1 is not used: torn",
+                Warning = "can't save its decisions, because it can't use Redis; step-000010-e1 is not used: torn",
             },
             TrialStatus.Create(state, null, new Blocker("", IsRedis: true), "; step-000010-e1 is not used: torn")
         );

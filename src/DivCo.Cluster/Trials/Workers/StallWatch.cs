@@ -13,7 +13,7 @@ internal sealed record StallWatch(TimeSpan Patience)
     private const int Tolerance = 10;
 
     /// <summary>The first update gets this many times the patience, because nobody knows yet how long an update takes.</summary>
-    public const int FirstFactor = 3;
+    private const int FirstFactor = 3;
 
     /// <summary>The most that the time between two samples counts. If more has passed, the process was suspended.</summary>
     private static readonly TimeSpan _longestTick = TimeSpan.FromSeconds(2);
