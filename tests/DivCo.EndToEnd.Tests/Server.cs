@@ -87,7 +87,9 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
                 "--results",
                 scenario.Results,
                 .. options.Contains("--devices") ? (string[])[] : ["--devices", $"cpu:{devices}"],
-                .. ports.Where(port => !options.Contains(port.Option)).SelectMany(port => new[] { port.Option, $"{port.Number}" }),
+                .. ports
+                    .Where(port => !options.Contains(port.Option))
+                    .SelectMany(port => new[] { port.Option, $"{port.Number}" }),
                 "--ready-file",
                 ReadyFile,
                 .. place,
@@ -103,9 +105,7 @@ internal sealed class Server(Scenario scenario, string name, int devices, Networ
     {
         await Deadline.Until(
             $"server {name} to be ready",
-            () =>
-                HasStarted
-                || (Process.HasExited ? throw new InvalidOperationException($"{Process}") : false),
+            () => HasStarted || (Process.HasExited ? throw new InvalidOperationException($"{Process}") : false),
             instead: Process.ToString
         );
         var ready = JsonSerializer.Deserialize<JsonElement>(

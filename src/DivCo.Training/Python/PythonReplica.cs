@@ -559,7 +559,12 @@ public sealed class PythonReplica : Replica
             : $"{call} sees the whole batch of {rows}";
     }
 
-    private sealed record RankStart(LoadedCheckpoint? Loaded, CarriedState? Carried, IReadOnlyDictionary<string, string> Libraries, string? LibraryChange);
+    private sealed record RankStart(
+        LoadedCheckpoint? Loaded,
+        CarriedState? Carried,
+        IReadOnlyDictionary<string, string> Libraries,
+        string? LibraryChange
+    );
 
     private sealed record KeptStart(IReadOnlyDictionary<string, string> Frozen, StateFiles Files, string Sha256);
 

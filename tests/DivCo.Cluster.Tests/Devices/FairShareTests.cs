@@ -142,7 +142,14 @@ public sealed class FairShareTests
     {
         var pool = new TestPool(CreateServer("a", 8));
         pool.Submit("ann", workers: 7);
-        pool.Ask(new("bob/0", 1) { Owner = "bob", Max = 8, Shards = 8 });
+        pool.Ask(
+            new("bob/0", 1)
+            {
+                Owner = "bob",
+                Max = 8,
+                Shards = 8,
+            }
+        );
         var means = pool.MeasureDay();
         Assert.InRange(means["bob"], 4 / 1.5, 4 * 1.5);
     }

@@ -18,7 +18,13 @@ public sealed class AccessLogTests
     [Fact]
     public async Task A_change_with_an_impossible_time_is_refused_and_logged()
     {
-        var (status, line) = await Submit(new() { Id = "mine", Continues = new Timestamp { Nanos = -1 } });
+        var (status, line) = await Submit(
+            new()
+            {
+                Id = "mine",
+                Continues = new Timestamp { Nanos = -1 },
+            }
+        );
         Assert.Equal(StatusCode.InvalidArgument, status);
         Assert.Mentions(line, "Submit", "mine", "InvalidArgument");
     }
@@ -26,7 +32,13 @@ public sealed class AccessLogTests
     [Fact]
     public async Task A_long_request_does_not_push_its_sweep_out_of_the_line()
     {
-        var (status, line) = await Submit(new() { Id = "mine", Spec = new() { Name = new string('\n', 1000) } });
+        var (status, line) = await Submit(
+            new()
+            {
+                Id = "mine",
+                Spec = new() { Name = new string('\n', 1000) },
+            }
+        );
         Assert.Equal(StatusCode.OK, status);
         Assert.Mentions(line, "Submit", "mine", "OK");
         Assert.DoesNotContain('\n', line);
@@ -59,6 +71,7 @@ public sealed class AccessLogTests
 
     public sealed class WillingService : Service.SweepServiceBase
     {
-        public override Task<Sweep> Submit(SubmitRequest request, ServerCallContext context) => Task.FromResult(new Sweep());
+        public override Task<Sweep> Submit(SubmitRequest request, ServerCallContext context) =>
+            Task.FromResult(new Sweep());
     }
 }

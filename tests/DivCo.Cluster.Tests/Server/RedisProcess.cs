@@ -87,7 +87,9 @@ internal sealed class RedisProcess : IDisposable
 
     /// <summary>Returns the content of each of Redis' files. Nobody may write meanwhile.</summary>
     public Dictionary<string, byte[]> BackUp() =>
-        Directory.GetFiles(_folder.Path, "*", SearchOption.AllDirectories).ToDictionary(file => file, File.ReadAllBytes);
+        Directory
+            .GetFiles(_folder.Path, "*", SearchOption.AllDirectories)
+            .ToDictionary(file => file, File.ReadAllBytes);
 
     public async Task Restore(Dictionary<string, byte[]> backup)
     {

@@ -40,6 +40,7 @@ public sealed class ServerRestartTests
         var reason = RestartAfterRemoval.ExplainRemoval("w1", own, [.. usual, CreateAddress(port: 1, startedAt: 1120)]);
         Assert.Mentions(reason, "w1", "clock", "120 s");
 
-        static SiloAddress CreateAddress(int port, int startedAt) => SiloAddress.New(IPAddress.Loopback, port, startedAt);
+        static SiloAddress CreateAddress(int port, int startedAt) =>
+            SiloAddress.New(IPAddress.Loopback, port, startedAt);
     }
 }

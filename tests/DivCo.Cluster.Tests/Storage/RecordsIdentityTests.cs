@@ -24,8 +24,12 @@ public sealed class RecordsIdentityTests
     [InlineData("a", null, 7, "RolledBack")]
     [InlineData(null, null, 0, "Emptied")]
     [InlineData("b", null, 0, "Replaced")]
-    public void Records_must_be_at_least_as_far_as_a_server_knows_them(string? id, string? branch, int count, string change) =>
-        Assert.Equal(change, $"{new RecordsPosition("a", "x", 7).Compare(new(id, branch, count))}");
+    public void Records_must_be_at_least_as_far_as_a_server_knows_them(
+        string? id,
+        string? branch,
+        int count,
+        string change
+    ) => Assert.Equal(change, $"{new RecordsPosition("a", "x", 7).Compare(new(id, branch, count))}");
 
     [Fact]
     [Trait("speed", "slow")]
@@ -38,10 +42,7 @@ public sealed class RecordsIdentityTests
 
         // A gateway may start first, and has no access to the results folder.
         await using var gateway = new RedisRecords(settings, "divco", unseen.Path, silo: null);
-        Assert.Equal(
-            (null, null, null),
-            (await gateway.Open(), await gateway.Refresh(), gateway.Loss)
-        );
+        Assert.Equal((null, null, null), (await gateway.Open(), await gateway.Refresh(), gateway.Loss));
         await using var running = new RedisRecords(settings, "divco", results.Path, "north");
         Assert.Null(await running.Open());
         await running.EnsurePresent();

@@ -19,7 +19,9 @@ public sealed class LiveTrialsTests : IDisposable
     {
         var time = new FakeTimeProvider();
         var live = new LiveTrials(time, NullLogger.Instance);
-        var trials = SweepPlan.Next(SweepPlan.Create(Specs.Random(maxTrials: 1, maxConcurrent: 1), _now)).Trials.ToList();
+        var trials = SweepPlan
+            .Next(SweepPlan.Create(Specs.Random(maxTrials: 1, maxConcurrent: 1), _now))
+            .Trials.ToList();
         var training = TrialReport.None with { Reason = "trains", Revision = 7 };
 
         Assert.Equal(training, await Poll(training));

@@ -19,7 +19,17 @@ public sealed class ProgressWatchTests
     );
 
     private TrialState _state = TrialLifecycle.AssignLease(
-        new() { Order = new(1, "hash", new TrialSpec { Steps = 1000 }, new() { Workers = WorkerCount.Exactly(2) }, false, []) },
+        new()
+        {
+            Order = new(
+                1,
+                "hash",
+                new TrialSpec { Steps = 1000 },
+                new() { Workers = WorkerCount.Exactly(2) },
+                false,
+                []
+            ),
+        },
         _lease
     );
 
@@ -174,13 +184,23 @@ public sealed class ProgressWatchTests
                 Blocker = blocker,
             };
             var lostPeer = phase == QuorumMemberPhase.PeerLost ? "b/cpu0" : null;
-            Dictionary<string, ReceivedReport> reports = new() { ["a/cpu0"] = new(report with { LostPeer = lostPeer }, now) };
+            Dictionary<string, ReceivedReport> reports = new()
+            {
+                ["a/cpu0"] = new(report with { LostPeer = lostPeer }, now),
+            };
             if (answering == 2)
             {
                 reports["b/cpu0"] = new(report, now);
             }
 
-            var quorum = new QuorumView(_lease.Devices, new HashSet<string>(), reports, QuorumSource.Beginning, _state.Order!.Stop, now);
+            var quorum = new QuorumView(
+                _lease.Devices,
+                new HashSet<string>(),
+                reports,
+                QuorumSource.Beginning,
+                _state.Order!.Stop,
+                now
+            );
             _view = _view with { Now = now, Quorum = quorum };
             var decision = TrialLifecycle.Next(_state, _view, QuorumTimeouts.Default);
             _watch = _watch.Next(_state, _view, decision, tick);

@@ -20,7 +20,8 @@ public sealed class BadMachineTests
 
         var sweep = await scenario.Submit(Specs.Tiny());
         await sweep.WaitUntil("name the blocked address", it =>
-            it.Status.Trials is [var trial] && trial.Waiting.Contains(south.Exchange.Authority, StringComparison.Ordinal)
+            it.Status.Trials is [var trial]
+            && trial.Waiting.Contains(south.Exchange.Authority, StringComparison.Ordinal)
         );
         var metrics = "";
         foreach (var server in scenario.Servers)

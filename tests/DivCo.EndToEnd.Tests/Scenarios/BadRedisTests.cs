@@ -33,7 +33,13 @@ public sealed class BadRedisTests
             await redis.Demote();
         }
 
-        foreach (var command in (string[][])[["submit", scenario.Write("short.yaml", _short)], ["stop", "going"]])
+        foreach (
+            var command in (string[][])
+                [
+                    ["submit", scenario.Write("short.yaml", _short)],
+                    ["stop", "going"],
+                ]
+        )
         {
             var refused = await scenario.Run(command);
             Assert.NotEqual(0, refused.ExitCode);
@@ -92,5 +98,14 @@ public sealed class BadRedisTests
     }
 
     private static string[] Configure(Redis redis, int devices) =>
-        ["--redis", redis.Endpoints, "--devices", $"sim:{devices}", "--sim-step", "10ms", "--silo-port", $"{FreePorts.Take()}"];
+        [
+            "--redis",
+            redis.Endpoints,
+            "--devices",
+            $"sim:{devices}",
+            "--sim-step",
+            "10ms",
+            "--silo-port",
+            $"{FreePorts.Take()}",
+        ];
 }

@@ -52,8 +52,7 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
     public Task A_loop_ends_with_its_undisturbed_hashes()
     {
         TestPython.Require("torch");
-        return Survive(seed: 1, (steps, isDisturbed) =>
-            $$"""
+        return Survive(seed: 1, (steps, isDisturbed) => $$"""
                 apiVersion: divco/v1
                 kind: Sweep
                 metadata: {name: loop}
@@ -67,8 +66,7 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
                     steps: {{steps}}
                     report_every: 2
                     checkpoint: {every: {{(isDisturbed ? CheckpointEvery : steps)}} }
-                """
-        );
+                """);
     }
 
     [Fact]
@@ -85,7 +83,9 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
 
     /// <summary>Returns true if a status is that of a healthy trial, and nothing else.</summary>
     private static bool ClaimsToTrain(Trial trial) =>
-        trial.Waiting == "" && trial.Reason.StartsWith("trains on", StringComparison.Ordinal) && !trial.Reason.Contains(';');
+        trial.Waiting == ""
+        && trial.Reason.StartsWith("trains on", StringComparison.Ordinal)
+        && !trial.Reason.Contains(';');
 
     /// <param name="createSpec">Gets the number of steps, and false for the undisturbed training.</param>
     private async Task Survive(int seed, Func<int, bool, string> createSpec)
@@ -128,18 +128,26 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
 
     private async Task Disturb(ClusterFault fault, Server victim, Server other, TimeSpan length)
     {
-        output.WriteLine($"{fault} of {victim.Name} and {other.Name} for {length.TotalSeconds} s, at step {_trial.Step}");
+        output.WriteLine(
+            $"{fault} of {victim.Name} and {other.Name} for {length.TotalSeconds} s, at step {_trial.Step}"
+        );
         await _cluster.Cause(fault, victim, other);
         var began = Stopwatch.GetTimestamp();
         await WaitUntil("the fault to have lasted long enough", () => Stopwatch.GetElapsedTime(began) >= length);
 
         var step = _trial.Step;
-        await WaitUntil("the trial to advance, or to say why it doesn't", () => _trial.Step > step || !ClaimsToTrain(_trial));
-        output.WriteLine($"  after {Stopwatch.GetElapsedTime(began).TotalSeconds:0} s, at step {_trial.Step}: {_trial.Reason}");
+        await WaitUntil("the trial to advance, or to say why it doesn't", () =>
+            _trial.Step > step || !ClaimsToTrain(_trial)
+        );
+        output.WriteLine(
+            $"  after {Stopwatch.GetElapsedTime(began).TotalSeconds:0} s, at step {_trial.Step}: {_trial.Reason}"
+        );
 
         await _cluster.Repair(victim);
         await WaitForRecovery();
-        output.WriteLine($"  recovered after {Stopwatch.GetElapsedTime(began).TotalSeconds:0} s, with {_cluster.Restarts} restarts so far");
+        output.WriteLine(
+            $"  recovered after {Stopwatch.GetElapsedTime(began).TotalSeconds:0} s, with {_cluster.Restarts} restarts so far"
+        );
         if (fault == ClusterFault.OlderRedis)
         {
             _cluster.BackUpRedis();

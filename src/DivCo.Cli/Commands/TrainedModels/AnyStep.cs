@@ -83,7 +83,9 @@ internal static class AnyStep
         var config = trial.Locate(spec, trained, runsCode: true);
         if (trial.Trial.Inexact)
         {
-            differences.Add("it's inexact, because it has exact: false, has had other libraries, or was resumed with --inexact");
+            differences.Add(
+                "it's inexact, because it has exact: false, has had other libraries, or was resumed with --inexact"
+            );
         }
 
         if (trained is null && trial.Reports.All(report => report.Metrics.Count == 0))

@@ -80,7 +80,8 @@ internal sealed class RedisNameLease(
         }
     }
 
-    private Task<bool> TryTake() => redis.Call(database => database.StringSetAsync(Key, _holder, _term, When.NotExists));
+    private Task<bool> TryTake() =>
+        redis.Call(database => database.StringSetAsync(Key, _holder, _term, When.NotExists));
 
     private Task<RedisValue> ReadHolder() => redis.Call(database => database.StringGetAsync(Key));
 
