@@ -27,6 +27,9 @@ internal sealed record ProgressWatch(TimeSpan Patience)
     /// <summary>Why the last of those quorums has failed. Null if there is none.</summary>
     private string? Failure { get; init; }
 
+    /// <summary>The time in which the trial has neither reached the device pool nor received a report.</summary>
+    private TimeSpan WithoutPool { get; init; }
+
     /// <summary>The time after which the trial is reported as stalled. Null if it isn't stalled.</summary>
     private TimeSpan? Exceeded { get; init; }
 
@@ -36,11 +39,11 @@ internal sealed record ProgressWatch(TimeSpan Patience)
     {
         if (state.Phase != TrialPhase.Running || view.Quorum is not { } quorum || IsExcused(view, decision))
         {
-            return this with { Current = TimeSpan.Zero, Exceeded = null };
+            return this with { Current = TimeSpan.Zero, WithoutPool = TimeSpan.Zero, Exceeded = null };
         }
 
         var updates = quorum.FindUpdates(state.Quorum);
-        var next = this with { Current = Current + (elapsed < _longestTick ? elapsed : _longestTick) };
+        var next = this with { Current = Current + Cap(elapsed), WithoutPool = TimeSpan.Zero };
         if (updates > Furthest)
         {
             next = new(Patience) { Furthest = updates.Value, HasProgressed = true };
@@ -58,6 +61,14 @@ internal sealed record ProgressWatch(TimeSpan Patience)
         return next with { Exceeded = waited >= limit ? limit : null };
     }
 
+    /// <summary>Counts a turn in which the trial couldn't decide anything, because the device pool didn't answer.</summary>
+    /// <param name="hasReported">True if the workers have reported further steps since the last turn.</param>
+    public ProgressWatch MissPool(bool hasReported, TimeSpan elapsed)
+    {
+        var waited = hasReported ? TimeSpan.Zero : WithoutPool + Cap(elapsed);
+        return this with { WithoutPool = waited, Exceeded = waited >= Patience / 2 ? Patience / 2 : null };
+    }
+
     /// <summary>Adds a stall to the trial's status. Until the limit, only adds why the last quorum has failed.</summary>
     public TrialDecision Explain(TrialDecision decision)
     {
@@ -69,7 +80,13 @@ internal sealed record ProgressWatch(TimeSpan Patience)
         var reason = decision.Reason == "" ? decision.State.Reason : decision.Reason;
         if (Exceeded is { } limit)
         {
-            var cause = decision.IsShort ? reason : Failure ?? reason;
+            var cause = Failure switch
+            {
+                _ when WithoutPool > TimeSpan.Zero =>
+                    "it can't reach the device pool; check the network between the servers",
+                not null when !decision.IsShort => Failure,
+                _ => reason,
+            };
             var text = $"has made no progress for more than {limit.TotalSeconds:0} s: {cause}";
 
             // The time until now mostly counts as preparing, so none of it must move.
@@ -86,6 +103,8 @@ internal sealed record ProgressWatch(TimeSpan Patience)
                 Reason = $"{reason}; the last try made no progress: {Failure}",
             };
     }
+
+    private static TimeSpan Cap(TimeSpan elapsed) => elapsed < _longestTick ? elapsed : _longestTick;
 
     /// <summary>Returns true while workers read their images or can't write, and while other trials have the missing devices.</summary>
     private static bool IsExcused(TrialView view, TrialDecision decision) =>

@@ -42,7 +42,9 @@ internal sealed class TrialGrain(
     private Blocker? _writeBlocker;
     private TrialTimes _times = null!;
     private ProgressWatch _progress = null!;
-    private long _decidedAt;
+
+    /// <summary>The timestamp and the reported step at which <see cref="_progress"/> was last updated.</summary>
+    private (long At, int Step) _watched;
 
     private TrialState State => record.State;
 
@@ -203,6 +205,7 @@ internal sealed class TrialGrain(
         _environment = new TrialEnvironment(_id, folders, _metrics, claim, GrainFactory, silos, time);
         _lastDecision = null;
         _progress = new ProgressWatch(options.Patience);
+        _watched = (time.GetTimestamp(), _metrics.Step);
         _times = State.Times ?? TrialTimes.Begin(time.GetUtcNow(), hasTrained: State.StartedAt is not null);
         _times = GetTimes(_metrics.ReportedAt);
         _meter.Record(null, State, _metrics);
@@ -298,7 +301,7 @@ internal sealed class TrialGrain(
     {
         var found = ResumePoint.IsNeeded(State) ? await ReadFolder() : null;
         var state = State;
-        var view = await _environment.Observe(State, found);
+        var view = await Observe(found);
         var decision = TrialLifecycle.Next(state, view, QuorumTimeouts.Default);
         if (decision.Cause == QuorumCause.Refused)
         {
@@ -307,7 +310,8 @@ internal sealed class TrialGrain(
             decision = TrialLifecycle.Next(State, view, QuorumTimeouts.Default);
         }
 
-        UpdateStatus(WatchProgress(view, decision), _writeBlocker);
+        _progress = _progress.Next(State, view, decision, MeasureTurn());
+        UpdateStatus(Explain(decision), _writeBlocker);
 
         await Write(decision.State);
         _meter.Record(decision.Cause, State.Quorum.Phase);
@@ -322,12 +326,33 @@ internal sealed class TrialGrain(
         return !decision.LeavesPool && (isNew || !ReferenceEquals(state, State));
     }
 
-    /// <summary>Returns the decision as users see it, with the stall if there is one.</summary>
-    private TrialDecision WatchProgress(TrialView view, TrialDecision decision)
+    /// <summary>Polls the pool and the workers. If the pool doesn't answer, no decision follows, so this method watches the progress.</summary>
+    private async Task<TrialView> Observe(FoundCheckpoints? found)
     {
-        var elapsed = _decidedAt == 0 ? TimeSpan.Zero : time.GetElapsedTime(_decidedAt);
-        _decidedAt = time.GetTimestamp();
-        _progress = _progress.Next(State, view, decision, elapsed);
+        try
+        {
+            return await _environment.Observe(State, found);
+        }
+        catch (Exception e) when (e is TimeoutException or OrleansException && State.Phase == TrialPhase.Running)
+        {
+            var hasReported = _metrics.Step != _watched.Step;
+            _progress = _progress.MissPool(hasReported, MeasureTurn());
+            UpdateStatus(Explain(new(State, "")), _writeBlocker);
+            throw;
+        }
+    }
+
+    /// <summary>Returns the time since the last call.</summary>
+    private TimeSpan MeasureTurn()
+    {
+        var elapsed = time.GetElapsedTime(_watched.At);
+        _watched = (time.GetTimestamp(), _metrics.Step);
+        return elapsed;
+    }
+
+    /// <summary>Returns a decision as users see it, and logs the beginning of a stall.</summary>
+    private TrialDecision Explain(TrialDecision decision)
+    {
         var shown = _progress.Explain(decision);
         if (decision.Blocker is null && shown.Blocker is { } stall && _lastDecision?.Blocker is null)
         {

@@ -113,6 +113,25 @@ public sealed class ProgressWatchTests
         Assert.True(IsStalled);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Without_the_pool_a_trial_stalls_unless_its_workers_report_steps(bool hasReported)
+    {
+        Form();
+        for (var turn = 0; turn < 10; turn++)
+        {
+            _watch = _watch.MissPool(hasReported, TimeSpan.FromSeconds(15));
+        }
+
+        _shown = _watch.Explain(new(_state, ""));
+        Assert.Equal(!hasReported, IsStalled);
+        Assert.Equal(!hasReported, Status.Reason.Contains("device pool", StringComparison.Ordinal));
+
+        Play(QuorumMemberPhase.Running);
+        Assert.False(IsStalled);
+    }
+
     [Fact]
     public void Reading_images_and_a_full_disk_are_no_stall()
     {
