@@ -155,7 +155,7 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
     }
 
     /// <summary>Waits until all three servers train the trial, and it has recorded a new checkpoint.</summary>
-    private Task WaitForRecovery()
+    private Task<Trial> WaitForRecovery()
     {
         var step = _trial.Step + CheckpointEvery;
         return WaitUntil("the cluster to recover", () =>
