@@ -44,6 +44,13 @@ def demanding():
     return loop
 
 
+def importing():
+    """Imports a library, but holds none of its objects."""
+    if library := os.environ.get("LIBRARY"):
+        importlib.import_module(library)
+    return create_loop(Rows())
+
+
 def hostile(folder: str):
     """Tries to get at its server, and prints the attempts that succeed. Then it hangs."""
     server = int(read(f"/proc/{os.getppid()}/stat").rpartition(b")")[2].split()[1])  # the fork server's parent

@@ -59,6 +59,19 @@ public sealed class StepServerTests
         var sweep = await Submit(scenario, "demanding", workers: 2);
         var trained = (await sweep.WaitForSuccess()).Status.Trials.Single();
         Assert.Mentions(trained.Warning, "server a", "rare_library 1.0", "rare_library 2.0");
+        Assert.False(trained.Inexact);
+    }
+
+    [Fact]
+    public async Task Workers_that_differ_in_any_other_library_train_together_as_inexact()
+    {
+        await using var scenario = CreateScenario();
+        await Serve(scenario, "a", WriteModule(scenario, "rare_library", "1.0"));
+        await Serve(scenario, "b", WriteModule(scenario, "rare_library", "2.0"));
+        var sweep = await Submit(scenario, "importing", workers: 2);
+        var trained = (await sweep.WaitForSuccess()).Status.Trials.Single();
+        Assert.True(trained.Inexact);
+        Assert.Mentions(trained.Warning, "rare_library", "1.0", "2.0");
     }
 
     /// <summary>Without the other user, the same attempts succeed. That shows that they are real.</summary>
