@@ -27,6 +27,9 @@ internal sealed record ProgressWatch(TimeSpan Patience)
     /// <summary>Why the last of those quorums has failed. Null if there is none.</summary>
     private string? Failure { get; init; }
 
+    /// <summary>The last progress that a worker has shown while it read its images. Null if there is none.</summary>
+    private string? Reading { get; init; }
+
     /// <summary>The time in which the trial has neither reached the device pool nor received a report.</summary>
     private TimeSpan WithoutPool { get; init; }
 
@@ -40,6 +43,11 @@ internal sealed record ProgressWatch(TimeSpan Patience)
         if (state.Phase != TrialPhase.Running || view.Quorum is not { } quorum || IsExcused(view, decision))
         {
             return this with { Current = TimeSpan.Zero, WithoutPool = TimeSpan.Zero, Exceeded = null };
+        }
+
+        if (decision is { IsWaiting: true, IsShort: false } && decision.Reason != Reading)
+        {
+            return new(Patience) { Furthest = Furthest, Reading = decision.Reason };
         }
 
         var updates = quorum.FindUpdates(state.Quorum);
@@ -106,11 +114,9 @@ internal sealed record ProgressWatch(TimeSpan Patience)
 
     private static TimeSpan Cap(TimeSpan elapsed) => elapsed < _longestTick ? elapsed : _longestTick;
 
-    /// <summary>Returns true while workers read their images or can't write, and while other trials have the missing devices.</summary>
+    /// <summary>Returns true while workers can't write, and while other trials have the missing devices.</summary>
     private static bool IsExcused(TrialView view, TrialDecision decision) =>
-        decision.IsShort
-            ? view.Wait is WaitCause.Turn or WaitCause.Limit
-            : decision is { IsWaiting: true } or { Blocker: { StalledFor: null } };
+        decision.IsShort ? view.Wait is WaitCause.Turn or WaitCause.Limit : decision.Blocker is { StalledFor: null };
 
     /// <summary>Names both addresses, because each worker connects to the other one. Null if no worker has lost a peer on another live server.</summary>
     private static string? DescribeBrokenLink(QuorumState state, QuorumView view) =>

@@ -133,6 +133,16 @@ public sealed class ProgressWatchTests
     }
 
     [Fact]
+    public void Reading_that_gets_no_further_is_a_stall()
+    {
+        Play(QuorumMemberPhase.Halted, seconds: 2);
+        Play(QuorumMemberPhase.Syncing, seconds: 310, reading: "3 of 7");
+        Assert.True(IsStalled);
+        Play(QuorumMemberPhase.Syncing, seconds: 2, reading: "4 of 7");
+        Assert.False(IsStalled);
+    }
+
+    [Fact]
     public void Reading_images_and_a_full_disk_are_no_stall()
     {
         TrainAndLosePeer(seconds: 1, updates: 0);
