@@ -96,6 +96,9 @@ internal sealed record TrialDecision(TrialState State, string Reason)
     /// <summary>True if the trial can't continue until it gets devices, or until its workers have read their images.</summary>
     public bool IsWaiting { get; init; }
 
+    /// <inheritdoc cref="QuorumDecision.IsShort"/>
+    public bool IsShort { get; init; }
+
     /// <summary>The kind of wait that <see cref="Reason"/> names. Null if there is none, or the trial only waits for its own workers.</summary>
     public WaitCause? Wait { get; init; }
 
@@ -150,7 +153,7 @@ internal sealed record TrialStatus(string Reason, string Waiting)
         }
 
         var reason = last is null or { Reason: "" } ? state.Reason : last.Reason;
-        var redis = writeBlocker is null ? "" : "; can't save its decisions, because Redis doesn't answer";
+        var redis = writeBlocker is null ? "" : "; can't save its decisions, because it can't use Redis";
         var isQueued = state.Phase == TrialPhase.Queued;
         var isWaiting = (last is { IsWaiting: true } || isQueued) && last?.Wait != WaitCause.Undecided;
         var warning = last?.Conflict == TrialConflict.Unusable ? "" : checkpointWarning; // the reason has it
