@@ -17,7 +17,11 @@ internal static class AuditSchedule
     /// <summary>Returns true if an audit comes before a step: after 0, 1, 2, 4, 8 steps and so on.</summary>
     /// <remarks>Much code only runs when an epoch ends or begins, so the two steps around the first such moment have one too. So does the step that ends with the first validation.</remarks>
     public static bool IsAudited(int step, int? stepsPerEpoch, int? firstValidation) =>
-        step == 0 || int.IsPow2(step) || step == stepsPerEpoch - 1 || step == stepsPerEpoch || step == firstValidation - 1;
+        step == 0
+        || int.IsPow2(step)
+        || step == stepsPerEpoch - 1
+        || step == stepsPerEpoch
+        || step == firstValidation - 1;
 
     /// <summary>Returns true if several shards compare their weights after so many steps. They also do before each checkpoint.</summary>
     public static bool IsCompared(int step) => int.IsPow2(step);

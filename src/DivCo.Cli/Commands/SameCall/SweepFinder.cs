@@ -189,7 +189,8 @@ internal sealed class SweepFinder(
             trial.Metrics.Keys.Concat(trial.Checkpoint?.Metrics.Keys ?? [])
         );
         var areOutdated =
-            TrainingWay.Of(old.Spec).MeasuresCheckpoints && MetricNames.AreOutdated(old.Status.MetricsVersion, names, old.Spec);
+            TrainingWay.Of(old.Spec).MeasuresCheckpoints
+            && MetricNames.AreOutdated(old.Status.MetricsVersion, names, old.Spec);
         return areOutdated ? ["divco's definition of the metrics"] : [];
     }
 
