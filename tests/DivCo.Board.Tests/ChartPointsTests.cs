@@ -29,6 +29,7 @@ public sealed class ChartPointsTests
             Step = step,
             Metrics =
             {
+                ["loss_g"] = 1,
                 ["mean/loss_g"] = 1,
                 ["max/loss_g"] = 2,
                 ["max_step/loss_g"] = step - 1,

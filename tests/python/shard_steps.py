@@ -18,7 +18,7 @@ from torch.distributed import ReduceOp, init_process_group
 from torch.nn import functional as F
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.checkpoint import checkpoint
-from trainers import Numbering, Trainer
+from trainers import Numbering
 
 STEPS = 6
 ROWS = 4
@@ -376,7 +376,7 @@ class Reseeded(Gan):
         self.D.reset_parameters()
 
 
-class Single(Trainer):
+class Single(Numbering):
     """One network with one optimizer."""
 
     wrapped_by_reference = ("G",)

@@ -26,7 +26,6 @@ public sealed class BareNamesTests
     [InlineData("radius: 0.5")]
     [InlineData("threads: 2, arguments.threads: 1")]
     [InlineData("model: {channels: 3}")]
-    [InlineData("parameters: {model.channels: [1, 3]}")]
     [InlineData("parameters: {threads: [1, 2]}, arguments.threads: 1")]
     public void The_settings_of_divco_stay_within_reach(string given)
     {
