@@ -54,8 +54,8 @@ public sealed class ImageShapeTests
         var (config, data) = ShapedTrials.Create("pix2pix", 1024);
         var (_, picture) = Train(config with { Steps = 1, Model = config.Model with { LatentDim = 0 } }, data, 1);
 
-        // A row has the input, the target, a sample and their details, each after a gap of 12 pixels. The rest is for headings, and names such as "example 1".
-        Assert.InRange(picture.Width - (6 * (12 + 258)), 0, 130);
+        // A row has the input, the target and a sample, each after a gap of 12 pixels. The rest is for headings, and names such as "example 1".
+        Assert.InRange(picture.Width - (3 * (12 + 258)), 0, 130);
         Assert.Equal(42 + (8 * 258), picture.Height);
     }
 
