@@ -500,7 +500,7 @@ class TestGoals:
         assert re.search("loss from its training and from its validation.*val_loss", printed)
 
     def test_a_goal_that_the_first_validation_lacks_ends_the_trial_there(self):
-        with pytest.raises(RuntimeError, match="(?s)acuracy.*It returns accuracy, class/0"):
+        with pytest.raises(RuntimeError, match="(?s)acuracy.*returns accuracy, class/0"):
             divco.run(overshoot, epochs=20, goal={"acuracy": "maximize"}, devices="cpu:1")
         assert [folder.name[:11] for folder in pathlib.Path().glob("results/*/trials/0/checkpoints/step-*")] == [
             "step-000004"

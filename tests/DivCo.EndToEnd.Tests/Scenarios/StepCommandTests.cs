@@ -60,7 +60,7 @@ public sealed class StepCommandTests
         scenario.Write("failing.py", Failing);
         scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 4));
         string[] run = ["run", "sweep.yaml", "--id", "s", "--devices", "cpu:1", "--set", "module=failing.py:main"];
-        var unknown = await scenario.Run([.. run, "--set", "goal=loss_gg"]);
+        var unknown = await scenario.Run([.. run, "--set", "goal={loss_gg: minimize}"]);
         Assert.Equal(2, unknown.ExitCode);
         Assert.Mentions(unknown.Errors, "goal", "loss_gg", "g, d");
 
