@@ -16,6 +16,7 @@ from concurrent.futures import ProcessPoolExecutor
 import pytest
 import torch
 from divco._bundle.identity import Identity
+from divco._bundle.pickling import create_pickler_class
 
 PROJECT = {
     "train.py": """
@@ -325,6 +326,14 @@ class TestNotebooks(InProject):
             return identity.parts
 
         assert describe(0, 1) == describe(0, 1) != describe(0, 2)
+
+    def test_a_child_imports_the_submodule_that_an_inner_function_names(self):
+        script = {"__name__": "__main__"}
+        exec("import xml.dom.minidom\ndef main():\n    return lambda: xml.dom.minidom.Document()", script)
+        file = io.BytesIO()
+        create_pickler_class()(file).dump(script["main"])
+        code = "import pickle, sys; pickle.loads(bytes.fromhex(sys.argv[1]))()(); print('true')"
+        assert self.python("-c", code, file.getvalue().hex())
 
     def test_a_network_never_loses_a_hook(self):
         assert ["would lose its gradient hook" in refusal for refusal in self.fork(HOOKED)] == [True, True]

@@ -1,5 +1,6 @@
 """Tests the logs, caches and averages that a loop carries from step to step, and what a validation sees of them."""
 
+import collections
 import copy
 import itertools
 import queue
@@ -343,6 +344,33 @@ class TestWarnings:
 
 
 class TestValidation:
+    @pytest.mark.parametrize("window", [None, 2])
+    def test_a_history_with_times_is_saved_but_mere_times_are_not(self, window):
+        class Step(Base):
+            validate_every = 2
+
+            def setup(self):
+                self.history = collections.deque(maxlen=window) if window else []
+                self.times = []
+
+            def validate(self):
+                self.times.append({"seconds": time.perf_counter()})
+                self.history.append({"size": self.G[0].bias.sum().item(), "seconds": time.perf_counter()})
+                self.latest = dict(self.history[-1])
+                self.G[0].bias.data += self.history[0]["size"]
+
+        whole = Trial(Step.main).train(7, audits=[0, 1, 2, 5, 6])
+        continued = Trial(Step.main).load(7, whole.save())
+        assert find_trainer(continued).history == find_trainer(whole).history
+        assert find_trainer(continued).latest == find_trainer(whole).latest
+        assert find_trainer(continued).times == []
+        assert whole.warning.startswith("carries self.self.times from")
+        assert (
+            find_trainer(continued.train(8, audits=()))
+            .G[0]
+            .bias.equal(find_trainer(whole.train(8, audits=())).G[0].bias)
+        )
+
     def test_an_average_that_eval_swaps_in_is_swapped_out_again(self):
         class Often(SwapsInEval):
             validate_every = 2

@@ -22,6 +22,7 @@ from divco._core import progress
 from divco._core.errors import StepError
 from divco._core.fixed_data import FixedData
 from divco._lightning.fit import Fit
+from divco._lightning.step import Length, adapt
 from divco._state.found import StoredValues
 from forked_shards import Shard, run_shards, run_with_gloo
 from stand_in import send
@@ -145,6 +146,18 @@ class TestArguments:
     def test_a_loop_does_not_ignore_them(self):
         with pytest.raises(StepError, match="trainer= needs a LightningModule"):
             open_trial(main, trainer={"precision": "bf16-mixed"})
+
+
+@pytest.mark.slow
+@with_lightning
+@pytest.mark.usefixtures("unchecked_rows")
+def test_only_a_training_warns_of_a_missing_validation_loader(modules):
+    data = divco.Data(DataLoader(modules.create_examples(8, seed=0), batch_size=4))
+    with pytest.warns(UserWarning, match="no `val_dataloader`"):
+        open_trial(modules.Classifier, data=data)
+    with warnings.catch_warnings():
+        warnings.filterwarnings("error", ".*val_dataloader")
+        adapt(modules.Classifier(), None, None, Length(steps=1, epochs=None), "cpu")
 
 
 class Augmented(Dataset):

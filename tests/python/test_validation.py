@@ -3,12 +3,14 @@
 import dataclasses
 import functools
 import io
+import itertools
 import json
 import os
 import pathlib
 import random
 import re
 import signal
+import sys
 
 import divco
 import numpy
@@ -18,6 +20,7 @@ import torch
 import validating_steps
 from assertions import assert_equal, assert_mentions
 from divco._child.process import user_warnings
+from divco._child.training.validation_results import read_results
 from divco._core.errors import StepError
 from forked_shards import Shard, run_shards, run_with_gloo
 from stand_in import Trial
@@ -175,7 +178,7 @@ class TestPeriods:
             model = nn.Linear(4, 4)
             return create_loop(lambda: model.bias.data.add_(random.SystemRandom().random()).sum(), None, 6, model)
 
-        with pytest.raises(StepError, match="exact: false"):
+        with pytest.raises(StepError, match=r"train_step\(\) or validate\(\).*exact: false"):
             Trial(main).train(6)
 
     def test_validate_every_replaces_the_epochs(self):
@@ -324,8 +327,26 @@ class TestResults:
     def test_any_other_value_is_left_out_with_a_warning(self):
         others = {"text": "a", "per_class": torch.ones(3), "maps": torch.ones(2, 5, 4, 4), "nested": {"a": 1}, "z": 1j}
         assert read(others | {"kept": 1}) == ({"kept": 1}, {})
-        for name, warning in zip(others, user_warnings.take(), strict=True):
-            assert_mentions(warning, f"leaves out {name}", "[images, 1 or 3, height, width]")
+        [warning] = user_warnings.take()
+        assert_mentions(warning, *(f"{name} (a " for name in others), "[images, 1 or 3, height, width]")
+
+    def test_a_tuple_gets_the_advice_to_return_a_dictionary(self):
+        assert read((0.5, 0.9)) == ({}, {})
+        assert_mentions(*user_warnings.take(), "the result of validate, which is a tuple", "return a dictionary")
+
+    def test_one_image_and_those_of_pil_are_pictures_too(self):
+        import PIL.Image
+
+        image = torch.randint(50, 100, (3, 64, 70), dtype=torch.uint8)
+        drawn = PIL.Image.fromarray(image.permute(1, 2, 0).numpy())
+        results = {"one": image, "pil": drawn, "list": [drawn] * 2, "uneven": [drawn, drawn.resize((8, 8))]}
+        expected = {"one": image, "pil": image, "list": read(torch.stack([image] * 2))[1]["samples"]}
+        assert_equal(read(results)[1], expected)
+        assert_mentions(*user_warnings.take(), "uneven", "one size")
+
+    def test_a_picture_without_finite_values_has_no_range(self):
+        [picture] = read_results(torch.full((1, 4, 4), torch.nan)).pictures
+        assert numpy.isnan([picture["low"], picture["high"]]).all()
 
     def test_images_form_a_grid_from_their_lowest_to_their_highest_value(self):
         images = torch.tensor([-3.0, -2.0, 2.0]).view(3, 1, 1, 1).repeat(1, 1, 64, 70)
@@ -372,6 +393,29 @@ class TestRefusals:
         with pytest.raises((TypeError, ValueError)) as raised:
             divco.Loop(lambda batch: None, **arguments)
         assert_mentions(raised.value, *words)
+
+    @pytest.mark.parametrize("create", [iter, itertools.cycle, lambda loader: (batch for batch in loader)])
+    def test_an_iterator_that_outlives_a_validation_is_named(self, create):
+        batches = create(DataLoader(POINTS))
+
+        class Trainer:
+            def validate(self):
+                return next(self.batches)
+
+        trainer = Trainer()
+        trainer.batches = batches
+        for validate in (lambda: next(batches), trainer.validate):
+            with pytest.raises(TypeError, match=r"iterator (self\.)?batches.*Create it inside validate"):
+                create_loop(validate)
+
+    def test_files_and_iterators_that_it_does_not_use_are_accepted(self):
+        class Trainer:
+            def validate(self):
+                print(next(self.constant), file=self.log)
+
+        trainer = Trainer()
+        vars(trainer).update(constant=itertools.repeat(1), log=sys.stdout, batches=iter(POINTS))
+        create_loop(trainer.validate)
 
     def test_other_parameters_keep_their_defaults(self):
         def validate(split=2, *others, epoch, **options):

@@ -18,6 +18,7 @@ public sealed class ShardTests
         var other = _sum with { Name = "barrier", Place = "step.py:9" };
         Assert.Mentions(CollectiveAgreement.FindMismatch([_sum, _sum, other])!, "0", "step.py:3", "2", "step.py:9");
         Assert.Mentions(CollectiveAgreement.FindMismatch([null, _sum])!, "0", "returned", "1", "step.py:3");
+        Assert.Mentions(CollectiveAgreement.FindMismatch([_sum, null])!, "parameter step", "model.module");
     }
 
     [Theory]

@@ -14,7 +14,8 @@ internal static class CollectiveAgreement
             if (call?.Kind != calls[0]?.Kind || call?.Name != calls[0]?.Name)
             {
                 return $"shard 0 {Describe(calls[0])}, but shard {shard} {Describe(call)}. All shards must call the same collectives in the same order, "
-                    + "and backward() is one. Decide by batch[\"step\"] or by a value from all_reduce, or put a pass that only some shards make into divco.no_sync()";
+                    + "and backward() is one. Decide by the parameter step or by a value from all_reduce, or put a pass that only some shards make into divco.no_sync(). "
+                    + "To validate in one shard only, call model.module instead of its DistributedDataParallel";
             }
         }
 

@@ -10,7 +10,7 @@ import pathlib
 import pickle
 import sys
 import types
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import IO, Any, ClassVar
 
 import torch
@@ -138,7 +138,7 @@ def create_pickler_class() -> Any:
             if not isinstance(value, (type, types.FunctionType)) and type(value) not in self.dispatch_table:
                 return _reduce_instance(value)
             reduced = super().reducer_override(value)
-            return _restore_order(value, reduced) if isinstance(value, type) else reduced
+            return _restore_order(value, reduced) if isinstance(value, type) else _add_submodules(value, reduced)
 
     return Pickler
 
@@ -220,6 +220,33 @@ def _restore_order(kind: type, reduced: Any) -> Any:
             ordered = {name: members[name] for name in vars(kind) if name in members}
             return create, arguments, (ordered | members, slots), *rest
     return reduced
+
+
+def _add_submodules(function: types.FunctionType, reduced: Any) -> Any:
+    """Makes a child import the PIL.Image of `PIL.Image.new`. cloudpickle overlooks that in inner functions."""
+    match reduced:
+        case (_, _, (_, {"__globals__": variables, "_cloudpickle_submodules": list() as submodules}), *_):
+            packages = [value for value in variables.values() if type(value) is types.ModuleType]
+            for code in _list_inner_code(function.__code__):
+                for package in packages:
+                    submodules += [one for one in _list_submodules(package.__name__, code) if one not in submodules]
+    return reduced
+
+
+def _list_inner_code(code: types.CodeType) -> Iterator[types.CodeType]:
+    for constant in code.co_consts:
+        if isinstance(constant, types.CodeType):
+            yield constant
+            yield from _list_inner_code(constant)
+
+
+def _list_submodules(package: str, code: types.CodeType) -> Iterator[types.ModuleType]:
+    """Yields the imported modules of a package that some code may name."""
+    for name in code.co_names:
+        module = sys.modules.get(f"{package}.{name}")
+        if type(module) is types.ModuleType and vars(module).get("__spec__"):
+            yield module
+            yield from _list_submodules(f"{package}.{name}", code)
 
 
 def _is_compiled_here(function: types.FunctionType) -> bool:

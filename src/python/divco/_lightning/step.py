@@ -19,7 +19,7 @@ from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE, FixedData
 from divco._lightning import averages, logs, refusals, streams
 from divco._lightning.fit import Fit, find_package
-from divco._lightning.trainer import connect, create_trainer
+from divco._lightning.trainer import connect, create_trainer, verify_loops
 from divco.data import Data
 
 
@@ -86,6 +86,7 @@ class LightningStep(nn.Module):
         """Calls the hooks `prepare_data` and `setup`, and returns the loaders."""
         if not self.trainer.fit_loop._data_source.is_defined():
             raise self._refuse_missing_data()
+        verify_loops(self._lightning, self.trainer)
         self._prepare_data()
         self._lightning.trainer.call._call_setup_hook(self.trainer)
         self._open_training_loader()

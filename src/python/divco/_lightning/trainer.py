@@ -61,6 +61,13 @@ def connect(lightning: Any, trainer: Any, module: Any, **data: Any) -> None:
 
     refusals.check_module(lightning, module)
     refusals.check_callbacks(lightning, trainer.callbacks)
+    with warnings.catch_warnings():  # load() has no data, so this warning waits for them
+        warnings.filterwarnings("ignore", "You defined a `validation_step` but have no `val_dataloader`")
+        verify_loops(lightning, trainer)
+
+
+def verify_loops(lightning: Any, trainer: Any) -> None:
+    """Raises Lightning's errors and warnings about hooks that don't fit together."""
     lightning.trainer.configuration_validator._verify_loop_configurations(trainer)
 
 

@@ -15,9 +15,9 @@ from torch.optim import Optimizer
 from torch.optim.lr_scheduler import LRScheduler
 from torch.utils.data import DataLoader
 
-from divco._core.errors import StepError, format_traceback, summarize
+from divco._core.errors import StepError, format_names, format_traceback, summarize
 from divco._core.keywords import suggest
-from divco._script.variables import find_validation_loaders, find_variables
+from divco._script.variables import find_iterators, find_validation_loaders, find_variables
 from divco._state import objects
 from divco.data import Data
 
@@ -63,14 +63,15 @@ class Loop(nn.Module):
         validate: Your script's validation, with its own loader, `eval()` and `no_grad()`. It gets no batch, but may
             have the parameters `step` (the completed steps) and `epoch` (that of the last step, from 0). It runs in
             every shard, and is part of the training, so it may step a scheduler. It returns a dictionary, of which
-            that of shard 0 counts: numbers are metrics, and tensors [images, 1 or 3, height, width] are pictures.
+            that of shard 0 counts: numbers are metrics, and images are pictures, as tensors or from PIL.
             docs/validation.md is the guide.
         validate_every: The steps between two validations. By default, each epoch ends with one. If the data have no
             length, the default is 1,000.
         per_shard: The names of the networks of which each shard has its own weights.
 
     Raises:
-        TypeError: A function isn't callable, `validate` needs a batch, or `data` has a validation set.
+        TypeError: A function isn't callable, `validate` needs a batch or keeps an iterator, or `data` has a
+            validation set.
         ValueError: `validate_every` isn't a positive whole number, or comes without `validate`.
     """
 
@@ -197,6 +198,11 @@ def _check_validation(validate: object, every: object) -> None:
                 f"validate has the parameter {one.name}, but divco only passes step and epoch. It reads its own "
                 "loader; to pass it arguments, write validate=lambda: evaluate(model, val_loader)"
             )
+    if iterators := find_iterators(validate):
+        raise TypeError(
+            f"validate uses the iterator {format_names(iterators)}, whose position no checkpoint holds, so a resumed "
+            "trial would validate on other batches. Create it inside validate, as in next(iter(val_loader))"
+        )
 
 
 def _list_loaders(data: object) -> list[object]:

@@ -4,6 +4,7 @@ import collections
 import dataclasses
 import functools
 import inspect
+import itertools
 import re
 import sys
 import types
@@ -13,6 +14,7 @@ from typing import Any
 from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.data import DataLoader, Dataset
+from torch.utils.data.dataloader import _BaseDataLoaderIter
 
 from divco._bundle.sources import is_own
 from divco._core import split
@@ -86,6 +88,17 @@ def select_own_data(validated: Iterable[object], trained: Iterable[object]) -> l
     return list(own.values())
 
 
+def find_iterators(function: Callable[..., Any]) -> list[str]:
+    """Returns the names of the variables in a function's code that hold an iterator whose position can't be saved."""
+    return [name for name, value in _CodeSearch([function]).run() if _hides_position(type(value))]
+
+
+def _hides_position(kind: type) -> bool:
+    """Any other class with `__next__` may be a file, or start again by itself, or have attributes that are saved."""
+    is_pythons = kind.__module__ in ("builtins", "itertools") and hasattr(kind, "__next__")
+    return (is_pythons and kind is not itertools.repeat) or issubclass(kind, _BaseDataLoaderIter)
+
+
 def _find_data(function: Callable[..., Any]) -> list[object]:
     return [value for _, value in _Search([function]).run() if issubclass(type(value), (DataLoader, Dataset))]
 
@@ -149,6 +162,20 @@ class _Search:
         used += zip(reversed(code.co_varnames[: code.co_argcount]), reversed(function.__defaults__ or ()))
         used += (function.__kwdefaults__ or {}).items()
         return used + [(name, function.__globals__.get(name)) for name in _list_names(code)]
+
+
+class _CodeSearch(_Search):
+    """A search that only enters functions and containers, and the attributes that a method names."""
+
+    def _list_parts(self, name: str, value: Any) -> list[tuple[str, Any]]:
+        kind = type(value)
+        if kind is types.MethodType:
+            code = getattr(inspect.unwrap(value.__func__), "__code__", None)
+            named = set(_list_names(code)) if code else set()
+            attributes = objects.read_attributes(value.__self__).items()
+            return [(name, value.__func__), *((f"{OWNER}.{key}", part) for key, part in attributes if key in named)]
+        is_entered = issubclass(kind, (types.FunctionType, functools.partial, *objects.CONTAINERS))
+        return super()._list_parts(name, value) if is_entered else []
 
 
 def _name_arguments(name: str, partial: functools.partial[Any]) -> list[tuple[str, Any]]:

@@ -11,8 +11,10 @@ Several shards run both rehearsals together. Only if one of them finds something
 a third rehearsal, and looks for the cause alone.
 """
 
+import collections
 import contextlib
 import dataclasses
+import numbers
 from collections.abc import Collection, Mapping
 
 from torch import Tensor
@@ -28,6 +30,7 @@ from divco._child.training.state.carried import find_needed
 from divco._child.training.state.changes import leave_out
 from divco._core import messages, tensors
 from divco._core.errors import StepError, format_names, format_traceback, summarize
+from divco._script.loop import Loop
 
 _WAY_OUT = "To train on without the promise of equal bits, set exact: false"
 
@@ -50,6 +53,10 @@ class _Result:
     contents: dict[Attribute, list[Content]] = dataclasses.field(default_factory=dict)
     rewound: list[object_graph.Change] = dataclasses.field(default_factory=list)
     saved: dict[Attribute, Content] = dataclasses.field(default_factory=dict)
+
+    @property
+    def has_validated(self) -> bool:
+        return self.record is not None and self.record.validation is not None
 
 
 class Audit:
@@ -151,13 +158,18 @@ class Audit:
         missing = self._find_carried([one for one in _list_unequal(old, new) if one not in idle], kept=[])
         if new.curves != old.curves:
             missing += self._find_logged(old, new, missing)
-        if self._found.add(missing) or self._found.drop(_list_drifting(old, new)):
+        if self._found.add(missing) or self._found.drop(self._list_clocks(old, new)):
             return self._judge_again(suspects)
 
         # An unused cache looks like state. Only this child knows its caches, so they must not change a checkpoint.
         unused = _list_unused(carried.caches, old, new)
         carried.name([one for one in missing if one not in unused])
         return self._conclude(old.proof, record=None)
+
+    def _list_clocks(self, old: _Result, new: _Result) -> list[Attribute]:
+        """Returns the drifting state without the histories. The training may read those, so they keep their times."""
+        before = self._changes.read(_list_drifting(old, new))
+        return [one for one, content in before.items() if not _is_history(one, content, old, new)]
 
     def _judge_again(self, suspects: list[Attribute]) -> messages.AuditResult:
         self._has_changed_state = True
@@ -314,7 +326,10 @@ class Audit:
         if guilty:
             cause = f"{format_names(carried.name(guilty))}, which a checkpoint doesn't hold"
             advice = carried.advise()
-        start = f"step {self._plan.step}: {self._rehearsals.training.step.body}()"
+        step = self._rehearsals.training.step
+        start = f"step {self._plan.step}: {step.body}()"
+        if isinstance(step.module, Loop) and old.has_validated:
+            start += " or validate()"
         if new.error:
             return StepError(
                 f"{start} needs {cause}. A new worker would fail there with {summarize(new.error)}. {advice}. "
@@ -376,6 +391,19 @@ def _list_unused(caches: Mapping[Attribute, Content], old: _Result, new: _Result
 def _list_drifting(old: _Result, new: _Result) -> list[Attribute]:
     """Returns the found state that depends on something else than a checkpoint, such as the time."""
     return [one for one in old.saved | new.saved if old.saved.get(one) != new.saved.get(one)]
+
+
+def _is_history(attribute: Attribute, before: Content, old: _Result, new: _Result) -> bool:
+    """Returns True if an attribute has gained the same number in both rehearsals.
+
+    An overwritten number counts too in a sequence, such as a window, and after a validation, as in a best result.
+    """
+    own = old.saved.get(attribute, {})
+    other = new.saved.get(attribute, {})
+    may_overwrite = old.has_validated or isinstance(before[()].value, (list, collections.deque))
+    gained = [keys for keys in own if keys not in before or (may_overwrite and own[keys] != before[keys])]
+    repeatable = [own[keys].value for keys in gained if own[keys] == other.get(keys)]
+    return any(isinstance(value, (numbers.Number, *object_graph.ARRAYS)) for value in repeatable)
 
 
 def _list_unequal(old: _Result, new: _Result) -> list[Attribute]:

@@ -4,6 +4,7 @@ import base64
 import dataclasses
 import math
 import numbers
+import sys
 from collections.abc import Mapping
 from typing import Any
 
@@ -14,6 +15,7 @@ from torch.nn import functional as F
 
 from divco._child.process import user_warnings
 from divco._core import messages, split, tensors
+from divco._core.errors import format_names
 
 _MOST_PICTURES = 8
 _MOST_IMAGES = 64
@@ -21,6 +23,11 @@ _GRID_SIDE = 1024
 _LEGIBLE_SIDE = 64
 _GUTTER = 2
 _GUTTER_LEVEL = 96
+
+_ADVICE = (
+    'return a dictionary, such as {"val_loss": loss, "samples": images}. Its values may be numbers, '
+    "tensors [images, 1 or 3, height, width] or [1 or 3, height, width], and PIL images of one size"
+)
 
 
 @dataclasses.dataclass
@@ -36,23 +43,33 @@ def read_results(result: Any) -> Results:
     """
     results = Results({}, [])
     if not isinstance(result, Mapping):
-        result = {"samples" if _is_batch_of_images(_to_tensor(result)) else "val_loss": result}
+        tensor = _to_tensor(result)
+        if not _is_number(tensor) and not _is_picture(tensor):
+            if result is not None:
+                user_warnings.add(f"leaves out the result of validate, which is {_describe(result)}; {_ADVICE}")
+            return results
+        result = {"val_loss" if _is_number(tensor) else "samples": tensor}
+
+    left_out = []
     for key, value in result.items():
         name = str(key)
         tensor = _to_tensor(value)
-        if tensor is not None and tensor.numel() == 1:
+        if tensor is not None and _is_number(tensor):
             results.metrics[name] = float(tensor)
-        elif _is_batch_of_images(tensor) and len(results.pictures) < _MOST_PICTURES:
+        elif _is_picture(tensor) and len(results.pictures) < _MOST_PICTURES:
             results.pictures.append(_draw(name, tensor))
-        elif _is_batch_of_images(tensor):
+        elif _is_picture(tensor):
             user_warnings.add(f"shows only the first {_MOST_PICTURES} batches of images that validate returns")
         elif value is not None:
-            found = f"a {type(value).__name__}" if tensor is None else f"a tensor of {tensor.dim()} dimensions"
-            user_warnings.add(
-                f"leaves out {name}, for which validate returns {found}; return a dictionary with numbers, "
-                "and with tensors of images as [images, 1 or 3, height, width]"
-            )
+            left_out.append(f"{name} ({_describe(value)})")
+    if left_out:
+        user_warnings.add(f"leaves out {format_names(left_out)} from the result of validate; {_ADVICE}")
     return results
+
+
+def _describe(value: Any) -> str:
+    tensor = _to_tensor(value)
+    return f"a {type(value).__name__}" if tensor is None else f"a tensor of {tensor.dim()} dimensions"
 
 
 def _to_tensor(value: Any) -> Tensor | None:
@@ -61,16 +78,32 @@ def _to_tensor(value: Any) -> Tensor | None:
         return torch.tensor(float(value), dtype=torch.float64, device="cpu")
     if isinstance(value, numpy.ndarray) and value.dtype.kind in "biuf":
         return torch.from_numpy(value.copy())
+    if images := _list_pil_images(value):
+        pixels = numpy.stack([numpy.asarray(image.convert("RGB")) for image in images[:_MOST_IMAGES]])
+        return torch.from_numpy(pixels).permute(0, 3, 1, 2)
     is_plain = isinstance(value, Tensor) and not split.is_split(value) and value.layout == torch.strided
     return value.detach() if is_plain and not value.is_complex() else None
 
 
-def _is_batch_of_images(tensor: Tensor | None) -> bool:
-    return tensor is not None and tensor.dim() == 4 and tensor.shape[1] in (1, 3) and tensor.numel() > 1
+def _list_pil_images(value: Any) -> list[Any]:
+    """Returns an empty list unless the value is a PIL image, or a list of those with one size."""
+    kind = getattr(sys.modules.get("PIL.Image"), "Image", ())
+    images: list[Any] = value if isinstance(value, list) else [value]
+    return images if all(isinstance(image, kind) and image.size == images[0].size for image in images) else []
+
+
+def _is_number(tensor: Tensor | None) -> bool:
+    return tensor is not None and tensor.numel() == 1
+
+
+def _is_picture(tensor: Tensor | None) -> bool:
+    """Returns True for one image, and for a batch of them."""
+    return tensor is not None and tensor.dim() in (3, 4) and tensor.shape[-3] in (1, 3) and tensor.numel() > 1
 
 
 def _draw(name: str, batch: Any) -> messages.ValidationPicture:
     """Returns a grid of the first images. Bytes are drawn as they are, and other values from lowest to highest."""
+    batch = batch if batch.dim() == 4 else batch[None]
     images = batch[:_MOST_IMAGES].to("cpu", torch.float32)
     low, high = (0.0, 255.0) if batch.dtype == torch.uint8 else _find_range(images)
     levels = ((images - low) * (255 / (high - low or 1))).nan_to_num(0).clamp(0, 255)
@@ -90,7 +123,7 @@ def _draw(name: str, batch: Any) -> messages.ValidationPicture:
 
 def _find_range(images: Tensor) -> tuple[float, float]:
     finite = images[images.isfinite()]
-    return (float(finite.min()), float(finite.max())) if len(finite) else (0.0, 0.0)
+    return (float(finite.min()), float(finite.max())) if len(finite) else (math.nan, math.nan)
 
 
 def _resize(images: Tensor, most: int) -> Tensor:

@@ -4,7 +4,7 @@ That needs no audit, so a checkpoint also has what has only just begun to change
 Audits correct the choice in two ways, and checkpoints carry their corrections:
 
 * They add what usually belongs to the process, once they see it carry state: variables, and PyTorch's own attributes.
-* They drop what a new child shouldn't get: times, and the saved half of a cache.
+* They drop what a new child shouldn't get: times, and the saved half of a cache. A history keeps its times.
 """
 
 import dataclasses
