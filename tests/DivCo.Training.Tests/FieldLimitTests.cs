@@ -401,8 +401,10 @@ public sealed class FieldLimitTests
     private static void DecideStopping(SweepSpec spec)
     {
         var alone = new Curve(0, spec.Trial.Steps, [(spec.Trial.Steps - 1, 1.0)]);
+        var minSteps = Curves.GetMinSteps(spec.EarlyTerminate, spec.Trial.Steps);
+        var curves = new Curves([alone], minSteps, spec.EarlyTerminate.Eta, CheckpointEvery: 1);
         Assert.All(StoppingRules.All, rule =>
-            Assert.NotEqual(TrialAction.Stop, rule.Rule.Decide(Curves.Create(spec, [alone], every: 1), alone).Action)
+            Assert.NotEqual(TrialAction.Stop, rule.Rule.Decide(curves, alone).Action)
         );
     }
 }

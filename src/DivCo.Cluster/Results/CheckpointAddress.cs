@@ -22,12 +22,16 @@ internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? S
         return SweepId.IsValid(name) ? new(name, null, step) : null;
     }
 
-    /// <summary>Returns the checkpoint with the best value, or the last of equally good ones. Null if none has a value.</summary>
+    /// <summary>
+    /// Returns the checkpoint with the best value, or the last of equally good ones. Null if none has a value.
+    /// Values of earlier code only count while the present code has none.
+    /// </summary>
     public static Checkpoint? FindBest(IEnumerable<Checkpoint> kept, Metric? metric) =>
         kept.Reverse()
             .Select(checkpoint => (Checkpoint: checkpoint, Estimate.Read(checkpoint.Metrics, metric?.Name ?? "").Value))
             .Where(one => double.IsFinite(one.Value))
-            .OrderBy(one => metric!.Direction == SweepSpecRules.Maximize ? -one.Value : one.Value)
+            .OrderBy(one => one.Checkpoint.HasEarlierMetrics)
+            .ThenBy(one => metric!.Direction == SweepSpecRules.Maximize ? -one.Value : one.Value)
             .Select(one => one.Checkpoint)
             .FirstOrDefault();
 

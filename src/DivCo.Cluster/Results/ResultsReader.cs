@@ -4,6 +4,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
+using DivCo.Training.Settings;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -329,6 +330,11 @@ public sealed class ResultsReader(string folder) : CallInvoker
     {
         var id = TrialId.Parse(trial.Id);
         var onDisk = CheckpointEntry.ToHistory(found.Intact).Select(GetFiles(id).Describe).ToList();
+        if (trial.Changes is [.., var change] && !TrainingWay.Of(Read(id.Sweep).Spec).MeasuresCheckpoints)
+        {
+            onDisk.ForEach(checkpoint => checkpoint.HasEarlierMetrics = checkpoint.Step <= change.Step);
+        }
+
         if (trial is not { State: State.Succeeded, Checkpoint: { } recorded } || IsDeleted(id))
         {
             return onDisk;

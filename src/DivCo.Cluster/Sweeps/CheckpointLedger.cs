@@ -1,6 +1,7 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -12,12 +13,14 @@ internal static class CheckpointLedger
 {
     /// <summary>Adds a trial's new checkpoints to its ledger. Drops those that neither keep_last nor keep_best retains, once they have their metrics.</summary>
     /// <param name="ledger">The checkpoints that are kept so far, oldest first.</param>
+    /// <param name="changes">The trial's changes of code or data. Each version of a loop keeps its own best checkpoints.</param>
     /// <returns>The new ledger and the dropped checkpoints. Save the new ledger before you delete the dropped checkpoints.</returns>
     public static (IReadOnlyList<CheckpointEntry> Ledger, IReadOnlyList<CheckpointEntry> Dropped) Update(
         IReadOnlyList<CheckpointEntry> ledger,
         IReadOnlyList<CheckpointEntry> proposals,
         SweepSpec spec,
-        TrialSpec trial
+        TrialSpec trial,
+        IReadOnlyList<InputChange>? changes = null
     )
     {
         var all = ledger.ToDictionary(entry => entry.Name);
@@ -37,7 +40,8 @@ internal static class CheckpointLedger
         var best = taken
             .Where(entry => entry.HasMetrics && GetMetricValue(entry, spec) is not null)
             .OrderBy(entry => TrialScores.ToScore(spec.Goal[0], GetMetricValue(entry, spec)!.Value))
-            .Take(trial.Checkpoint.KeepBest);
+            .GroupBy(entry => CountLaterChanges(spec, changes ?? [], entry))
+            .SelectMany(version => version.Take(trial.Checkpoint.KeepBest));
         var kept = last.Concat(best)
             .Concat(taken.Where(entry => entry.AwaitsMetrics(trial)))
             .Select(entry => entry.Name)
@@ -58,6 +62,10 @@ internal static class CheckpointLedger
             [.. all.Values.Where(entry => !kept.Contains(entry.Name))]
         );
     }
+
+    /// <summary>Counts the changes of code or data since a checkpoint got its metrics. A built-in task measures again after each, so it has none.</summary>
+    public static int CountLaterChanges(SweepSpec spec, IReadOnlyList<InputChange> changes, CheckpointEntry entry) =>
+        TrainingWay.Of(spec).MeasuresCheckpoints ? 0 : changes.Count(change => change.Step >= entry.Step);
 
     /// <summary>
     /// Returns the trial's latest value of the sweep's metric. Null if the trial has no value yet, or if the value is NaN or infinite.

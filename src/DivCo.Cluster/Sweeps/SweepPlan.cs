@@ -53,7 +53,8 @@ internal static class SweepPlan
                     trial.Checkpoints,
                     report.Proposals,
                     state.Spec!,
-                    resolved
+                    resolved,
+                    trial.Changes
                 );
                 toDelete.AddRange(dropped.Select(entry => new DroppedCheckpoint(trial.Index, entry.Name)));
 
@@ -72,7 +73,7 @@ internal static class SweepPlan
                             ? trial.StoppingReason
                             : report.Reason,
                     Resolved = resolved,
-                    Values = MergeValues(state.Spec!, trial.Values, report.Proposals),
+                    Values = MergeValues(state.Spec!, resolved, trial.Values, report.Proposals),
                     Report = report with
                     {
                         Identity = null,
@@ -107,12 +108,12 @@ internal static class SweepPlan
         var trial = state.Trials[index];
         var resolved = Resolve(state.Spec!, state.Trials[index]);
         var own = unlisted.Where(entry => entry.Step <= resolved.Steps).ToList();
-        var (ledger, dropped) = CheckpointLedger.Update(trial.Checkpoints, own, state.Spec!, resolved);
+        var (ledger, dropped) = CheckpointLedger.Update(trial.Checkpoints, own, state.Spec!, resolved, trial.Changes);
         return state.With([
             trial with
             {
                 Checkpoints = ledger,
-                Values = MergeValues(state.Spec!, trial.Values, ledger),
+                Values = MergeValues(state.Spec!, resolved, trial.Values, ledger),
             },
         ]) with
         {
@@ -348,6 +349,7 @@ internal static class SweepPlan
     /// </summary>
     public static IReadOnlyList<StepValues> MergeValues(
         SweepSpec spec,
+        TrialSpec trial,
         IReadOnlyList<StepValues> known,
         IReadOnlyList<CheckpointEntry> proposals
     )
@@ -377,7 +379,7 @@ internal static class SweepPlan
             return known;
         }
 
-        return StoppingRules.ComparesTrials(spec) ? CurveThinning.Apply(spec, [.. known, .. news]) : [news[^1]];
+        return StoppingRules.ComparesTrials(spec) ? CurveThinning.Apply(spec, trial, [.. known, .. news]) : [news[^1]];
 
         static bool HasGap(StepValues step) => step.Values.Any(double.IsNaN);
     }

@@ -9,12 +9,18 @@ namespace DivCo.Protocol.Search;
 /// <param name="CheckpointEvery">Trials can be compared and paused at multiples of this many steps.</param>
 public sealed record Curves(IReadOnlyList<Curve> Trials, int MinSteps, int Eta, int CheckpointEvery)
 {
-    /// <summary>Returns the <see cref="MinSteps"/> of trials with so many steps.</summary>
+    /// <summary>The steps of an epoch, if the curves were scaled to equal epochs. Null if they have the trials' own steps.</summary>
+    public double? StepsPerEpoch { get; init; }
+
+    /// <summary>Returns the <see cref="MinSteps"/> of a search whose shortest trial has so many steps.</summary>
     public static int GetMinSteps(EarlyTerminate rule, int steps) =>
         rule.HasMinSteps ? rule.MinSteps : Math.Max(1, steps / 9);
 
-    /// <param name="spec">A spec with early_terminate, whose defaults are set.</param>
-    /// <param name="every">See <see cref="CheckpointEvery"/>.</param>
-    public static Curves Create(SweepSpec spec, IReadOnlyList<Curve> trials, int every) =>
-        new(trials, GetMinSteps(spec.EarlyTerminate, spec.Trial.Steps), spec.EarlyTerminate.Eta, every);
+    /// <summary>Names a step of the curves for users, such as "step 200" or "epoch 3".</summary>
+    public string Describe(int step) =>
+        StepsPerEpoch is { } length ? $"epoch {(step / length).ToString("0.##")}" : $"step {step}";
+
+    /// <summary>Names the step of the value with which a trial counts at a rung.</summary>
+    public string Describe(Curve trial, int rung) =>
+        Describe(trial.Values.Select(value => value.Step).FirstOrDefault(step => step >= rung, rung));
 }

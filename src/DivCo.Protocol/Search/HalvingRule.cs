@@ -36,11 +36,13 @@ internal sealed class HalvingRule : IStoppingRule
             }
         }
 
-        return verdict ?? new StoppingDecision(TrialAction.Continue, DescribeProgress(last)) { Rung = last };
+        return verdict ?? new StoppingDecision(TrialAction.Continue, DescribeProgress(curves, trial)) { Rung = last };
     }
 
-    private static string DescribeProgress(int rung) =>
-        rung == 0 ? "hasn't reached the first rung yet" : $"was compared at step {rung}; continues to the next rung";
+    private static string DescribeProgress(Curves curves, Curve trial) =>
+        trial.Rung == 0
+            ? "hasn't reached the first rung yet"
+            : $"was compared at {curves.Describe(trial, trial.Rung)}; continues to the next rung";
 
     private static StoppingDecision Compare(Curves curves, Curve trial, int rung)
     {
@@ -65,7 +67,7 @@ internal sealed class HalvingRule : IStoppingRule
         {
             return new StoppingDecision(
                 TrialAction.Continue,
-                $"values at step {rung} don't predict final ones (Kendall's tau of {controls.Count} control trials: {tau.ToString("0.00")}), so all trials continue"
+                $"values at {curves.Describe(trial, rung)} don't predict final ones (Kendall's tau of {controls.Count} control trials: {tau.ToString("0.00")}), so all trials continue"
             );
         }
 
@@ -88,7 +90,7 @@ internal sealed class HalvingRule : IStoppingRule
             1 => "only the best one continues",
             _ => $"only the best {best} continue",
         };
-        var standing = $"rank {better + 1} of {reached} at step {rung}; {share}";
+        var standing = $"rank {better + 1} of {reached} at {curves.Describe(trial, rung)}; {share}";
         return better < best
             ? new StoppingDecision(TrialAction.Continue, standing)
             : new StoppingDecision(TrialAction.Pause, standing);

@@ -11,7 +11,7 @@ internal sealed class MedianRule : IStoppingRule
         {
             return new StoppingDecision(
                 TrialAction.Continue,
-                $"isn't compared with the others before step {curves.MinSteps}"
+                $"isn't compared with the others before {curves.Describe(curves.MinSteps)}"
             );
         }
 
@@ -28,13 +28,14 @@ internal sealed class MedianRule : IStoppingRule
         {
             return new StoppingDecision(
                 TrialAction.Continue,
-                $"not compared yet: only {CountText.Format(others.Count, "other trial")} reached step {step}"
+                $"not compared yet: only {CountText.Format(others.Count, "other trial")} reached {curves.Describe(step)}"
             );
         }
 
         var own = Best(trial, step);
         var median = others[others.Count / 2];
-        var standing = $"rank {others.Count(other => other < own) + 1} of {others.Count + 1} at step {step}";
+        var standing =
+            $"rank {others.Count(other => other < own) + 1} of {others.Count + 1} at {curves.Describe(step)}";
         return own > median
             ? new StoppingDecision(TrialAction.Stop, $"{standing}, worse than the median")
             : new StoppingDecision(TrialAction.Continue, standing);

@@ -1,9 +1,12 @@
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
+using DivCo.Cluster.Tests.Trials;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
+using Google.Protobuf.WellKnownTypes;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 
@@ -63,6 +66,100 @@ public sealed class LoopSweepTests
         );
     }
 
+    /// <remarks>The smallest batch is the worst after one epoch, and the best later. After equal steps, it has trained the fewest epochs.</remarks>
+    [Theory]
+    [InlineData(1, null, 3)]
+    [InlineData(2, null, 3)]
+    [InlineData(1, 10, 5)]
+    public void Asha_compares_batch_sizes_after_equal_epochs(int goals, int? minSteps, int epochs)
+    {
+        EarlyTerminate rule = minSteps is { } first
+            ? new() { Type = "asha", MinSteps = first }
+            : new() { Type = "asha" };
+        var state = Begin(SearchBatchSizes(rule, goals == 1 ? ["loss_g"] : ["loss_g", "other"], 4, 8, 16));
+        foreach (var index in new[] { 2, 1, 0 })
+        {
+            state = ReportEpochs(state, index, epochs - 1, epoch => epoch == 1 ? 90 - index : index - (10 * epoch));
+            Assert.Equal(TrialHalt.None, state.Trials[index].Halt);
+            state = ReportEpochs(state, index, epochs, epoch => index - (10 * epoch));
+            Assert.Contains($"at epoch {epochs};", state.Trials[index].StoppingReason);
+        }
+
+        Assert.Equal([TrialHalt.None, TrialHalt.Pause, TrialHalt.Pause], state.Trials.Select(trial => trial.Halt));
+        Assert.Equal([8 * epochs, 4 * epochs, 2 * epochs], state.Trials.Select(trial => trial.Rung));
+    }
+
+    [Fact]
+    public void The_median_compares_batch_sizes_after_equal_epochs()
+    {
+        var state = Begin(SearchBatchSizes(new() { Type = "median" }, ["loss_g"], 1, 2, 4, 8, 16));
+        foreach (var index in Enumerable.Range(0, 5))
+        {
+            state = ReportEpochs(state, index, 3, epoch => index - (10 * epoch));
+        }
+
+        Assert.Equal("rank 5 of 5 at epoch 3, worse than the median", state.Trials[4].StoppingReason);
+    }
+
+    [Theory]
+    [InlineData("epochs", 6)]
+    [InlineData("steps", 3)]
+    public void Searched_lengths_are_first_compared_after_a_ninth_of_the_shortest(string path, int minSteps)
+    {
+        var spec = CreateSpec(new() { Type = "asha" }, "loss_g");
+        spec.Trial.ClearSteps();
+        spec.Trial.Loader = new() { Examples = 32, BatchSize = 16 };
+        spec.Trial.ClearBatchSize();
+        spec.Parameters[path] = new() { Values = { Value.ForNumber(27), Value.ForNumber(81) } };
+        var state = Begin(SweepDefaults.Apply(spec));
+        Assert.Equal(minSteps, TrialScores.BuildCurves(state).MinSteps);
+        Assert.All(state.Trials, trial => Assert.True(StepScale.For(state.Spec!, trial).IsSame));
+    }
+
+    [Fact]
+    public void Thinning_keeps_the_values_at_the_epochs_of_the_rungs()
+    {
+        var state = Begin(SearchBatchSizes(new() { Type = "asha", MinSteps = 17 }, ["loss_g"], 1, 16));
+        var all = Enumerable.Range(1, 864).Select(step => Validate(step, step)).ToList();
+        var values = SweepPlan.MergeValues(state.Spec!, state.Trials[0].Resolved!, [], all);
+        Assert.InRange(values.Count, 100, 200);
+        Assert.Superset(new HashSet<int> { 17 * 16, 51 * 16 }, values.Select(one => one.Step).ToHashSet());
+    }
+
+    [Fact]
+    public void A_value_from_before_the_last_checkpoint_gets_a_warning()
+    {
+        var begun = Begin(rule: null, ["loss_g"]);
+        CheckpointEntry[] proposals = [Validate(800, 1), Validate(900, 1) with { Metrics = new() { ["other"] = 1 } }];
+        Assert.Mentions(Warn(TrialPhase.Succeeded, proposals)!, "step 800", "step 900", "loss_g");
+        Assert.Null(Warn(TrialPhase.Running, proposals));
+        Assert.Null(Warn(TrialPhase.Succeeded, [Validate(800, 1), Validate(900, 2)]));
+
+        string? Warn(TrialPhase phase, CheckpointEntry[] entries) =>
+            MissingGoal.WarnOfEarlierValue(begun.Spec!, Report(begun, 0, phase, entries).Trials[0]);
+    }
+
+    [Fact]
+    public void After_an_edit_the_new_code_has_the_best_checkpoint_and_the_old_best_one_stays()
+    {
+        var state = Report(Begin(rule: null, ["loss_g"]), 0, TrialPhase.Running, Validate(100, 2), Validate(200, 1));
+        state = state.With([state.Trials[0] with { Changes = [new(200, "old/0")] }]);
+        Assert.Equal(200, FindBestStep());
+
+        state = Report(state, 0, TrialPhase.Running, [.. Enumerable.Range(3, 4).Select(k => Validate(100 * k, k))]);
+        Assert.Equal([200, 300, 500, 600], state.Trials[0].Checkpoints.Select(checkpoint => checkpoint.Step));
+        Assert.Equal(300, FindBestStep());
+
+        int FindBestStep()
+        {
+            using var results = new TrainedFolder();
+            var view = new SweepView("s", new(TimeProvider.System, NullLogger.Instance), results.Options);
+            var trial = state.Trials[0];
+            var kept = trial.Checkpoints.Select(entry => view.CreateCheckpoint(state.Spec!, trial, entry));
+            return CheckpointAddress.FindBest(kept, state.Spec!.Goal[0])!.Step;
+        }
+    }
+
     [Fact]
     public void The_median_leaves_out_trials_that_had_not_validated_yet()
     {
@@ -93,7 +190,7 @@ public sealed class LoopSweepTests
         IReadOnlyList<StepValues> values = [];
         foreach (var step in Enumerable.Range(1, 5000).Select(epoch => 2 * epoch))
         {
-            values = SweepPlan.MergeValues(spec, values, [Validate(step, Math.Abs(step - 7006))]);
+            values = SweepPlan.MergeValues(spec, spec.Trial, values, [Validate(step, Math.Abs(step - 7006))]);
         }
 
         Assert.InRange(values.Count, 100, 250);
@@ -158,7 +255,45 @@ public sealed class LoopSweepTests
     {
         var spec = CreateSpec(rule, goals);
         spec.Limits.MaxConcurrent = trials;
-        return SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
+        return Begin(spec);
+    }
+
+    private static CoordinatorState Begin(SweepSpec spec) =>
+        SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
+
+    /// <summary>Returns a grid whose trials have 27 epochs of 32 examples.</summary>
+    private static SweepSpec SearchBatchSizes(EarlyTerminate rule, string[] goals, params double[] sizes)
+    {
+        var spec = CreateSpec(rule, goals);
+        spec.Method = "grid";
+        spec.Limits = new() { MaxConcurrent = sizes.Length };
+        spec.Parameters.Clear();
+        spec.Parameters["arguments.size"] = new() { Values = { sizes.Select(Value.ForNumber) } };
+        spec.Trial.ClearSteps();
+        spec.Trial.ClearBatchSize();
+        spec.Trial.Epochs = 27;
+        spec.Trial.Loader = new()
+        {
+            Examples = 32,
+            BatchSize = 4,
+            Argument = "size",
+        };
+        return SweepDefaults.Apply(spec);
+    }
+
+    /// <summary>Reports a validation after each of the first epochs.</summary>
+    private static CoordinatorState ReportEpochs(
+        CoordinatorState state,
+        int index,
+        int epochs,
+        Func<int, double> valueOf
+    )
+    {
+        var trial = state.Trials[index].Resolved!;
+        var proposals = Enumerable
+            .Range(1, epochs)
+            .Select(epoch => Validate(epoch * trial.Steps / trial.Epochs, valueOf(epoch)));
+        return Report(state, index, TrialPhase.Running, [.. proposals]);
     }
 
     private static CheckpointEntry Validate(int step, double value) =>

@@ -150,12 +150,12 @@ public sealed class RetryLimitTests
         var old = RetryLimit.MarkUnmeasured(_state, Checkpoint(10, error: 0.1));
         var unmeasured = RetryLimit.MarkUnmeasured(_state, Checkpoint(20, error: null));
 
-        var values = SweepPlan.MergeValues(spec, [], [old, unmeasured]);
+        var values = SweepPlan.MergeValues(spec, spec.Trial, [], [old, unmeasured]);
 
         Assert.False(old.IsUnmeasured);
         Assert.Equal((20, double.NaN), (values[^1].Step, values[^1].Values[0]));
         Assert.Equal([old, unmeasured], CheckpointLedger.Update([], [old, unmeasured], spec, _trial).Ledger);
-        Assert.Equal([0.2], SweepPlan.MergeValues(spec, values, [Checkpoint(20, error: 0.2)])[^1].Values);
+        Assert.Equal([0.2], SweepPlan.MergeValues(spec, spec.Trial, values, [Checkpoint(20, error: 0.2)])[^1].Values);
     }
 
     private static CheckpointEntry Checkpoint(int step, double? error)

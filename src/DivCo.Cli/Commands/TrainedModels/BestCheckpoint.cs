@@ -25,9 +25,17 @@ internal static class BestCheckpoint
 
         if (address.Step == "best" && sweep.Spec.Goal is [var metric, ..])
         {
+            if (chosen.HasEarlierMetrics)
+            {
+                terminal.WriteNotice(
+                    $"its {metric.Name} comes from earlier code or data, because no checkpoint has got one since they changed"
+                );
+            }
+
             var tied = all.Where(other =>
-                    other.Name != chosen.Name && AreTied(chosen, other, metric, TrainingWay.Of(sweep.Spec))
+                    other.Name != chosen.Name && other.HasEarlierMetrics == chosen.HasEarlierMetrics
                 )
+                .Where(other => AreTied(chosen, other, metric, TrainingWay.Of(sweep.Spec)))
                 .ToList();
             if (tied.Count > 0)
             {
@@ -78,7 +86,7 @@ internal static class BestCheckpoint
         var metric = spec?.Goal.FirstOrDefault();
         var way = TrainingWay.Of(spec);
         if (
-            CheckpointAddress.FindBest(kept, metric) is { } best
+            CheckpointAddress.FindBest(kept, metric) is { HasEarlierMetrics: false } best
             && best.Name != kept[^1].Name
             && !way.IsOfBatch(metric!.Name, trial)
             && metric.Name != MetricNames.RecentLoss

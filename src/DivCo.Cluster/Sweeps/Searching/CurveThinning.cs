@@ -1,4 +1,3 @@
-using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Sweeps;
@@ -13,7 +12,7 @@ internal static class CurveThinning
 
     /// <summary>Returns the values without those that closely follow another one. The first at each rung, the best and the last one stay.</summary>
     /// <param name="spec">A complete spec with a stopping rule.</param>
-    public static IReadOnlyList<StepValues> Apply(SweepSpec spec, IReadOnlyList<StepValues> values)
+    public static IReadOnlyList<StepValues> Apply(SweepSpec spec, TrialSpec trial, IReadOnlyList<StepValues> values)
     {
         if (values.Count <= MostUnthinned)
         {
@@ -23,17 +22,19 @@ internal static class CurveThinning
         var best = values
             .Where(one => double.IsFinite(one.Values[0]))
             .MinBy(one => TrialScores.ToScore(spec.Goal[0], one.Values[0]));
-        long rung = Curves.GetMinSteps(spec.EarlyTerminate, spec.Trial.Steps);
+        var scale = StepScale.For(spec, trial);
+        long rung = StepScale.GetMinSteps(spec);
         List<StepValues> kept = [];
         foreach (var one in values)
         {
+            var common = scale.ToCommon(one.Step);
             var isApart = kept.Count == 0 || one.Step >= LeastRatio * kept[^1].Step;
-            if (isApart || one.Step >= rung || one.Step == best?.Step || one.Step == values[^1].Step)
+            if (isApart || common >= rung || one.Step == best?.Step || one.Step == values[^1].Step)
             {
                 kept.Add(one);
             }
 
-            while (rung <= one.Step)
+            while (rung <= common)
             {
                 rung *= spec.EarlyTerminate.Eta;
             }

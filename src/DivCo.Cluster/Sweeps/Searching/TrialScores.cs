@@ -54,6 +54,7 @@ internal static class TrialScores
             .Trials.Where(
                 (trial, i) => last[i]?.Step >= SweepPlan.GetFinalStep(state.Spec!, trial) && trial.Values.Count > 1
             )
+            .Select(trial => StepScale.For(state.Spec!, trial).ToCommon(trial.Values))
             .ToList();
         Dictionary<int, double[]> gains = [];
         return [.. state.Trials.Select((trial, i) => last[i] is { } values ? Expected(trial, values) : null)];
@@ -66,11 +67,10 @@ internal static class TrialScores
                 return values;
             }
 
-            if (!gains.TryGetValue(values.Step, out var gain))
+            var step = StepScale.For(state.Spec!, trial).ToCommon(values.Step);
+            if (!gains.TryGetValue(step, out var gain))
             {
-                gains[values.Step] = gain = [
-                    .. metrics.Select((metric, k) => ComputeMedianGain(whole, values.Step, metric, k)),
-                ];
+                gains[step] = gain = [.. metrics.Select((metric, k) => ComputeMedianGain(whole, step, metric, k))];
             }
 
             return new(
@@ -91,28 +91,39 @@ internal static class TrialScores
         return metric.Direction == SweepSpecRules.Maximize ? -value : value;
     }
 
-    /// <summary>Returns the curves by which stopping rules compare trials.</summary>
+    /// <summary>Returns the curves by which stopping rules compare trials. They have the common steps of <see cref="StepScale"/>.</summary>
     public static Curves BuildCurves(CoordinatorState state)
     {
-        var scoreOf = CreateScorer(state);
         var spec = state.Spec!;
-        var every = TrainingWay.Of(spec).FindPeriod(spec.Trial, spec.Goal);
-        return Protocol.Search.Curves.Create(spec, [.. state.Trials.Select(CreateCurve)], every);
+        var way = TrainingWay.Of(spec);
+        var scales = state.Trials.Select(trial => StepScale.For(spec, trial)).ToList();
+        var trials = state
+            .Trials.Zip(scales, (trial, scale) =>
+                scale.IsSame ? trial : trial with { Values = scale.ToCommon(trial.Values) }
+            )
+            .ToList();
+        var haveSameSteps = way.MeasuresCheckpoints && scales.Distinct().Count() == 1;
+        var scoreOf = CreateScorer(spec.Goal, trials, haveSameSteps);
+        var every = way.FindPeriod(spec.Trial, spec.Goal);
+        return new([.. trials.Zip(scales, CreateCurve)], StepScale.GetMinSteps(spec), spec.EarlyTerminate.Eta, every)
+        {
+            StepsPerEpoch = StepScale.FindStepsPerEpoch(spec),
+        };
 
-        Curve CreateCurve(TrialRecord trial)
+        Curve CreateCurve(TrialRecord trial, StepScale scale)
         {
             // Leave out trials that repeat the best settings with other seeds: they always train to the end.
             var competes = trial.Repeats is null;
             return new Curve(
                 trial.Index,
-                SweepPlan.GetLastStep(state.Spec!, trial),
+                scale.ToCommon(SweepPlan.GetLastStep(spec, trial)),
                 competes ? [.. trial.Values.Select(values => (values.Step, scoreOf(trial, values)))] : []
             )
             {
                 IsLost = competes && trial.IsLost,
                 IsPaused = trial.Phase == TrialPhase.Paused,
-                Rung = trial.Rung,
-                ValuesFrom = trial.ValuesFrom,
+                Rung = scale.ToCommon(trial.Rung),
+                ValuesFrom = scale.ToCommon(trial.ValuesFrom),
             };
         }
     }
@@ -121,17 +132,19 @@ internal static class TrialScores
     /// Returns a function that scores a trial at one of its checkpoints. The score of a collapsed trial is NaN: its values may be good, but
     /// its images are useless.
     /// </summary>
-    private static Func<TrialRecord, StepValues, double> CreateScorer(CoordinatorState state)
+    private static Func<TrialRecord, StepValues, double> CreateScorer(
+        IReadOnlyList<Metric> metrics,
+        List<TrialRecord> all,
+        bool haveSameSteps
+    )
     {
-        var metrics = state.Spec!.Goal;
         if (metrics.Count == 1)
         {
             return (trial, values) => trial.Collapse.Found is null ? ToScore(metrics[0], values.Values[0]) : double.NaN;
         }
 
-        // A score depends on the values of all trials at its step. Loops may validate at different steps, so each counts with its next values, or else its last.
-        var haveSameSteps = TrainingWay.Of(state.Spec).MeasuresCheckpoints;
-        var trials = state.Trials.Where(trial => trial is { Collapse.Found: null, Values.Count: > 0 }).ToList();
+        // A score depends on the values of all trials at its step. Unless they have the same steps, each counts with its next values, or else its last.
+        var trials = all.Where(trial => trial is { Collapse.Found: null, Values.Count: > 0 }).ToList();
         var steps = trials
             .SelectMany(trial => trial.Values, (trial, at) => (trial.Index, at.Step, at.Values))
             .GroupBy(entry => entry.Step)
@@ -167,12 +180,12 @@ internal static class TrialScores
     /// change to a halted trial's values predicts its final values, so that it can be compared with complete trials.
     /// </summary>
     /// <param name="k">Position of the metric in the trials' values.</param>
-    private static double ComputeMedianGain(List<TrialRecord> whole, int step, Metric metric, int k)
+    private static double ComputeMedianGain(List<IReadOnlyList<StepValues>> whole, int step, Metric metric, int k)
     {
         var gains = (
-            from trial in whole
-            let start = trial.Values.FirstOrDefault(value => value.Step >= step) ?? trial.Values[^1]
-            let gain = ToScore(metric, trial.Values[^1].Values[k]) - ToScore(metric, start.Values[k])
+            from curve in whole
+            let start = curve.FirstOrDefault(value => value.Step >= step) ?? curve[^1]
+            let gain = ToScore(metric, curve[^1].Values[k]) - ToScore(metric, start.Values[k])
             where double.IsFinite(gain)
             orderby gain
             select gain

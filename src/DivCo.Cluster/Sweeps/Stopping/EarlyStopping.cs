@@ -19,7 +19,9 @@ internal static class EarlyStopping
 
         var curves = TrialScores.BuildCurves(state);
         var due = state.Trials.Where(IsDue);
-        return state.With(due.Select(trial => Apply(trial, rule.Decide(curves, curves.Trials[trial.Index]))));
+        return state.With(
+            due.Select(trial => Apply(state.Spec!, trial, rule.Decide(curves, curves.Trials[trial.Index])))
+        );
     }
 
     /// <summary>
@@ -82,7 +84,8 @@ internal static class EarlyStopping
             return null;
         }
 
-        var reason = $"leads at step {leader.Rung}, and no trial is left to compare it with, so it trains to the end";
+        var reason =
+            $"leads at {curves.Describe(leader, leader.Rung)}, and no trial is left to compare it with, so it trains to the end";
         var exempt = state.Trials[leader.Index] with { LastCheckedStep = TrialRecord.NeverCheck };
         return Resume(state, exempt, new StoppingDecision(TrialAction.Continue, reason));
     }
@@ -96,18 +99,22 @@ internal static class EarlyStopping
         var resumed = SweepControl.Queue(trial, $"resumed: {verdict.Reason}") with
         {
             StoppingReason = verdict.Reason,
-            Rung = verdict.Rung ?? trial.Rung,
+            Rung = GetOwnRung(state.Spec!, trial, verdict),
         };
         return state.With([resumed]);
     }
 
-    private static TrialRecord Apply(TrialRecord trial, StoppingDecision verdict)
+    /// <summary>Returns the rung in the trial's own steps, because an extension of the search may change the common ones.</summary>
+    private static int GetOwnRung(SweepSpec spec, TrialRecord trial, StoppingDecision verdict) =>
+        verdict.Rung is { } rung ? StepScale.For(spec, trial).ToOwn(rung) : trial.Rung;
+
+    private static TrialRecord Apply(SweepSpec spec, TrialRecord trial, StoppingDecision verdict)
     {
         var updated = trial with
         {
             LastCheckedStep = trial.Values[^1].Step,
             StoppingReason = verdict.Reason,
-            Rung = verdict.Rung ?? trial.Rung,
+            Rung = GetOwnRung(spec, trial, verdict),
         };
         return verdict.Action == TrialAction.Continue
             ? updated

@@ -96,7 +96,10 @@ internal sealed class SuccessorFolder(
             .Select(checkpoint => keepsPlateau ? checkpoint : ForgetPlateau(checkpoint))
             .Select(checkpoint => Link(checkpoint, trial.Index, now, changedFrom))
             .ToList();
-        trial = KeptTrials.Keep(trial, linked, changedFrom) with { Values = SweepPlan.MergeValues(spec, [], linked) };
+        trial = KeptTrials.Keep(trial, linked, changedFrom) with
+        {
+            Values = SweepPlan.MergeValues(spec, now, [], linked),
+        };
         if (KeepsMetrics && call.HasChanged && trial.Former is { } former)
         {
             // No stopping rule may compare new trials with a curve of the earlier code.

@@ -1,9 +1,11 @@
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
-/// <summary>The warning for a trial that has finished without its goal, for example because the goal has changed since its last validation.</summary>
+/// <summary>The warnings for a trial that has finished without its goal, for example because the goal has changed since its last validation.</summary>
 internal static class MissingGoal
 {
     private const int MostNames = 8;
@@ -27,5 +29,23 @@ internal static class MissingGoal
         ];
         var choice = names.Count == 0 ? "or any other metric" : $"only {CountText.List(names, MostNames)}";
         return $"hasn't reported the goal {goal}, {choice}{NearestKey.Suggest(goal, names)}";
+    }
+
+    /// <summary>Returns null unless a loop has ended with a checkpoint that lacks a goal, so that its value belongs to earlier weights.</summary>
+    public static string? WarnOfEarlierValue(SweepSpec spec, TrialRecord trial)
+    {
+        if (
+            trial is not { IsLost: false, Values: [.., var valued], Checkpoints: [.., { HasMetrics: true } last] }
+            || !trial.Phase.HasEnded()
+            || valued.Step >= last.Step
+            || TrainingWay.Of(spec).MeasuresCheckpoints
+        )
+        {
+            return null;
+        }
+
+        var missing = spec.Goal.Select(metric => metric.Name).Except(last.Metrics.Keys);
+        return $"has its value from step {valued.Step}, but load() gives its last checkpoint, step {last.Step}, "
+            + $"which has no {string.Join(" or ", missing)}; for the weights with that value, use at_step={valued.Step}";
     }
 }

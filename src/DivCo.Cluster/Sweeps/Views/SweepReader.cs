@@ -53,10 +53,16 @@ internal sealed class SweepReader(
     /// Returns the checkpoints that are kept for a trial, oldest first, including
     /// those that the trial has just reported. Null if there is no such trial.
     /// </summary>
-    public IReadOnlyList<Checkpoint>? GetCheckpoints(int index) =>
-        index < record.State.Trials.Count
-            ? [.. WithReports().Trials[index].Checkpoints.Select(entry => _view.CreateCheckpoint(index, entry))]
-            : null;
+    public IReadOnlyList<Checkpoint>? GetCheckpoints(int index)
+    {
+        if (index >= record.State.Trials.Count)
+        {
+            return null;
+        }
+
+        var trial = WithReports().Trials[index];
+        return [.. trial.Checkpoints.Select(entry => _view.CreateCheckpoint(record.State.Spec!, trial, entry))];
+    }
 
     /// <summary>Returns the whole sweep with the cached reports of its trials, without polling them.</summary>
     public Sweep GetLastKnown()

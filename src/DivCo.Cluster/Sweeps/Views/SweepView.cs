@@ -104,8 +104,12 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         };
     }
 
-    public Checkpoint CreateCheckpoint(int trial, CheckpointEntry entry) =>
-        new TrialFiles(new TrialId(id, trial), GetFolders(trial)).Describe(entry);
+    public Checkpoint CreateCheckpoint(SweepSpec spec, TrialRecord trial, CheckpointEntry entry)
+    {
+        var checkpoint = new TrialFiles(new TrialId(id, trial.Index), GetFolders(trial.Index)).Describe(entry);
+        checkpoint.HasEarlierMetrics = CheckpointLedger.CountLaterChanges(spec, trial.Changes, entry) > 0;
+        return checkpoint;
+    }
 
     /// <summary>Returns why a trial's weights can't be reproduced. Null if they can.</summary>
     private static string? FindInexactness(SweepSpec spec, TrialRecord trial)
@@ -181,7 +185,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
 
         if (trial.Checkpoints is [.., var newest])
         {
-            view.Checkpoint = CreateCheckpoint(trial.Index, newest);
+            view.Checkpoint = CreateCheckpoint(state.Spec!, trial, newest);
         }
 
         if (
@@ -226,6 +230,8 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         {
             yield return MissingGoal.Warn(metric.Name, trial);
         }
+
+        yield return MissingGoal.WarnOfEarlierValue(spec, trial);
 
         // Commands print a warning whenever it changes, so those with numbers wait for the trial's end.
         foreach (var metric in trial.Phase.HasEnded() ? spec.Goal : [])

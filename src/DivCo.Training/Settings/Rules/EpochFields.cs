@@ -118,8 +118,14 @@ public static class EpochFields
         }
     }
 
+    /// <summary>Returns a fraction if the shards can't share an epoch's batches evenly. Null if the trial has no epochs, or its rows weren't counted.</summary>
+    public static double? CountStepsPerEpoch(TrialSpec trial) =>
+        trial.HasEpochs ? CountSteps(trial, epochs: CountShards(trial)) / (double)CountShards(trial) : null;
+
     /// <summary>Returns the steps in which a trial completes its epochs. Null if its rows weren't counted.</summary>
-    internal static long? CountSteps(TrialSpec trial)
+    internal static long? CountSteps(TrialSpec trial) => CountSteps(trial, trial.Epochs);
+
+    private static long? CountSteps(TrialSpec trial, long epochs)
     {
         if (trial.Loader is not { HasExamples: true } loader)
         {
@@ -130,13 +136,13 @@ public static class EpochFields
         {
             // divco's own order leaves out an incomplete last batch.
             var rows = (long)trial.BatchSize * TrainingWay.Of(trial).CountImagesPerCondition(trial);
-            return trial.Epochs * Math.Max(1, loader.Examples / Math.Max(1, rows));
+            return epochs * Math.Max(1, loader.Examples / Math.Max(1, rows));
         }
 
         var ranks = loader.Distributed ? CountShards(trial) : 1;
         var rowsOfRank = DivideUp(loader.Examples, ranks);
         var batches = ranks * (loader.DropLast ? rowsOfRank / size : DivideUp(rowsOfRank, size));
-        return Math.Max(1, DivideUp(trial.Epochs * batches, CountShards(trial)));
+        return Math.Max(1, DivideUp(epochs * batches, CountShards(trial)));
     }
 
     /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>

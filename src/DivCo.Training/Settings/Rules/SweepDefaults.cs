@@ -44,6 +44,11 @@ public static class SweepDefaults
     public static TrialSpec Resolve(SweepSpec spec, IEnumerable<KeyValuePair<string, Value>> drawn) =>
         TrialDefaults.Complete(ParameterPath.With(spec.Trial, drawn));
 
+    /// <summary>Returns the complete spec of the trial with the fewest steps that the search can draw.</summary>
+    /// <param name="spec">Output of <see cref="Apply"/>.</param>
+    public static TrialSpec ResolveShortest(SweepSpec spec) =>
+        new FieldValues(spec).Corners.MinBy(trial => trial.Steps)!;
+
     private static void CompleteGoal(SweepSpec spec)
     {
         if (spec.Goal.Count == 0)

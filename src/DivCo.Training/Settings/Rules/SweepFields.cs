@@ -226,7 +226,7 @@ public static class SweepFields
             "Steps before a trial can be stopped early."
         )
         {
-            Default = new("a ninth of the steps; none for patience"),
+            Default = new("a ninth of the shortest trial's steps; none for patience"),
         },
         new("early_terminate.eta", new FieldRule.Range(2, 10), "One in this many trials continues at a rung of asha.")
         {
