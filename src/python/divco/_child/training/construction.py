@@ -12,6 +12,7 @@ from torch import Tensor, nn
 from divco._bundle import bundle, digests
 from divco._child.process import user_warnings
 from divco._child.process.backend_flags import Switches
+from divco._child.training import distributions
 from divco._child.training.exchange import process_group
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.seeds import Generators, seed_construction, seed_data
@@ -174,12 +175,21 @@ def list_versions(*roots: object) -> dict[str, str]:
 def list_libraries(versions: dict[str, str], own_imports: list[str]) -> dict[str, str]:
     """Adds all other imported libraries to the result of `list_versions`, the user's own imports first."""
     libraries = dict(versions)
-    for name, digest in digests.hash_libraries(set(own_imports) - {"divco", "numpy", "torch"}).items():
+    hashed = digests.hash_libraries(set(own_imports) - {"divco", "numpy", "torch"})
+    for name, digest in hashed.items():
         libraries[name] = f"{_read_version(name) or _find_installed_version(name)}#{digest[:8]}"
     for name in sorted(sys.modules.keys() - sys.stdlib_module_names - {"divco"}):
         if name.isidentifier() and (version := _read_version(name)):
             libraries.setdefault(name, version)
+    for name, installed in distributions.find_versions().items():
+        if name not in {*hashed, "python", "numpy", "torch"}:
+            libraries[name] = _combine_versions(libraries.get(name, installed), installed)
     return libraries
+
+
+def _combine_versions(stated: str, installed: str) -> str:
+    """Keeps both if they differ, because `__version__` may be stale, and so may the metadata."""
+    return stated if installed in (stated, stated.partition("+")[0]) else f"{installed} (__version__ {stated})"
 
 
 def _read_version(name: str) -> str | None:

@@ -1,0 +1,56 @@
+"""Tests of the versions by which a trial notices that a library has changed."""
+
+import importlib
+import sys
+
+import pytest
+from divco._child.training import construction
+
+
+@pytest.fixture
+def list_with(tmp_path_factory):
+    """Returns a function that lists the libraries of a new environment, after it has imported one module."""
+
+    def list_libraries(files, module):
+        root = tmp_path_factory.mktemp("site-packages")
+        for name, text in files.items():
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
+            (root / name).write_text(text)
+        with pytest.MonkeyPatch.context() as patch:
+            patch.syspath_prepend(root)
+            importlib.import_module(module)
+            try:
+                libraries = construction.list_libraries({}, [])
+            finally:
+                for name in [name for name in sys.modules if name.startswith("lab_")]:
+                    del sys.modules[name]
+        return {name: version for name, version in libraries.items() if name.startswith("lab_")}
+
+    return list_libraries
+
+
+@pytest.mark.parametrize(
+    ("source", "metadata", "expected"),
+    [
+        ("", {"Lab_A-2.0.dist-info/RECORD": ""}, {"lab_a": "2.0"}),
+        ("", {"lab_a-2.0-py3.12.egg-info": ""}, {"lab_a": "2.0"}),
+        ("", {"lab_a.egg-info/PKG-INFO": "Name: lab_a\nVersion: 2.0\n"}, {"lab_a": "2.0"}),
+        ("", {"lab_b-2.0.dist-info/RECORD": "lab_a/__init__.py,,\n"}, {"lab_b": "2.0"}),
+        ("", {"lab_b-2.0.egg-info/top_level.txt": "lab_a\n"}, {"lab_b": "2.0"}),
+        ("", {"lab_b-2.0.egg-info/top_level.txt": "lab_b\n", "lab_c-2.0.dist-info/METADATA": ""}, {}),
+        ("__version__ = '0.1'", {"lab_a-2.0.dist-info/RECORD": ""}, {"lab_a": "2.0 (__version__ 0.1)"}),
+        ("__version__ = '2.0+cpu'", {"lab_a-2.0.dist-info/RECORD": ""}, {"lab_a": "2.0+cpu"}),
+        ("__version__ = '2.0'", {}, {"lab_a": "2.0"}),
+    ],
+)
+def test_an_indirect_library_has_the_version_of_its_distribution(list_with, source, metadata, expected):
+    assert list_with({"lab_a/__init__.py": source, **metadata}, "lab_a") == expected
+
+
+def test_only_the_imported_parts_of_a_namespace_package_count(list_with):
+    files = {"lab_space-1.0.dist-info/RECORD": ""}
+    for part in ("used", "unused"):
+        files[f"lab_space/{part}/__init__.py"] = ""
+        files[f"lab_space.{part}-2.0.dist-info/top_level.txt"] = "lab_space\n"
+        files[f"lab_space.{part}-2.0.dist-info/RECORD"] = f"lab_space/{part}/__init__.py,,\n"
+    assert list_with(files, "lab_space.used") == {"lab_space": "1.0", "lab_space_used": "2.0"}
