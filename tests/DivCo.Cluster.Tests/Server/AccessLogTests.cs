@@ -1,6 +1,7 @@
 using System.Net;
 using DivCo.Cluster.Server;
 using DivCo.Protocol.V1;
+using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -44,7 +45,17 @@ public sealed class AccessLogTests
         Assert.DoesNotContain('\n', line);
     }
 
-    private static async Task<(StatusCode Status, string Line)> Submit(SubmitRequest request)
+    [Fact]
+    public async Task A_change_that_cannot_be_decoded_is_logged()
+    {
+        var (status, line) = await Send([0xff, 0xff, 0xff]);
+        Assert.NotEqual(StatusCode.OK, status);
+        Assert.Mentions(line, "Submit", "malformed");
+    }
+
+    private static Task<(StatusCode Status, string Line)> Submit(SubmitRequest request) => Send(request.ToByteArray());
+
+    private static async Task<(StatusCode Status, string Line)> Send(byte[] request)
     {
         var cancel = TestContext.Current.CancellationToken;
         var log = new LogLines<AccessLog>();
@@ -64,7 +75,11 @@ public sealed class AccessLogTests
             app.Urls.Single(),
             new() { HttpHandler = new SocketsHttpHandler { UseProxy = false } }
         );
-        using var call = new Service.SweepServiceClient(channel).SubmitAsync(request, cancellationToken: cancel);
+        var bytes = Marshallers.Create<byte[]>(message => message, message => message);
+        var submit = new Method<byte[], byte[]>(MethodType.Unary, Service.Descriptor.FullName, "Submit", bytes, bytes);
+        using var call = channel
+            .CreateCallInvoker()
+            .AsyncUnaryCall(submit, null, new(cancellationToken: cancel), request);
         await ((Task)call.ResponseAsync).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return (call.GetStatus().StatusCode, Assert.Single(log.Written));
     }

@@ -56,7 +56,15 @@ internal sealed class AccessGate(
                 await next(call);
             }
         }
+
+        if (!IsHealthCheck(call))
+        {
+            log.LogIfUndecoded(call);
+        }
     }
+
+    private static bool IsHealthCheck(HttpContext call) =>
+        call.Request.Path.StartsWithSegments(Health, StringComparison.Ordinal);
 
     /// <summary>Runs the call and rechecks its token periodically. A revoked or expired token also ends its open streams.</summary>
     private async Task PassWhileAuthorized(HttpContext call, string token, RequestDelegate next)
@@ -83,7 +91,7 @@ internal sealed class AccessGate(
     private (Caller Caller, IDisposable Lease) Admit(HttpContext call)
     {
         var address = call.Connection.RemoteIpAddress;
-        if (call.Request.Path.StartsWithSegments(Health, StringComparison.Ordinal))
+        if (IsHealthCheck(call))
         {
             return (new Caller("health"), limits.Acquire($"the health check from {address}"));
         }

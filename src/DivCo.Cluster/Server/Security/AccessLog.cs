@@ -11,6 +11,7 @@ namespace DivCo.Cluster.Server;
 internal sealed class AccessLog(ILogger<AccessLog> log) : CallWrapper
 {
     private const int MaxRequest = 512;
+    private static readonly object _decoded = new();
 
     public void LogDenial(string? caller, string peer, string? method, string reason) =>
         log.LogWarning(
@@ -21,8 +22,24 @@ internal sealed class AccessLog(ILogger<AccessLog> log) : CallWrapper
             reason
         );
 
+    /// <summary>Logs a finished call for a change if gRPC has refused it before any interceptor could see it.</summary>
+    public void LogIfUndecoded(HttpContext call)
+    {
+        if (!call.Items.ContainsKey(_decoded) && AccessRules.IsChange(call.Request.Path))
+        {
+            LogDenial(
+                AccessGate.CallerOf(call).Name,
+                $"{call.Connection.RemoteIpAddress}:{call.Connection.RemotePort}",
+                call.Request.Path,
+                "the request is malformed, incomplete or too large, or its method is unknown"
+            );
+        }
+    }
+
     protected override async Task Wrap(MethodType type, object? request, ServerCallContext context, Func<Task> call)
     {
+        context.GetHttpContext().Items[_decoded] = true;
+
         // Before the call, so that no request can change something and then fail to be logged.
         var (text, fault) = AccessRules.IsChange(context.Method) ? Describe(request) : (null, null);
         var outcome = StatusCode.OK;
