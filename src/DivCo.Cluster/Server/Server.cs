@@ -62,14 +62,19 @@ internal static class Server
         ChildEnvironment.Configure(options.Settings.Python, options.PythonUser);
         using var certificates = options.Tls is { } files ? ServerCertificates.Load(files, TimeProvider.System) : null;
         progress.Begin($"opening the records in {DescribeStorage(options)}");
-        var warnings = options.Redis is { } redis
-            ? await RedisCheck.Wait(
-                redis,
+        var silo = options.Role == ServerRole.Gateway ? null : options.Name;
+        await using var records = options.Redis is null
+            ? null
+            : new RedisRecords(options.Redis, options.Cluster, options.Results, silo);
+        var warnings = records is null
+            ? []
+            : await RedisCheck.Wait(
+                () => records.CheckServer(cancellation),
                 _redisWait,
                 reason => Console.Error.WriteLine($"divco: {reason}"),
                 cancellation
-            )
-            : [];
+            );
+
         // The records of a run are temporary, so no note must lead to them.
         if (options is { OpensRecords: true, Settings.Run: null })
         {
@@ -87,10 +92,6 @@ internal static class Server
             );
         }
 
-        var silo = options.Role == ServerRole.Gateway ? null : options.Name;
-        await using var records = options.Redis is null
-            ? null
-            : new RedisRecords(options.Redis, options.Cluster, options.Results, silo);
         if (records is not null && await records.Open() is { } loss)
         {
             warnings = [.. warnings, loss];
@@ -408,6 +409,11 @@ internal static class Server
         builder.Services.AddSingleton<DeviceAnnouncer>();
         builder.Services.AddHostedService(services => services.GetRequiredService<DeviceAnnouncer>());
         builder.Services.AddHostedService<DrainOnShutdown>();
+        if (options.Redis is not null)
+        {
+            builder.Services.AddHostedService<SweepCatchUp>();
+        }
+
         if (options.Simulation is null)
         {
             builder.Services.AddHostedService<DeviceWatch>();

@@ -96,6 +96,7 @@ public sealed class RecordsIdentityTests
     [InlineData("REPLICAOF 127.0.0.1 1", "REPLICAOF NO ONE", "read")]
     [InlineData("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0", "OOM")]
     [InlineData("CONFIG SET min-replicas-to-write 1", "CONFIG SET min-replicas-to-write 0", "NOREPLICAS")]
+    [InlineData("ACL SETUSER default -@scripting", "ACL SETUSER default +@all", "NOPERM")]
     public async Task A_Redis_that_refuses_writes_is_an_outage_and_no_loss(string fault, string repair, string cause)
     {
         using var redis = await RedisProcess.Start();
@@ -111,6 +112,28 @@ public sealed class RecordsIdentityTests
         await redis.Execute(repair);
         Assert.Null(await Reconnect(records));
         await records.PrepareWrite();
+    }
+
+    [Fact]
+    [Trait("speed", "slow")]
+    public async Task A_changed_password_is_named_as_the_cause_of_the_outage()
+    {
+        using var redis = await RedisProcess.Start("--requirepass", "old");
+        using var results = new TemporaryFolder();
+        var settings = new RedisSettings($"{redis.Endpoints},password=old", null, null, null);
+        await using var records = new RedisRecords(settings, "divco", results.Path, "north");
+        await records.Open();
+        await using var admin = new RedisConnection(settings);
+        await admin.Call(database => database.ExecuteAsync("CONFIG", "SET", "requirepass", "new"));
+        await admin.Call(database => database.ExecuteAsync("CLIENT", "KILL", "TYPE", "normal"));
+
+        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(30));
+        using var timer = new PeriodicTimer(TimeSpan.FromMilliseconds(50));
+        while (records.Outage?.Contains("authentication", StringComparison.Ordinal) != true)
+        {
+            await timer.WaitForNextTickAsync(deadline.Token);
+            await records.Refresh();
+        }
     }
 
     [Fact]

@@ -32,7 +32,12 @@ public sealed class RedisCheckTests
     {
         var nowhere = $"127.0.0.1:{FreePorts.Take()}";
         var unreachable = await Assert.ThrowsAsync<RedisException>(() =>
-            RedisCheck.Wait(new RedisSettings(nowhere, null, null, null), TimeSpan.Zero, Assert.Fail, Cancellation)
+            RedisCheck.Wait(
+                () => RedisCheck.Run(new RedisSettings(nowhere, null, null, null), Cancellation),
+                TimeSpan.Zero,
+                Assert.Fail,
+                Cancellation
+            )
         );
         Assert.Contains(nowhere, unreachable.Message, StringComparison.Ordinal);
 
@@ -40,6 +45,47 @@ public sealed class RedisCheckTests
         await Assert.ThrowsAsync<RedisException>(() =>
             RedisCheck.Run(new RedisSettings(redis.Endpoints, null, null, null), Cancellation)
         );
+    }
+
+    [Theory]
+    [InlineData("CLIENT PAUSE 100000 WRITE", "CLIENT UNPAUSE")]
+    [InlineData("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0")]
+    public async Task A_starting_server_waits_until_Redis_accepts_writes(string fault, string repair)
+    {
+        using var redis = await RedisProcess.Start();
+        using var results = new TemporaryFolder();
+        await using var records = new RedisRecords(
+            new(redis.Endpoints, null, null, null),
+            "divco",
+            results.Path,
+            "north"
+        );
+        await redis.Execute(fault);
+
+        var waited = new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var waiting = RedisCheck.Wait(
+            () => records.CheckServer(Cancellation),
+            TimeSpan.FromMinutes(1),
+            reason => waited.TrySetResult(reason),
+            Cancellation
+        );
+        Assert.Same(waited.Task, await Task.WhenAny(waited.Task, waiting));
+        Assert.Mentions(await waited.Task, "write", redis.Endpoints);
+
+        await redis.Execute(repair);
+        await waiting;
+        Assert.Null(await records.Open());
+    }
+
+    [Fact]
+    public async Task A_silo_does_not_mistake_its_own_name_lease_for_that_of_another()
+    {
+        using var redis = await RedisProcess.Start();
+        await using var connection = new RedisConnection(new(redis.Endpoints, null, null, null));
+        Assert.Null(await RedisNameLease.Take(connection, "name", "first"));
+        Assert.Null(await RedisNameLease.Take(connection, "name", "first"));
+        Assert.Equal("first", await RedisNameLease.Take(connection, "name", "second"));
+        Assert.NotNull(await connection.Call(database => database.KeyTimeToLiveAsync("name")));
     }
 
     [Fact]

@@ -97,6 +97,37 @@ public sealed class BadRedisTests
         await late.WaitForCheckpoint(step + 400);
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_sweep_that_older_records_show_as_stopped_continues_without_a_request()
+    {
+        Redis.SkipIfMissing();
+        await using var scenario = new Scenario();
+        var redis = await Redis.Start(scenario);
+        var server = await scenario.Server("only", options: Configure(redis, devices: 1));
+        var sweep = await scenario.Submit(_endless, "--id", "resumed");
+        await sweep.WaitForCheckpoint(1);
+        var step = (await sweep.Stop()).Status.Trials[0].Step;
+        await server.Stop();
+        redis.BackUp();
+        await server.Start();
+        await sweep.Resume();
+        await sweep.WaitForCheckpoint(step + 200);
+        await server.Stop();
+
+        // No server sees the restore. Only read the log, because any request would activate the sweep.
+        await redis.RestoreBackup();
+        await server.Start();
+        await Deadline.Until(
+            "the sweep to train again",
+            () => ReadLog().Contains("running, trains on", StringComparison.Ordinal),
+            instead: ReadLog
+        );
+        Assert.Mentions(ReadLog(), "older records");
+
+        string ReadLog() => server.Process.Output.Text + server.Process.Errors.Text;
+    }
+
     private static string[] Configure(Redis redis, int devices) =>
         [
             "--redis",

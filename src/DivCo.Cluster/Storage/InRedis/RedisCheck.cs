@@ -15,11 +15,11 @@ internal static class RedisCheck
 
     private static readonly TimeSpan _pause = TimeSpan.FromSeconds(2);
 
-    /// <summary>Retries <see cref="Run"/> while Redis doesn't answer, because a cluster may start all its processes at once.</summary>
+    /// <summary>Retries a check while Redis doesn't answer or refuses writes, because a cluster may start all its processes at once.</summary>
     /// <param name="onWait">Gets the reason before each retry.</param>
     /// <exception cref="RedisException">Redis rejects this user, is too old, or hasn't answered within the limit.</exception>
     public static async Task<IReadOnlyList<string>> Wait(
-        RedisSettings settings,
+        Func<Task<IReadOnlyList<string>>> check,
         TimeSpan limit,
         Action<string> onWait,
         CancellationToken cancellation
@@ -30,7 +30,7 @@ internal static class RedisCheck
         {
             try
             {
-                return await Run(settings, cancellation);
+                return await check();
             }
             catch (RedisException e) when (e.IsTemporary && Stopwatch.GetElapsedTime(started) < limit)
             {
@@ -65,9 +65,7 @@ internal static class RedisCheck
         catch (Exception e) when (e is not RedisException && !cancellation.IsCancellationRequested)
         {
             var message = e.Message.Split(" To allow this multiplexer")[0];
-            var isRejected =
-                message.Contains("WRONGPASS", StringComparison.Ordinal)
-                || message.Contains("NOAUTH", StringComparison.Ordinal);
+            var isRejected = IsRejection(e);
             throw new RedisException(
                 isRejected
                     ? $"--redis: {Describe(options)} rejected this user: {message}; check --redis-user and --redis-password-file"
@@ -77,6 +75,11 @@ internal static class RedisCheck
             );
         }
     }
+
+    /// <summary>Returns true if a new connection has failed because of its user or its password.</summary>
+    public static bool IsRejection(Exception e) =>
+        e.Message.Contains("WRONGPASS", StringComparison.Ordinal)
+        || e.Message.Contains("NOAUTH", StringComparison.Ordinal);
 
     /// <summary>Returns warnings about persistence settings or errors that may make Redis lose data.</summary>
     /// <param name="persistence">The section "persistence" of Redis' response to INFO.</param>

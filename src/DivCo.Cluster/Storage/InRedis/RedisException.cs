@@ -4,6 +4,6 @@ namespace DivCo.Cluster.Storage;
 internal sealed class RedisException(string message, Exception? inner = null, bool isTemporary = false)
     : Exception(message, inner)
 {
-    /// <summary>True if Redis doesn't answer, so that a retry may succeed.</summary>
+    /// <summary>True if Redis doesn't answer or refuses writes, so that a retry may succeed.</summary>
     public bool IsTemporary => isTemporary;
 }

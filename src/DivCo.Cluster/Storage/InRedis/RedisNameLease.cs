@@ -34,16 +34,30 @@ internal sealed class RedisNameLease(
 
     public void Dispose() => _tick.Dispose();
 
+    /// <summary>Takes or renews a lease. The holder may have it without knowing, if an earlier call has timed out.</summary>
+    /// <returns>The other silo that has the lease. Null if the holder has it now.</returns>
+    public static async Task<string?> Take(RedisConnection redis, RedisKey key, string holder)
+    {
+        const string Script = """
+            local holder = redis.call('GET', KEYS[1])
+            if holder and holder ~= ARGV[1] then
+                return holder
+            end
+            redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
+            """;
+        return (string?)await redis.Evaluate(Script, key, holder, (long)_term.TotalMilliseconds);
+    }
+
     private async Task Acquire(CancellationToken cancellation)
     {
         using var retry = new PeriodicTimer(_retry, time);
         using var timeout = new CancellationTokenSource(_term + _renewal, time);
-        while (!await TryTake())
+        while (await Take(redis, Key, _holder) is { } other)
         {
             if (timeout.IsCancellationRequested)
             {
                 throw new RedisException(
-                    $"--name {local.Name}: a silo with this name is already running at {await ReadHolder()}; stop it, or choose another name"
+                    $"--name {local.Name}: a silo with this name is already running at {other}; stop it, or choose another name"
                 );
             }
 
@@ -65,12 +79,12 @@ internal sealed class RedisNameLease(
     {
         try
         {
-            if (!await redis.Call(database => database.LockExtendAsync(Key, _holder, _term)) && !await TryTake())
+            if (await Take(redis, Key, _holder) is { } other)
             {
                 log.LogError(
                     "Another silo named {Name} is running at {Holder}; stop one of these two silos",
                     local.Name,
-                    await ReadHolder()
+                    other
                 );
             }
         }
@@ -79,11 +93,6 @@ internal sealed class RedisNameLease(
             // LostRecords logs the outage, and the next renewal takes the name again.
         }
     }
-
-    private Task<bool> TryTake() =>
-        redis.Call(database => database.StringSetAsync(Key, _holder, _term, When.NotExists));
-
-    private Task<RedisValue> ReadHolder() => redis.Call(database => database.StringGetAsync(Key));
 
     private async Task Release(CancellationToken cancellation)
     {

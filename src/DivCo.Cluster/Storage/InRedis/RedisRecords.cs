@@ -49,6 +49,24 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
 
     private string CountField => $"count/{silo}";
 
+    /// <summary>Runs <see cref="RedisCheck.Run"/>, and checks that Redis accepts writes. Changes nothing.</summary>
+    /// <inheritdoc cref="RedisCheck.Run"/>
+    public async Task<IReadOnlyList<string>> CheckServer(CancellationToken cancellation)
+    {
+        // The key never exists, so XX sets nothing. It's still a write for Redis.
+        const string Script = "return redis.call('SET', KEYS[1], '', 'XX')";
+        var warnings = await RedisCheck.Run(settings, cancellation);
+        try
+        {
+            await _redis.Evaluate(Script, $"{cluster}/{cluster}/probe").WaitAsync(cancellation);
+            return warnings;
+        }
+        catch (RedisStorageException e)
+        {
+            throw new RedisException($"--redis: cannot write to {_address}: {e.Message}", e, isTemporary: true);
+        }
+    }
+
     /// <summary>Looks for the records when the server starts. If Redis has none, stores a new identity there and in the results folder.</summary>
     /// <returns>A warning if new records replace lost ones. Otherwise null.</returns>
     /// <exception cref="RedisException">Redis and the results folder don't belong together. Nothing was written.</exception>
@@ -186,7 +204,9 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
 
     private async Task RaiseCount()
     {
-        var count = await _redis.Call(redis => redis.HashIncrementAsync(HistoryKey, CountField));
+        // Orleans writes with scripts. If Redis refuses those, this write must fail too, so that the server reports an outage.
+        const string Script = "return redis.call('HINCRBY', KEYS[1], ARGV[1], 1)";
+        var count = (long)await _redis.Evaluate(Script, HistoryKey, CountField);
         lock (_gate)
         {
             _known = _known with { Count = Math.Max(_known.Count, count) };

@@ -318,7 +318,8 @@ internal sealed class SweepRecord(
             return;
         }
 
-        log.LogWarning("{Sweep}: {Reason}; the folder counts", id, _orphaned!.Ownership.Reason);
+        var cause = takeover == Takeover.Continue ? ", so the cluster has gone back to older records" : "";
+        log.LogWarning("{Sweep}: {Reason}{Cause}; the folder counts", id, _orphaned!.Ownership.Reason, cause);
         if (!await TryWrite(takeover == Takeover.Continue ? found : State))
         {
             written(_turn, []);
