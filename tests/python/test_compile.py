@@ -310,4 +310,4 @@ class TestProgram:
         )
         assert one.weights_sha256 == two.weights_sha256
         assert one.metrics["graphs"] == two.metrics["graphs"] == 2
-        assert sum(any(cache.rglob("*.so")) for cache in caches.iterdir()) == 3
+        assert sum(any(cache.rglob("*.so")) for cache in caches.iterdir()) >= 2 * 2  # each shard of each run

@@ -158,7 +158,10 @@ internal sealed class LocalDevice(
         }
 
         _restartCause = null;
-        Publish();
+        if (Gpu is not null)
+        {
+            Publish();
+        }
     }
 
     private static bool UsesLibtorch(ServerOptions options) => options is { Simulation: null, WithoutLibtorch: null };
