@@ -64,7 +64,8 @@ class Large(Trainer):
 
     def create_loop(self):
         rows = [{"x": torch.randn(self.width)} for _ in range(16)]
-        return LoopWithoutValues(self.train_step, rows, validate=self.validate, validate_every=1000)
+        every = 1000 if self.validate else None
+        return LoopWithoutValues(self.train_step, rows, validate=self.validate, validate_every=every)
 
     def train_step(self, batch):
         loss = self.net(batch["x"]).square().mean()

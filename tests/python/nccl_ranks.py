@@ -14,6 +14,7 @@ import sys
 import torch
 from divco._child.process.device import Device
 from divco._child.training.exchange.direct_route import Route
+from divco._core import tensors
 
 PATIENCE_SECONDS = 120
 LENGTH = 1_000_003
@@ -33,7 +34,7 @@ def serve_rank(rank, gpus, connection):
     """Starts each task when the parent asks for it, and answers with its result."""
     os.environ["CUDA_VISIBLE_DEVICES"] = gpus[rank]
     size = len(gpus)
-    file = os.memfd_create("vector")
+    file = tensors.create_memory_file()
     os.ftruncate(file, 4 * LENGTH)
     vector = torch.frombuffer(mmap.mmap(file, 0), dtype=torch.float32).fill_(1)
     vector.cuda()  # a real child has opened its GPU before the route

@@ -58,10 +58,13 @@ public sealed class GpuRouteTests : IAsyncDisposable
         _scenario.Write("1.unreachable", "");
         var training = Train("workers: 2", new(Arguments: "leaves_route: true"), fault: "killed");
         await Deadline.Until("both ranks connect", () => Count("group") == 2, Deadline.Training);
+        var waiting = _scenario.GpuLog.Events.Single(one => one is { Kind: "group", Gpu: 0 });
         var peer = _scenario.GpuLog.Events.Single(one => one is { Kind: "group", Gpu: 1 });
         Assert.True(Signals.Send(peer.Process, Signal.Kill));
         Assert.Equal(alone, await training);
-        Assert.Equal(1, Count("aborted"));
+
+        // A new quorum replaces all shards, so the waiting one ends with its group.
+        Assert.False(Directory.Exists($"/proc/{waiting.Process}"));
     }
 
     [Fact]

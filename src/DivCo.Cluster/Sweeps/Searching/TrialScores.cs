@@ -2,6 +2,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
+using Google.Protobuf.Collections;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -133,7 +134,7 @@ internal static class TrialScores
     /// its images are useless.
     /// </summary>
     private static Func<TrialRecord, StepValues, double> CreateScorer(
-        IReadOnlyList<Metric> metrics,
+        RepeatedField<Metric> metrics,
         List<TrialRecord> all,
         bool haveSameSteps
     )
