@@ -158,7 +158,11 @@ internal sealed class LocalDevice(
         }
 
         _restartCause = null;
-        if (Gpu is not null)
+        if (Gpu is null)
+        {
+            Device = Device with { Cordon = null };
+        }
+        else
         {
             Publish();
         }
