@@ -58,16 +58,14 @@ internal static class Comparison
     )
     {
         var settings = trials.Select(Settings).ToList();
+        List<string> paths = [.. settings.SelectMany(one => one.Keys).Distinct().Order(StringComparer.Ordinal)];
+        var names = ArgumentValue.NameSettings(paths, [.. trials.SelectMany(one => one.Trial.Parameters.Keys)]);
         return
         [
-            .. settings
-                .SelectMany(one => one.Keys)
-                .Distinct()
-                .Order(StringComparer.Ordinal)
-                .Select(name =>
-                    (name, (IReadOnlyList<string>)[.. settings.Select(one => one.GetValueOrDefault(name, "–"))])
-                )
-                .Where(row => row.Item2.Distinct().Count() > 1),
+            .. from path in paths
+            let values = settings.ConvertAll(one => one.GetValueOrDefault(path, "–"))
+            where values.Distinct().Count() > 1
+            select (names[path], (IReadOnlyList<string>)values),
         ];
     }
 

@@ -13,8 +13,8 @@ internal sealed class TrialColumns
     private static readonly string[] _states = [.. System.Enum.GetValues<State>().Select(States.Describe)];
 
     private readonly SweepSpec _spec;
-    private readonly string[] _parameters,
-        _metrics;
+    private readonly (string Name, string Path)[] _parameters;
+    private readonly string[] _metrics;
     private readonly DateTimeOffset _now;
 
     /// <param name="metrics">Names of the metrics that get a column. The metric that the sweep optimises always has one.</param>
@@ -35,12 +35,22 @@ internal sealed class TrialColumns
             "trial",
             "state",
             _spec.Goal[0].Name,
-            .. _parameters,
+            .. _parameters.Select(setting => setting.Name),
             "step",
             "time",
             .. _metrics,
             "why",
             "rank",
+        ];
+        string[] paths =
+        [
+            "",
+            "",
+            _spec.Goal[0].Name,
+            .. _parameters.Select(setting => setting.Path),
+            "",
+            "",
+            .. _metrics,
         ];
         return new
         {
@@ -51,8 +61,8 @@ internal sealed class TrialColumns
             steps = _spec.Trial.Steps,
             metrics = _metrics,
             names,
-            hints = names.Select(name => DisplayText.Hint(name, _spec)),
-            parameters = _parameters.Select(name => Axis(name, _spec.Parameters[name])),
+            hints = paths.Select(path => DisplayText.Hint(path, _spec)),
+            parameters = _parameters.Select(setting => Axis(setting.Name, _spec.Parameters[setting.Path])),
             columns = names.Select((_, column) => rows.Select(row => row[column])),
         };
     }
@@ -65,8 +75,8 @@ internal sealed class TrialColumns
             DisplayText.Index(trial),
             Array.IndexOf(_states, trial.State.Describe()),
             CompressedJson.Round(trial.HasValue ? trial.Value : null),
-            .. _parameters.Select(name =>
-                Plain(trial.Parameters.GetValueOrDefault(name), IsWords(_spec.Parameters[name]))
+            .. _parameters.Select(setting =>
+                Plain(trial.Parameters.GetValueOrDefault(setting.Path), IsWords(_spec.Parameters[setting.Path]))
             ),
             trial.Step,
             trial.StartedAt is { } start

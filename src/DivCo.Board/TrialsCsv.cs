@@ -12,7 +12,7 @@ public static class TrialsCsv
 
     public static IEnumerable<string> WriteLines(IReadOnlyList<Trial> trials)
     {
-        var parameters = trials.SelectMany(trial => trial.Parameters.Keys).Distinct().Order(StringComparer.Ordinal);
+        var paths = trials.SelectMany(trial => trial.Parameters.Keys).Distinct().Order(StringComparer.Ordinal).ToList();
         var metrics = KnownMetrics.Sort(trials.SelectMany(trial => trial.Metrics.Keys));
         Column[] columns =
         [
@@ -22,8 +22,8 @@ public static class TrialsCsv
             new("value", trial => trial.HasValue ? trial.Value : null),
             new("step", trial => trial.Step),
             new("steps", trial => trial.Steps),
-            .. parameters.Select(name => new Column($"params.{name}", trial =>
-                trial.Parameters.GetValueOrDefault(name)
+            .. paths.Select(path => new Column($"params.{ArgumentValue.ShortenPath(path, paths)}", trial =>
+                trial.Parameters.GetValueOrDefault(path)
             )),
             .. metrics.Select(name => new Column($"metrics.{name}", trial =>
                 trial.Metrics.GetValueOrDefault(name, double.NaN)

@@ -41,6 +41,22 @@ public static partial class ArgumentValue
         return name == "seed" || searched.Contains(name) ? path : name;
     }
 
+    /// <summary>
+    /// Returns the names for a list of both arguments and divco's settings, by path. An argument has the name that <see cref="ShortenPath"/> gives it.
+    /// A setting with the same name is called <c>trial.NAME</c>.
+    /// </summary>
+    public static Dictionary<string, string> NameSettings(IReadOnlyList<string> paths, ICollection<string> searched)
+    {
+        var names = paths.Where(IsAt).ToDictionary(path => path, path => ShortenPath(path, searched));
+        var taken = names.Values.ToHashSet();
+        foreach (var path in paths.Where(path => !IsAt(path)))
+        {
+            names[path] = taken.Contains(path) ? $"trial.{path}" : path;
+        }
+
+        return names;
+    }
+
     public static Value ForFloat(double number) =>
         double.IsFinite(number) && !double.IsInteger(number)
             ? Value.ForNumber(number)

@@ -146,6 +146,9 @@ def test_arguments_reach_the_workers_and_come_back_in_the_results():
     sweep = divco.run(report, arguments=fixed, parameters={path: depths}, **settings, **place)
 
     table = sweep.trials()
+    assert list(table)[:2] == ["value", "params.config.model.depth"]
+    assert not {"mean", "mean_error", "inexact", "changed_at"} & set(table)
+    assert "arguments." not in pathlib.Path("results", sweep.id, "trials.csv").read_text()
     assert repr(list(table["params.config.model.depth"])) == repr(depths)
     for depth, seen in zip(depths, table["metrics.seen"]):
         fixed["config"]["model"]["depth"] = depth

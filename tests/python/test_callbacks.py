@@ -149,8 +149,7 @@ class Recorder:
         assert {10, 20} <= {report.step for report in reports if report.picture and "error" in report.metrics}
         assert len({report.run_id for report in reports}) == 1
         assert own[1].parameters == trial.parameters
-        searched = {f"arguments.{name}": value for name, value in trial.parameters.items()}
-        assert own[1].settings.items() >= (searched | {"batch_size": 4}).items()
+        assert own[1].settings.items() >= (trial.parameters | {"batch_size": 4}).items()
 
         history = pathlib.Path("results", trial.id.replace("/", "/trials/"), "metrics.jsonl")
         for line in map(json.loads, history.read_text().splitlines()):
@@ -187,7 +186,7 @@ class TestTheProgram:
             assert [record.history.step.num for record in records if record.HasField("history")] == list(range(1, 21))
             assert len(list(folder.glob("files/media/images/samples_*"))) == 2
             run = next(record.run for record in records if record.HasField("run"))
-            rates += [json.loads(item.value_json) for item in run.config.update if item.key == "arguments.lr"]
+            rates += [json.loads(item.value_json) for item in run.config.update if item.key == "lr"]
         assert sorted(rates) == [0.1, 0.2]
 
     def test_the_same_call_continues_the_reports_and_another_callback_gets_them_all(self):

@@ -1,6 +1,6 @@
 // The table of trials. The page only contains the rows that are visible at the moment, so it scrolls fast even with ten thousand trials.
 import { colours, element, short } from './draw.js';
-import { STATE, TRIAL, VALUE } from './trials.js';
+import { FIRST, STATE, TRIAL, VALUE } from './trials.js';
 
 const HEIGHT = 32,
   SPARE = 8;
@@ -10,7 +10,7 @@ export function table(place, trials, { address, chosen }) {
   // The last two columns of the data have no column in the table. They are the reason, which is shown next to the state, and the rank.
   const names = trials.names.slice(0, -2),
     why = names.length,
-    time = names.indexOf('time'),
+    time = FIRST + trials.axes.length + 1, // a hyperparameter may have the same name
     ticked = new Set();
   let [by, down, order] = [VALUE, trials.higherIsBetter, []];
 

@@ -179,7 +179,7 @@ export class Trials extends EventTarget {
     if (state >= 0) return row => this.at(STATE, row) === state;
     if (/^\d+$/.test(word)) return row => this.at(TRIAL, row) === +word;
     const [name, text] = word.split(/:(.*)/s),
-      column = this.names.indexOf(name);
+      column = this.axes.find(axis => axis.name === name)?.column ?? this.names.indexOf(name);
     if (column < 0 || !text) return null;
     const words = this.axes.find(axis => axis.column === column)?.words;
     const [, from, to] = RANGE.exec(text) ?? [, text, text];

@@ -200,8 +200,11 @@ internal static class DisplayText
         return Math.Max(total, isSmall ? TrialCount.Maximum(spec) : spec.Limits?.MaxTrials ?? 0);
     }
 
-    /// <summary>Returns the names of the searched settings, in the same order on all pages.</summary>
-    public static IEnumerable<string> Searched(Sweep sweep) => sweep.Spec.Parameters.Keys.Order(StringComparer.Ordinal);
+    /// <summary>Returns the searched settings with the names that their user gave them, in the same order on all pages.</summary>
+    public static IEnumerable<(string Name, string Path)> Searched(Sweep sweep) =>
+        sweep
+            .Spec.Parameters.Keys.Order(StringComparer.Ordinal)
+            .Select(path => (ArgumentValue.ShortenPath(path, sweep.Spec.Parameters.Keys), path));
 
     /// <summary>
     /// Returns whether a sweep can get more trials. Only a grid search without a limit can't get more, because it already has all combinations.

@@ -53,7 +53,7 @@ internal static class OptunaJournal
             _ => Running, // a state of a newer server
         };
         var drawn = trial.Parameters.ToDictionary(
-            parameter => parameter.Key,
+            parameter => ArgumentValue.ShortenPath(parameter.Key, trial.Parameters.Keys),
             parameter => Encode(parameter.Value, spec.Parameters.GetValueOrDefault(parameter.Key))
         );
         var operation = new Dictionary<string, object?>

@@ -99,14 +99,16 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
     }
 
     private IEnumerable<(string Path, Value Value)> ListSettings(Trial trial) =>
-        ListSettings(SweepDefaults.Resolve(spec, trial.Parameters));
+        ListSettings(SweepDefaults.Resolve(spec, trial.Parameters), trial.Parameters.Keys);
 
-    /// <summary>Returns all settings of a complete trial by path. A list, a tuple or a dictionary becomes a string.</summary>
-    public static IEnumerable<(string Path, Value Value)> ListSettings(TrialSpec trial)
+    /// <summary>Returns all settings of a complete trial by name. A list, a tuple or a dictionary becomes a string.</summary>
+    public static IEnumerable<(string Path, Value Value)> ListSettings(TrialSpec trial, ICollection<string> searched)
     {
-        return Flatten("", Struct.Parser.ParseJson(TrialFile.Write(trial)));
+        var settings = Flatten("", Struct.Parser.ParseJson(TrialFile.Write(trial))).ToList();
+        var names = ArgumentValue.NameSettings([.. settings.Select(setting => setting.Path)], searched);
+        return settings.Select(setting => (names[setting.Path], setting.Value));
 
-        static IEnumerable<(string, Value)> Flatten(string prefix, Struct section) =>
+        static IEnumerable<(string Path, Value Value)> Flatten(string prefix, Struct section) =>
             section.Fields.SelectMany(field =>
                 field.Value switch
                 {

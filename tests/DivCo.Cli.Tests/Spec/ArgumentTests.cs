@@ -144,6 +144,17 @@ public sealed class ArgumentTests
     public void A_searched_one_keeps_its_prefix_only_if_its_name_could_mean_a_setting(string path, string shown) =>
         Assert.Equal(shown, ArgumentValue.ShortenPath(path, [path, "threads"]));
 
+    [Fact]
+    public void Among_all_settings_an_argument_keeps_its_name_and_the_setting_gets_a_prefix()
+    {
+        string[] paths = ["arguments.lr", "arguments.steps", "steps", "arguments.seed", "seed", "epochs"];
+        var names = ArgumentValue.NameSettings(paths, searched: ["arguments.lr"]);
+        Assert.Equal(
+            ["lr", "steps", "trial.steps", "arguments.seed", "seed", "epochs"],
+            paths.Select(path => names[path])
+        );
+    }
+
     private static void AssertRoundTrip(Value value)
     {
         var text = ArgumentValue.Format(value);

@@ -151,7 +151,7 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
         var state = hasContinued ? State.Running : trial.State;
         var spec = SweepDefaults.Resolve(sweep.Spec, trial.Parameters);
         var reports = CompleteSteps.Take(spec, state, checkpoints, lines, pictures.Select(one => one.Key), afterStep);
-        var settings = new Struct { Fields = { TrialExport.ListSettings(spec).ToDictionary() } };
+        var settings = new Struct { Fields = { TrialExport.ListSettings(spec, trial.Parameters.Keys).ToDictionary() } };
         foreach (var report in reports)
         {
             var isLast = report.Step == reports[^1].Step && CompleteSteps.IsHalted(state);

@@ -132,7 +132,8 @@ internal static class ValidateCommand
             return trials;
         }
 
-        var search = $"{complete.Method} search over {string.Join(", ", complete.Parameters.Keys.Order())}";
+        var names = complete.Parameters.Keys.Select(path => ArgumentValue.ShortenPath(path, complete.Parameters.Keys));
+        var search = $"{complete.Method} search over {string.Join(", ", names.Order())}";
         return TrialCount.CountDifferent(complete) == count
             ? $"{search}, {CountText.Format(count, "combination")}, so {trials}"
             : $"{search}, at most {trials}";

@@ -29,7 +29,7 @@ class Report:
         state: "running", except in the last report before the trial halts: there, it's "succeeded", "failed",
             "stopped", "paused" or "cut short". No such report comes if the trial halts while it repeats lost steps.
         parameters: The searched values by name, as in `Trial.parameters`.
-        settings: All settings of the trial by path, such as "batch_size". Lists and dictionaries are strings.
+        settings: All arguments and settings of the trial, such as "lr" and "steps". Lists and dictionaries are strings.
         run_id: 16 hexadecimal digits for the run of a logger. They stay the same when the trial continues after an
             interruption. A trial that's trained anew, or continues with other code or settings, gets new ones.
     """

@@ -106,8 +106,8 @@ class Sweep:
         raise LookupError("\n".join([summary, *reasons[:3]]))
 
     def trials(self) -> DataFrame:
-        """Returns a row for each trial: parameters as params.*, the latest metrics as metrics.*, and the sweep's metric
-        as value.
+        """Returns a row for each trial: the goal as value, then the hyperparameters as params.*, and the latest metrics
+        as metrics.*. Columns such as mean, warning and inexact only exist if a trial has one.
 
         To find the best trials, sort by rank (1 is the best). Settings with several seeds are ranked by their mean,
         which has the standard error mean_error. Only `verdict` says whether a lead is real.
@@ -120,15 +120,16 @@ class Sweep:
         status = self._get()["status"]
         trials = [Trial(self, trial) for trial in status["trials"]]
         means = defaultdict(dict, index_means(status))
+        searched = dict.fromkeys(name for trial in trials for name in trial.parameters)
         rows = [
             {
-                "state": trial.state,
-                "rank": trial.rank,
                 "value": trial.value,
+                **{f"params.{name}": trial.parameters.get(name, math.nan) for name in searched},
+                "rank": trial.rank,
+                "state": trial.state,
                 "mean": means[trial.index].get("mean", math.nan),
                 "mean_error": means[trial.index].get("error", math.nan),
                 "step": trial.step,
-                **{f"params.{name}": value for name, value in trial.parameters.items()},
                 **{f"metrics.{name}": value for name, value in trial.metrics.items()},
                 "reason": trial.reason,
                 "warning": trial.warning,
@@ -139,13 +140,16 @@ class Sweep:
         ]
         table = pandas.DataFrame(rows, index=pandas.Index([trial.index for trial in trials], name="trial"))
         arguments = {name for trial in trials for name in trial._arguments}
-        for name in {name for trial in trials for name in trial.parameters} & {*arguments, "seed"}:
+        for name in searched.keys() & {*arguments, "seed"}:
             values = [trial.parameters.get(name, math.nan) for trial in trials]
             if len(set(map(type, values))) > 1:  # pandas would turn None into NaN, and 2 into 2.0
                 table[f"params.{name}"] = pandas.Series(values, index=table.index, dtype=object)
         if any(trial.skipped_updates for trial in trials):
             table["metrics.skipped_updates"] = [trial.skipped_updates for trial in trials]
-        return table
+        empty = [name for name in ("reason", "warning", "inexact", "changed_at") if not any(row[name] for row in rows)]
+        if not status.get("means"):
+            empty += ["mean", "mean_error"]
+        return table.drop(columns=empty, errors="ignore")
 
     def generate(self, folder: AnyPath | None = None, **options: Any) -> Picture:
         """Generates images with the best trial; see `Trial.generate`."""
