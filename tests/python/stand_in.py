@@ -182,7 +182,7 @@ class Trial:
         return result
 
     def rehearse(self, method: Callable[..., Answer]) -> Answer:
-        return send(method, step=self.step, is_past_end=False, batch=self.find_batch(self.shard))
+        return send(method, step=self.step, batch=self.find_batch(self.shard))
 
     def validate(self) -> dict[str, float]:
         """Validates the present state and undoes that, as a trial does that ends between two validations."""

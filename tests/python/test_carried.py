@@ -410,14 +410,14 @@ class TestValidation:
 
 
 class LazyLimit(Quiet):
-    """Its object isn't data, and only the audit after the last step sees it matter."""
+    """Its object isn't data, and only the audit of the last step sees it matter."""
 
     limit = None
 
     def loss(self, x, y, batch):
         self.limit = self.limit or Meter()
         self.limit.add(0)
-        return super().loss(x * (self.limit.count if batch["step"] == 20 else 1), y, batch)
+        return super().loss(x * (self.limit.count if batch["step"] == 19 else 1), y, batch)
 
 
 @pytest.mark.long
@@ -431,8 +431,8 @@ def test_one_shard_keeps_the_steps_before_a_failed_audit(folder):
 def test_a_trial_that_fails_its_last_audit_keeps_its_weights(folder):
     with pytest.raises(RuntimeError) as raised:
         divco.run(LazyLimit.main, steps=20, batch_size=8, shards={"data": 2}, resources={"workers": 2})
-    assert_mentions(raised.value, "step 20", "self.limit")
+    assert_mentions(raised.value, "step 19", "self.limit")
     [results] = folder.glob("results/*/trials")
     trial = divco.Sweep(results.parent)[0]
     assert not trial.inexact  # no step that has trained depends on that object
-    assert [path.name[:11] for path in results.glob("0/checkpoints/step-*")] == ["step-000020"]
+    assert [path.name[:11] for path in results.glob("0/checkpoints/step-*")] == ["step-000019"]

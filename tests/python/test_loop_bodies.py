@@ -36,17 +36,6 @@ KINDS = [
 ]
 
 
-def prove_past_end(trial):
-    return send(trial.worker.checks.prove, step=trial.step, is_past_end=True, batch=trial.find_batch(0))
-
-
-def audit_past_end(trial):
-    fields = {"step": trial.step, "is_past_end": True, "batch": trial.find_batch(0), "may_train": False}
-    result = send(trial.worker.checks.audit, **fields)
-    assert result["failure"] is None
-    return result["proof"]
-
-
 def list_flags(trial, name):
     return [[one[name] for one in record["optimizer_steps"]] for record in trial.records]
 
@@ -99,22 +88,12 @@ def test_a_schedule_may_end_with_the_trial():
             super().train_step(batch)
             self.scheduler.step()
 
-    trial = Trial(OneCycle.main).train(4)
-    with pytest.raises(ValueError, match="total steps"):
-        trial.audit()
+    trial = Trial(OneCycle.main).train(3)
+    last, batch = trial.prove(), trial.find_batch(0)
+    trial.train(4, audits=[3])
     loaded = Trial(OneCycle.main).load(4, trial.read_state())
-    assert audit_past_end(trial) == prove_past_end(loaded)
+    assert [send(one.worker.checks.prove_trained, batch=batch) for one in (trial, loaded)] == [last, last]
     assert_same(trial, train_plainly(OneCycle, range(4)))
-
-
-def test_any_error_past_the_last_step_only_ends_the_proof():
-    class Decaying(steps.Plain):
-        def train_step(self, batch):
-            torch.bernoulli(1 - batch["step"])
-            return super().train_step(batch)
-
-    trial = Trial(Decaying.main).train(2)
-    assert audit_past_end(trial) == prove_past_end(trial)
 
 
 def test_a_check_replaces_no_file_that_the_loop_has_saved():

@@ -108,6 +108,6 @@ class TestShards:
         assert set((folder / "calls").read_text().split()) == {"0"}
 
     @pytest.mark.long
-    def test_the_last_proof_leaves_the_model_that_the_last_step_has_saved(self, server, folder):
+    def test_no_step_follows_the_last_one(self, server, folder):
         trial = train(server, steps.Saves, arguments={"file": str(folder / "final.pt")})
         assert_equal(dict(torch.load(folder / "final.pt")), read_state(trial)[0])

@@ -148,7 +148,7 @@ public sealed class PythonReplica : Replica
 
     internal override bool HasWholeRehearsal(WrittenCheckpoint checkpoint) =>
         CanCompareRehearsal(checkpoint.Manifest)
-        && PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest).Proof is not null;
+        && PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest) is { Proof: not null, IsLast: false };
 
     internal override void PrepareCheckpoint() => _state.PrepareCheckpoint();
 
@@ -289,7 +289,7 @@ public sealed class PythonReplica : Replica
     {
         var outline = PythonStepOutline.Read(folder, manifest);
         var isKept = manifest.KeptFrom is not null;
-        var firstProof = isKept || !_state.IsSharded ? outline.FirstProof : null;
+        var firstProof = isKept || outline.IsLast || !_state.IsSharded ? outline.FirstProof : null;
         var hasProof = (outline.Proof ?? firstProof) is not null;
         var change = outline switch
         {
@@ -300,11 +300,30 @@ public sealed class PythonReplica : Replica
                 $"the module now gives other values to the untrained tensor {ChildFinding.Clean(name)}, but the checkpoint restores the old ones",
             _ when hasProof && !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
                 "the Dataset has other examples",
-            { Proof: { } proof } => PythonStepOutline.FindChange(proof, _state.Prove(outline.IsLast)),
-            _ when firstProof is not null => PythonStepOutline.FindChange(firstProof, _state.Probe.Proof),
-            _ => null,
+            { Proof: { } proof, IsLast: false } => PythonStepOutline.FindChange(proof, _state.Prove(isLast: false), "next"),
+            _ => CompareFirstStep() ?? CompareLastStep(),
         };
         return change is null ? null : CreateRefusal(manifest, outline, change, fits: true);
+
+        string? CompareFirstStep()
+        {
+            var change = firstProof is null ? null : PythonStepOutline.FindChange(firstProof, FirstProof, "first");
+            if (change is null && isKept && Step < Config.Steps && Config.Step!.IsExact)
+            {
+                _host.Warned(
+                    $"divco couldn't test your changes on step {Step + 1}, only on the first step. If they act later, as "
+                        + "the length of a schedule does, the weights differ from those of one long training; for those, pass resume=False"
+                );
+            }
+
+            return change;
+        }
+
+        // Another build may have had other checksums, and a BuildCheck has recomputed its steps.
+        string? CompareLastStep() =>
+            outline.Proof is { } proof && !manifest.IsOfOtherBuild
+                ? PythonStepOutline.FindChange(proof, _state.Prove(isLast: true), "last")
+                : null;
     }
 
     /// <remarks>Only a recomputation gets here, with its own trial's checkpoint, after the code or the data have changed.</remarks>

@@ -135,7 +135,7 @@ internal sealed class PythonState : IDisposable
     public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
 
     /// <summary>True if the schedule has an audit before the next step.</summary>
-    public bool IsAuditDue => _isAudited && AuditSchedule.IsAudited(Step, Batches.StepsPerEpoch, Probe.FirstValidation);
+    public bool IsAuditDue => _isAudited && AuditSchedule.IsAudited(Step, Config.Steps, Batches.StepsPerEpoch, Probe.FirstValidation);
 
     /// <summary>True if the files have the whole state during an audit, so that a checkpoint doesn't need the child afterwards.</summary>
     public bool CanTrainAhead => _sharesCopies && !IsSharded;
@@ -313,7 +313,14 @@ internal sealed class PythonState : IDisposable
 
         using var loan = Python.Borrow(abort);
         ReadPendingRecords();
-        var results = Rehearse(shard => new ChecksRole.Audit(Step, IsLast, GetRehearsedBatch(IsLast, shard), mayTrain));
+        if (IsLast)
+        {
+            // There is no next step. The last one has had an audit instead.
+            _proof = Prove(isLast: true);
+            return;
+        }
+
+        var results = Rehearse(shard => new ChecksRole.Audit(Step, Batches.Get(Step, shard), mayTrain));
         Python.Note(results.Select(result => result.Carried).MaxBy(carried => carried?.Names.Count));
         if (results.Any(result => result.HasChangedState))
         {
@@ -350,13 +357,17 @@ internal sealed class PythonState : IDisposable
         _ahead = ChildRecord.Join(records);
     }
 
-    /// <summary>Returns the checksums of a rehearsal of the next step.</summary>
+    /// <summary>Returns the checksums of a rehearsal of the next step. After the last step, it returns that step's, and calls no step.</summary>
     /// <param name="isLast">See <see cref="PythonStepOutline.IsLast"/>. The checkpoint may come from a trial with another number of steps.</param>
     public StateProof Prove(bool isLast)
     {
-        return StateProof.Combine(
-            Rehearse(shard => new ChecksRole.Prove(Step, isLast, GetRehearsedBatch(isLast, shard)))
-        );
+        if (!isLast)
+        {
+            return StateProof.Combine(Rehearse(shard => new ChecksRole.Prove(Step, Batches.Get(Step, shard))));
+        }
+
+        using var loan = Python.Borrow(CancellationToken.None);
+        return StateProof.Combine(Group.CallAll(shard => new ChecksRole.ProveTrained(Batches.Get(Step - 1, shard))));
     }
 
     /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
@@ -375,7 +386,7 @@ internal sealed class PythonState : IDisposable
         )
         {
             IsLast = IsLast,
-            FirstProof = proof is null && Config.Step!.IsExact ? Probe.Proof : null,
+            FirstProof = (proof is null || IsLast) && Config.Step!.IsExact ? Probe.Proof : null,
             Carried = Python.Carried,
             Inputs = Inputs,
             Attributes = listed.Attributes,
@@ -434,9 +445,6 @@ internal sealed class PythonState : IDisposable
         _owned.Add(owned);
         return owned;
     }
-
-    /// <summary>Returns the rows of the next step. After the last step, the data may be used up, so it returns that step's again.</summary>
-    private DatasetBatch GetRehearsedBatch(bool isLast, int shard) => Batches.Get(isLast ? Step - 1 : Step, shard);
 
     /// <summary>Returns the answer of each shard.</summary>
     private T[] Rehearse<T>(Func<int, ChildRequest<T>> requestOf)

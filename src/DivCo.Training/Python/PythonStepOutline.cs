@@ -35,10 +35,10 @@ internal sealed record PythonStepOutline(
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
 
-    /// <summary>True if the trial ended here, so that <see cref="Proof"/> has the rows of its last step instead of the next one.</summary>
+    /// <summary>True if the trial ended here, so that <see cref="Proof"/> is that of its last step instead of the next one. Loading can't compute that step again.</summary>
     public bool IsLast { get; init; }
 
-    /// <summary>The proof of the trial's first step, if the checkpoint has no <see cref="Proof"/> of its own. With several shards, it's only compared after a change of the code or the data.</summary>
+    /// <summary>The proof of the trial's first step, if the checkpoint has no <see cref="Proof"/> of the next one. With several shards, it's only compared in the last checkpoint, or after a change of the code or the data.</summary>
     public StateProof? FirstProof { get; init; }
 
     /// <summary>The state that the checkpoint lacks, so that loading can warn of it. Null if none is known.</summary>
@@ -79,14 +79,15 @@ internal sealed record PythonStepOutline(
     public byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n'];
 
     /// <summary>Returns what a child computes differently from the one that saved the checkpoint. Null if nothing.</summary>
-    /// <param name="proof">The child's rehearsal of the same step.</param>
-    public static string? FindChange(StateProof saved, StateProof proof)
+    /// <param name="proof">The child's proof of the same step.</param>
+    /// <param name="step">Names that step, such as "next".</param>
+    public static string? FindChange(StateProof saved, StateProof proof, string step)
     {
         if (saved.Rows != proof.Rows)
         {
-            return "the next step gets other examples";
+            return $"the {step} step gets other examples";
         }
 
-        return saved.State == proof.State ? null : "the next step computes other values, or the loop has other state";
+        return saved.State == proof.State ? null : $"the {step} step computes other values, or the loop has other state";
     }
 }

@@ -11,14 +11,21 @@ public sealed class AuditScheduleTests
     public void Audits_become_ever_rarer_and_surround_the_end_of_the_first_epoch() =>
         Assert.Equal(
             [0, 1, 2, 4, 8, 16, 20, 21],
-            _steps.Where(step => AuditSchedule.IsAudited(step, stepsPerEpoch: 21, firstValidation: null))
+            _steps.Where(step => AuditSchedule.IsAudited(step, steps: 100, stepsPerEpoch: 21, firstValidation: null))
         );
 
     [Fact]
     public void The_step_that_ends_with_the_first_validation_is_audited() =>
         Assert.Equal(
             [0, 1, 2, 4, 8, 11, 16],
-            _steps.Where(step => AuditSchedule.IsAudited(step, stepsPerEpoch: null, firstValidation: 12))
+            _steps.Where(step => AuditSchedule.IsAudited(step, steps: 100, stepsPerEpoch: null, firstValidation: 12))
+        );
+
+    [Fact]
+    public void The_last_step_is_audited_and_nothing_after_it() =>
+        Assert.Equal(
+            [0, 1, 2, 4, 8, 15],
+            _steps.Where(step => AuditSchedule.IsAudited(step, steps: 16, stepsPerEpoch: 16, firstValidation: null))
         );
 
     [Fact]

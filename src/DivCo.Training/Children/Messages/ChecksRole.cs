@@ -23,12 +23,15 @@ internal static class ChecksRole
 
     /// <summary>Rehearses a step on the child's shard.</summary>
     /// <param name="Step">Number of completed steps.</param>
-    /// <param name="IsPastEnd">True after the trial's last step. The loop may then fail, because its schedule or its table is used up.</param>
-    public sealed record Prove(int Step, bool IsPastEnd, DatasetBatch Batch) : ChildRequest<StateProof>;
+    public sealed record Prove(int Step, DatasetBatch Batch) : ChildRequest<StateProof>;
+
+    /// <summary>Returns the proof of the step that has left the current state. Unlike <see cref="Prove"/>, it doesn't call the loop.</summary>
+    /// <param name="Batch">The batch of that step.</param>
+    public sealed record ProveTrained(DatasetBatch Batch) : ChildRequest<StateProof>;
 
     /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
     /// <param name="MayTrain">True if the child should keep the rehearsal as its next step, unless it finds something.</param>
-    public sealed record Audit(int Step, bool IsPastEnd, DatasetBatch Batch, bool MayTrain) : ChildRequest<AuditResult>;
+    public sealed record Audit(int Step, DatasetBatch Batch, bool MayTrain) : ChildRequest<AuditResult>;
 
     /// <summary>Validates the current state although that isn't due, and undoes all that the validation changes. Shard 0 returns its metrics.</summary>
     /// <param name="Step">Number of completed steps.</param>

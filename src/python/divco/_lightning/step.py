@@ -136,9 +136,7 @@ class LightningStep(nn.Module):
         trainer = self.trainer
         fit_loop = trainer.fit_loop
         remaining = self._count_remaining(step, epoch, is_last_batch)
-        is_past_end = remaining < 0  # only a check goes there, and expects errors
-        errors = contextlib.nullcontext() if is_past_end else self._calling_on_exception()
-        with errors, self._running(), logs.collecting_curves(trainer, self._logger) as curves:
+        with self._calling_on_exception(), self._running(), logs.collecting_curves(trainer, self._logger) as curves:
             self._move_to(epoch, batch_idx)
             if batch_idx == 0:
                 with self._fixed_data.checking("on_train_epoch_start"):
@@ -213,7 +211,7 @@ class LightningStep(nn.Module):
     def _count_remaining(self, step: int, epoch: int, is_last_batch: bool) -> int:
         """Returns the steps after this one. For the epochs of a stream, only the sign is known."""
         if self._length.epochs and self._reads_stream:
-            return self._length.epochs - epoch - is_last_batch if epoch < self._length.epochs else -1
+            return self._length.epochs - epoch - is_last_batch
         return self._length.count_steps(self.trainer.num_training_batches) - step - 1
 
     def _prepare_data(self) -> None:

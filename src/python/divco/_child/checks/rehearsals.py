@@ -36,14 +36,11 @@ class Plan:
         step: The number of completed steps.
         read_rows: Returns new tensors with the shard's batch.
         calls: How often the loop's body runs. Each call gets the same rows and random numbers, but the next step.
-        is_ending: Only after the trial's last step. Returns True for an error that only ends the rehearsal early.
-            Its proof then has the state at that point.
     """
 
     step: int
     read_rows: Callable[[], Mapping[str, Any]]
     calls: int = 1
-    is_ending: Callable[[Exception], bool] | None = None
 
 
 Observe = Callable[[Record], None]
@@ -82,13 +79,13 @@ class Rehearsals:
             savepoint = self.save()
             try:
                 proof, _ = self.run(plan, observe, prepare)
-            except Exception as error:
-                if not (plan.is_ending and plan.is_ending(error)):
-                    raise
-                proof = {"rows": checksum_batch(plan.read_rows()), "state": self._checksum_state()}
             finally:
                 savepoint.restore()
         return proof
+
+    def prove_trained(self, rows: Mapping[str, Any]) -> messages.StateProof:
+        """Returns the proof of the step that has trained on `rows`, and has left the current state. Calls no step."""
+        return {"rows": checksum_batch(rows), "state": self._checksum_state()}
 
     def save(self) -> Savepoint:
         """Returns a savepoint with all that a step may change."""
@@ -119,7 +116,7 @@ class Rehearsals:
             if step == plan.step:
                 prepare()
             training.draw_for(plan.step, training.collectives.shard)
-            record = training.run(step, rows, is_past_end=bool(plan.is_ending))
+            record = training.run(step, rows)
             observe(record)
         return {"rows": checksum, "state": self._checksum_state()}, record
 

@@ -93,7 +93,7 @@ class Checks(messages.ChecksRole):
         with sparing_files(), self.length_calls.watching():
             with self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
-                proof = self.rehearsals.rehearse(self._plan(0, is_past_end=False, batch=batch), observe, prepare)
+                proof = self.rehearsals.rehearse(self._plan(0, batch), observe, prepare)
             for entry in idle:
                 made_up.check_state(entry)
             self.state.wrappers.is_complete = True
@@ -118,18 +118,22 @@ class Checks(messages.ChecksRole):
         for entry in made_up.list_idle():
             made_up.check_state(entry)
 
-    def prove(self, *, step: int, is_past_end: bool, batch: messages.DatasetBatch) -> messages.StateProof:
+    def prove(self, *, step: int, batch: messages.DatasetBatch) -> messages.StateProof:
         with self.device.checking(), sparing_files():
-            return self.rehearsals.rehearse(self._plan(step, is_past_end, batch))
+            return self.rehearsals.rehearse(self._plan(step, batch))
+
+    def prove_trained(self, *, batch: messages.DatasetBatch) -> messages.StateProof:
+        with self.device.checking():
+            return self.rehearsals.prove_trained(self.trainer.dataset.read(batch))
 
     def audit(
-        self, *, step: int, is_past_end: bool, batch: messages.DatasetBatch, may_train: bool
+        self, *, step: int, batch: messages.DatasetBatch, may_train: bool
     ) -> messages.AuditResult:
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
         may_train = may_train and not self.trainer.watch  # that only traces the trainer's steps
         may_train = may_train and self._has_valid_rates(step)
-        plan = self._plan(step, is_past_end, batch)
+        plan = self._plan(step, batch)
         collectives = self.trainer.collectives
         with collectives.rehearsing() as transcript:
             try:
@@ -148,13 +152,6 @@ class Checks(messages.ChecksRole):
                     "record": None,
                     "has_changed_state": True,
                 }
-            except Exception as error:
-                if not (plan.is_ending and plan.is_ending(error)):
-                    raise
-            with self.device.checking(), sparing_files():
-                proof = self.rehearsals.rehearse(plan)
-            carried = self.rehearsals.carried.describe()
-            return {"proof": proof, "failure": None, "carried": carried, "record": None, "has_changed_state": True}
 
     def validate(self, *, step: int) -> dict[str, float]:
         savepoint = self.rehearsals.save()
@@ -214,10 +211,5 @@ class Checks(messages.ChecksRole):
             return False
         return True
 
-    def _plan(self, step: int, is_past_end: bool, batch: messages.DatasetBatch) -> Plan:
-        is_ending = self._is_ending if is_past_end else None
-        return Plan(step, lambda: self.trainer.dataset.read(batch), is_ending=is_ending)
-
-    def _is_ending(self, error: Exception) -> bool:
-        """After the last step, a loop's own schedule or table may be used up. That can raise any error."""
-        return not isinstance(error, (StepError, OSError)) and not self.device.explain(error)
+    def _plan(self, step: int, batch: messages.DatasetBatch) -> Plan:
+        return Plan(step, lambda: self.trainer.dataset.read(batch))

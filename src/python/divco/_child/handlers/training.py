@@ -36,7 +36,7 @@ class Trainer(messages.TrainingRole):
     def train(
         self, *, step: int, batches: dict[str, messages.DatasetBatch], later: list[messages.DatasetBatch]
     ) -> messages.TrainedStep:
-        self.training.optimizers.check_rates(step)  # not in rehearsals, which may lie beyond the last step
+        self.training.optimizers.check_rates(step)
         breakpoints.note_step(step)
         batch = batches[str(self.collectives.shard)]
         self.dataset.plan([batch, *later])

@@ -63,13 +63,12 @@ class Runner:
         self._mean = GradientMean(weights, self.collectives, leftovers)
         self._broadcast = BufferBroadcast(self.step, buffers, self.collectives, leftovers)
 
-    def run(self, step: int, rows: Mapping[str, Any], is_past_end: bool = False) -> Record:
+    def run(self, step: int, rows: Mapping[str, Any]) -> Record:
         """Trains one step with the random numbers that `draw_for` has chosen, and validates if that's due."""
         steps = GuardedSteps(self.step.split, self.collectives)
         with self._stepping():
-            record = steps.create_record(self._train(step, rows, steps, is_past_end))
-            if not is_past_end:
-                record.validation = self.validation.follow(step + 1)
+            record = steps.create_record(self._train(step, rows, steps))
+            record.validation = self.validation.follow(step + 1)
             if record.validation is not None:
                 self._broadcast.end_validation()
         return record
@@ -80,24 +79,23 @@ class Runner:
         self.validation.prepare_step()
         self.generators.seed_step(self.seed, step, shard)
 
-    def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool = False) -> Curves:
+    def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep) -> Curves:
         """Calls the loop's body, without a validation.
 
         Args:
             step: The number that the function gets. It may save its model under that number, so the weights must not
                 have had this step yet.
             on_step: Gets each step of an optimizer.
-            is_past_end: True if the function may fail in some shards, so that the others must not wait for those.
         """
         with self._stepping():
-            return self._train(step, rows, on_step, is_past_end)
+            return self._train(step, rows, on_step)
 
     @contextlib.contextmanager
     def _stepping(self) -> Iterator[None]:
         with self.collectives.stepping(), interruption.allowed():
             yield
 
-    def _train(self, step: int, rows: Mapping[str, Any], on_step: OnStep, is_past_end: bool) -> Curves:
+    def _train(self, step: int, rows: Mapping[str, Any], on_step: OnStep) -> Curves:
         position = self.positions.find(step)
         with (
             self.step.split.settling(self.step.body),
@@ -111,8 +109,7 @@ class Runner:
         self.switches.check(self.step.body)
         self.step.check_parameters()
         self.step.keep_assigned_buffers()
-        if not is_past_end:
-            self._broadcast.end_step()
+        self._broadcast.end_step()
         result = _gather(result) if self.step.split else result
         return read_curves(self.step.body, result)
 
