@@ -300,7 +300,11 @@ public sealed class PythonReplica : Replica
                 $"the module now gives other values to the untrained tensor {ChildFinding.Clean(name)}, but the checkpoint restores the old ones",
             _ when hasProof && !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
                 "the Dataset has other examples",
-            { Proof: { } proof, IsLast: false } => PythonStepOutline.FindChange(proof, _state.Prove(isLast: false), "next"),
+            { Proof: { } proof, IsLast: false } => PythonStepOutline.FindChange(
+                proof,
+                _state.Prove(isLast: false),
+                "next"
+            ),
             _ => CompareFirstStep() ?? CompareLastStep(),
         };
         return change is null ? null : CreateRefusal(manifest, outline, change, fits: true);

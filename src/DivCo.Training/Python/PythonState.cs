@@ -135,7 +135,8 @@ internal sealed class PythonState : IDisposable
     public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
 
     /// <summary>True if the schedule has an audit before the next step.</summary>
-    public bool IsAuditDue => _isAudited && AuditSchedule.IsAudited(Step, Config.Steps, Batches.StepsPerEpoch, Probe.FirstValidation);
+    public bool IsAuditDue =>
+        _isAudited && AuditSchedule.IsAudited(Step, Config.Steps, Batches.StepsPerEpoch, Probe.FirstValidation);
 
     /// <summary>True if the files have the whole state during an audit, so that a checkpoint doesn't need the child afterwards.</summary>
     public bool CanTrainAhead => _sharesCopies && !IsSharded;

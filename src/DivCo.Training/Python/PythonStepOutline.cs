@@ -88,6 +88,8 @@ internal sealed record PythonStepOutline(
             return $"the {step} step gets other examples";
         }
 
-        return saved.State == proof.State ? null : $"the {step} step computes other values, or the loop has other state";
+        return saved.State == proof.State
+            ? null
+            : $"the {step} step computes other values, or the loop has other state";
     }
 }

@@ -18,6 +18,7 @@ Name = Literal[
     "measure_memory",
     "probe",
     "prove",
+    "prove_trained",
     "read_watched_state",
     "validate",
     "watch_state",
@@ -201,7 +202,7 @@ class WatchedState(TypedDict):
 
 
 class ChecksRole(Protocol):
-    def audit(self, *, step: int, is_past_end: bool, batch: DatasetBatch, may_train: bool) -> AuditResult: ...
+    def audit(self, *, step: int, batch: DatasetBatch, may_train: bool) -> AuditResult: ...
 
     def examine(
         self,
@@ -222,7 +223,9 @@ class ChecksRole(Protocol):
 
     def probe(self, *, batch: DatasetBatch) -> ProbeResult: ...
 
-    def prove(self, *, step: int, is_past_end: bool, batch: DatasetBatch) -> StateProof: ...
+    def prove(self, *, step: int, batch: DatasetBatch) -> StateProof: ...
+
+    def prove_trained(self, *, batch: DatasetBatch) -> StateProof: ...
 
     def read_watched_state(self) -> WatchedState: ...
 
@@ -502,6 +505,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "measure_memory": lambda child: child.checks.measure_memory,
     "probe": lambda child: child.checks.probe,
     "prove": lambda child: child.checks.prove,
+    "prove_trained": lambda child: child.checks.prove_trained,
     "read_watched_state": lambda child: child.checks.read_watched_state,
     "validate": lambda child: child.checks.validate,
     "watch_state": lambda child: child.checks.watch_state,

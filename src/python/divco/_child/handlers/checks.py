@@ -126,9 +126,7 @@ class Checks(messages.ChecksRole):
         with self.device.checking():
             return self.rehearsals.prove_trained(self.trainer.dataset.read(batch))
 
-    def audit(
-        self, *, step: int, batch: messages.DatasetBatch, may_train: bool
-    ) -> messages.AuditResult:
+    def audit(self, *, step: int, batch: messages.DatasetBatch, may_train: bool) -> messages.AuditResult:
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
         may_train = may_train and not self.trainer.watch  # that only traces the trainer's steps
