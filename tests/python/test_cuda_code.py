@@ -238,6 +238,7 @@ class TestOnGpu:
         trainer = kind()
         rows = torch.ones(16, 4, device=trainer.net[0].weight.device)
         trainer.train_step({"x": rows})
+        trainer.load_data = lambda: None
         source = pack(trainer.create_loop, torch.utils.data.StackDataset(x=rows))
         assert_resumes(source, device)
         assert source.data[0]["x"].is_cpu
