@@ -26,7 +26,7 @@ public sealed class OwnImagesTests : IDisposable
     {
         Draw("images", kind);
         var report = await Validate($"dataset: {{name: image-folder, path: images{fields}}}");
-        Assert.Mentions(Assert.Single(Texts(report, "warnings")), named);
+        Assert.Mentions(Texts(report, "warnings").First(), named);
     }
 
     [Fact]
@@ -37,7 +37,7 @@ public sealed class OwnImagesTests : IDisposable
         var report = await Validate(
             "task: paired, dataset: {name: image-folder, path: images}, model: {image_size: [32, 64]}"
         );
-        Assert.Empty(Texts(report, "warnings"));
+        Assert.Mentions(Assert.Single(Texts(report, "warnings")), "no validation set", "training images");
         Assert.Mentions(
             string.Join('\n', Texts(report, "changes")),
             "72 x 36",
@@ -55,7 +55,7 @@ public sealed class OwnImagesTests : IDisposable
         Draw("images/A", "labels", count: 30);
         File.WriteAllBytes(At("images/A/9.png"), ImagePng.Draw(32, 18, 1, 8, (_, x, _) => x / 16 * 9)); // the last one, which no sample has
         var (trial, report) = await Init("images", "--task", "paired");
-        Assert.Empty(Texts(report, "warnings"));
+        Assert.Mentions(Assert.Single(Texts(report, "warnings")), "no validation set", "training images");
         Assert.Equal(
             (new ImageSize(32, 56), 4, 1),
             (ImageSize.Of(trial.Model.ImageSize), trial.Model.InputChannels, trial.Model.Channels)
@@ -95,7 +95,7 @@ public sealed class OwnImagesTests : IDisposable
     {
         Draw("images", "photos");
         var (trial, _) = await Init("images", "--images", "*", "--hours", "0.001");
-        Assert.Equal(trial.Checkpoint.Every, trial.Steps); // a few seconds have time for one checkpoint
+        Assert.Equal(10 * trial.Checkpoint.Every, trial.Steps);
     }
 
     [Fact]

@@ -2,7 +2,8 @@ namespace DivCo.Protocol.Search;
 
 /// <summary>
 /// Asynchronous successive halving (ASHA) that pauses trials instead of stopping them. Trials are compared at certain steps, called rungs: at
-/// min_steps, at eta times min_steps, and so on. At each rung, one in eta trials continues: the best of those that reached the rung. Better GAN
+/// min_steps, at eta times min_steps, and so on. At each rung, one in eta trials continues: the best of those that reached the rung. As in Optuna,
+/// the very best always does, so even a small search finishes a trial. Better GAN
 /// settings often start slower, so every tenth trial is a control that is never paused. A rung pauses other trials only as long as the controls'
 /// ranking there predicts their final ranking.
 /// </summary>
@@ -78,18 +79,16 @@ internal sealed class HalvingRule : IStoppingRule
         {
             if (other.IsComparableAt(rung) && other.ScoreAt(rung) is { } score)
             {
+                var isAhead = score < own || (score == own && other.Index < trial.Index);
                 reached++;
-                better += score < own || (score == own && other.Index < trial.Index) ? 1 : 0;
+
+                // A trial that has failed since then leaves its place to the next one.
+                better += isAhead && !other.IsLost ? 1 : 0;
             }
         }
 
-        var best = reached / curves.Eta;
-        var share = best switch
-        {
-            0 => $"one in {curves.Eta} trials continues",
-            1 => "only the best one continues",
-            _ => $"only the best {best} continue",
-        };
+        var best = Math.Max(1, reached / curves.Eta);
+        var share = best == 1 ? "only the best one continues" : $"only the best {best} continue";
         var standing = $"rank {better + 1} of {reached} at {curves.Describe(trial, rung)}; {share}";
         return better < best
             ? new StoppingDecision(TrialAction.Continue, standing)

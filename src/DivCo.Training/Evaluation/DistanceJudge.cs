@@ -25,7 +25,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
     {
         var comparison = new Comparison(heldOut ?? training, sampler.IsRandom);
         var fewest = Enumerable.Range(0, comparison.Names.Count).Min(comparison.CountReal);
-        return fewest >= ImageDistance.LeastHeldOut ? comparison : new(training, sampler.IsRandom);
+        return fewest >= DataSurvey.LeastHeldOut ? comparison : new(training, sampler.IsRandom);
     }
 
     /// <summary>Makes and describes the samples.</summary>

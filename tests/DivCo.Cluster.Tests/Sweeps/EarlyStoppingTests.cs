@@ -38,7 +38,7 @@ public sealed class EarlyStoppingTests
     [InlineData(2)]
     [InlineData(4)]
     [InlineData(8)]
-    public void The_leader_finishes_if_there_are_too_few_trials_for_the_last_rung(int trials)
+    public void The_best_trial_finishes_however_few_trials_there_are(int trials)
     {
         var spec = Specs.Random(maxTrials: trials, maxConcurrent: 2);
         spec.EarlyTerminate = new EarlyTerminate
@@ -48,8 +48,11 @@ public sealed class EarlyStoppingTests
             Eta = 3,
         };
         var state = PaperSweep.RunOn(2, spec, Lambda, 1);
-        var finished = Assert.Single(state.Trials, trial => trial.Phase == TrialPhase.Succeeded);
-        Assert.Equal(state.Trials.MinBy(trial => Lambda(trial, 0))!.Index, finished.Index);
+        Assert.Equal(TrialPhase.Succeeded, state.Trials.MinBy(trial => Lambda(trial, 0))!.Phase);
+
+        // With so few trials, only one that is the best when it reaches a rung goes on.
+        var finished = state.Trials.Count(trial => trial.Phase == TrialPhase.Succeeded);
+        Assert.InRange(finished, 1, Math.Max(2, trials / 2));
     }
 
     [Fact]

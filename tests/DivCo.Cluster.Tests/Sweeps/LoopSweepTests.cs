@@ -53,15 +53,18 @@ public sealed class LoopSweepTests
     {
         var state = Begin(new() { Type = "asha" }, goals == 1 ? ["loss_g"] : ["loss_g", "other"]);
         state = Report(state, 0, TrialPhase.Running, Validate(70, 9), Validate(140, 3));
-        Assert.Equal((TrialHalt.Pause, 100), (state.Trials[0].Halt, state.Trials[0].Rung));
+        Assert.Equal((TrialHalt.None, 100), (state.Trials[0].Halt, state.Trials[0].Rung));
 
-        state = Report(state, 1, TrialPhase.Running, Validate(110, 1));
+        state = Report(state, 1, TrialPhase.Running, Validate(110, 4));
         state = Report(state, 1, TrialPhase.Stopped);
-        state = Report(state, 0, TrialPhase.Stopped);
-        state = Report(state, 2, TrialPhase.Running, Validate(130, 2));
+        state = Report(state, 2, TrialPhase.Running, Validate(130, 5));
         state = Report(state, 2, TrialPhase.Stopped);
+        Assert.All(state.Trials.Skip(1).Take(2), trial => Assert.Equal(TrialPhase.Paused, trial.Phase));
+
+        // The best of the others takes the place of a trial that fails.
+        state = Report(state, 0, TrialPhase.Failed);
         Assert.Equal(
-            [TrialPhase.Paused, TrialPhase.Queued, TrialPhase.Paused],
+            [TrialPhase.Failed, TrialPhase.Queued, TrialPhase.Paused],
             state.Trials.Take(3).Select(trial => trial.Phase)
         );
     }
@@ -77,7 +80,7 @@ public sealed class LoopSweepTests
             ? new() { Type = "asha", MinSteps = first }
             : new() { Type = "asha" };
         var state = Begin(SearchBatchSizes(rule, goals == 1 ? ["loss_g"] : ["loss_g", "other"], 4, 8, 16));
-        foreach (var index in new[] { 2, 1, 0 })
+        foreach (var index in new[] { 0, 2, 1 })
         {
             state = ReportEpochs(state, index, epochs - 1, epoch => epoch == 1 ? 90 - index : index - (10 * epoch));
             Assert.Equal(TrialHalt.None, state.Trials[index].Halt);

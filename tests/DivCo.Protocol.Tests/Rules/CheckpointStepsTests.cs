@@ -10,7 +10,12 @@ public sealed class CheckpointStepsTests
     [InlineData(32)]
     public void Samples_take_less_than_a_tenth_of_all_passes(int batch)
     {
-        var every = CheckpointSteps.Choose(new() { Trial = new() { BatchSize = batch } });
+        var every = CheckpointSteps.Choose(
+            new()
+            {
+                Trial = new() { BatchSize = batch, Steps = 100_000 },
+            }
+        );
         var sampling = 288.0;
         Assert.InRange(sampling / (sampling + (3.0 * batch * every)), 0.002, 0.1);
     }
@@ -22,43 +27,36 @@ public sealed class CheckpointStepsTests
     [InlineData(10_007, 10_007)]
     public void Each_evaluated_step_gets_a_checkpoint(int evaluated, int expected)
     {
-        var spec = SweepDefaults.Apply(new() { Trial = new() { Evaluation = new() { Every = evaluated } } });
+        var spec = SweepDefaults.Apply(
+            new()
+            {
+                Trial = new()
+                {
+                    Steps = 100_000,
+                    Evaluation = new() { Every = evaluated },
+                },
+            }
+        );
         Assert.Equal(expected, spec.Trial.Checkpoint.Every);
     }
 
     [Fact]
     public void The_samples_of_an_evaluation_at_every_checkpoint_count()
     {
-        var trial = SweepDefaults.Apply(new() { Trial = new() { Evaluation = new() { Samples = 10_000 } } }).Trial;
-        Assert.InRange(trial.Checkpoint.Every, 1500, 5000);
-        Assert.Equal(trial.Checkpoint.Every, trial.Evaluation.Every);
-    }
-
-    [Fact]
-    public void A_patience_counts_epochs_or_twentieths_of_a_short_training()
-    {
-        Assert.Equal(
-            2500,
-            Choose(
+        var trial = SweepDefaults
+            .Apply(
                 new()
                 {
-                    Epochs = 8,
-                    BatchSize = 4,
-                    Loader = new() { Examples = 10_000 },
+                    Trial = new()
+                    {
+                        Steps = 100_000,
+                        Evaluation = new() { Samples = 10_000 },
+                    },
                 }
             )
-        );
-        Assert.Equal(5, Choose(new() { Steps = 100 }));
-        Assert.Equal(1000, Choose(new() { Steps = 100_000 }));
-
-        static int Choose(TrialSpec trial) =>
-            CheckpointSteps.Choose(
-                new SweepSpec
-                {
-                    EarlyTerminate = new() { Patience = 3 },
-                    Trial = trial,
-                }
-            );
+            .Trial;
+        Assert.InRange(trial.Checkpoint.Every, 1500, 5000);
+        Assert.Equal(trial.Checkpoint.Every, trial.Evaluation.Every);
     }
 
     [Fact]
@@ -68,7 +66,7 @@ public sealed class CheckpointStepsTests
         {
             Trial = new() { Module = "train.py:main", Steps = 2000 },
         };
-        Assert.Equal(1000, CheckpointSteps.Choose(spec));
+        Assert.Equal(200, CheckpointSteps.Choose(spec));
         Assert.True(CheckpointSteps.Choose(spec, validates: true) > 2000);
 
         spec.EarlyTerminate = new() { Patience = 3 };
@@ -79,17 +77,30 @@ public sealed class CheckpointStepsTests
     }
 
     [Theory]
+    [InlineData(7, 1)]
+    [InlineData(224, 22)]
     [InlineData(2000, 200)]
     [InlineData(100_000, 1000)]
-    public void Early_stopping_gets_its_first_comparison_in_time(int steps, int expected) =>
-        Assert.Equal(
-            expected,
-            CheckpointSteps.Choose(
-                new SweepSpec
-                {
-                    EarlyTerminate = new(),
-                    Trial = new() { Steps = steps },
-                }
-            )
-        );
+    public void A_trial_gets_at_least_ten_checkpoints_whatever_may_stop_it(int steps, int expected)
+    {
+        EarlyTerminate?[] rules = [null, new(), new() { Patience = 3 }];
+        TrialSpec[] trials = [new() { Steps = steps }, new() { Steps = steps, Module = "train.py:main" }];
+        var specs =
+            from rule in rules
+            from trial in trials
+            select new SweepSpec { EarlyTerminate = rule, Trial = trial };
+        Assert.All(specs, spec => Assert.Equal(expected, CheckpointSteps.Choose(spec)));
+    }
+
+    [Fact]
+    public void Epochs_count_with_their_steps()
+    {
+        var trial = new TrialSpec
+        {
+            Epochs = 2,
+            BatchSize = 4,
+            Loader = new() { Examples = 1000 },
+        };
+        Assert.Equal(50, CheckpointSteps.Choose(new() { Trial = trial }));
+    }
 }

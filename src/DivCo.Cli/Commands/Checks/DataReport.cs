@@ -45,6 +45,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
                 .Concat(labels.FindWarnings())
                 .Concat(changes.FindWarnings())
                 .Concat(survey.FindWarnings())
+                .Append(WarnOfTrainingImages(training.HeldBack))
                 .Append(DataSurvey.FindLongRows(images))
                 .Append(images.Warning)
                 .OfType<string>(),
@@ -99,6 +100,19 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
             terminal.Out.WriteLine(string.Join('\n', Lines.Concat(Warnings.Select(warning => $"warning: {warning}"))));
         }
     }
+
+    /// <summary>Returns a warning if metrics use training images. Null if the validation set is large enough.</summary>
+    private static string? WarnOfTrainingImages(int validationImages) =>
+        validationImages switch
+        {
+            0 =>
+                "there is no validation set, so the metrics and the pictures use training images, and can't show overfitting; "
+                    + "to set a tenth of the images aside, use dataset.validation: 0.1",
+            < DataSurvey.LeastHeldOut =>
+                $"the validation set has only {CountText.Format(validationImages, "image")}, so {MetricNames.ImageDistance} uses training images; "
+                    + $"it needs {DataSurvey.LeastHeldOut}",
+            _ => null,
+        };
 
     private static TestImages InspectTestImages(TrialSpec trial, FolderReport training, bool isNeeded)
     {

@@ -1,3 +1,4 @@
+using DivCo.Training.Data;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
@@ -17,7 +18,6 @@ internal sealed record TrainingRecipe(
     /// <summary>A discriminator that sees each image this often begins to memorise them.</summary>
     private const int ManyEpochs = 100;
 
-    private const int LeastHeldOut = 10;
     private const int MostHeldOut = 1000;
 
     /// <summary>The entries of <c>optimizers</c>. Null if all networks have the same settings.</summary>
@@ -34,7 +34,7 @@ internal sealed record TrainingRecipe(
         var share = Math.Clamp(Math.Round((decimal)MostHeldOut / parts.Sum(), 3), 0.001m, 0.1m);
         var counts = parts.Select(images => (int)(share * images)).ToList();
         var fewest = areDomains ? counts.Min() : counts.Sum();
-        return fewest >= LeastHeldOut ? share : 0;
+        return fewest >= DataSurvey.LeastHeldOut ? share : 0;
     }
 
     /// <param name="hasFewImages">See <see cref="HasFewImages"/>.</param>

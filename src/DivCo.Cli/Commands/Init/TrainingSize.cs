@@ -19,8 +19,8 @@ internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, doubl
 
     public int Steps => Checkpoints * CheckpointEvery;
 
-    /// <summary>Ten, but at least one in an hour. At most one in a minute, because each takes some seconds.</summary>
-    private int Checkpoints => (int)Math.Max(Math.Min(10, Math.Round(Hours * 60)), Math.Ceiling(Hours));
+    /// <summary>Ten, but at least one in an hour.</summary>
+    private int Checkpoints => (int)Math.Max(CheckpointSteps.Fewest, Math.Ceiling(Hours));
 
     /// <summary>Returns a copy with the time of a step that has led to this value of <see cref="Steps"/>.</summary>
     public TrainingSize WithSteps(int steps) => this with { StepSeconds = Hours * 3600 / steps };

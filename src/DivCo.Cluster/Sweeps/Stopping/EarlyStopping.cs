@@ -59,35 +59,7 @@ internal static class EarlyStopping
             }
         }
 
-        return FinishLeader(state, curves);
-    }
-
-    /// <summary>
-    /// Lets the leader train to its end if the search has too few trials to fill the last rung. Otherwise, the sweep would end without
-    /// a finished model. Null if any trial has finished, may still do so, or was stopped by a user or a limit.
-    /// </summary>
-    private static CoordinatorState? FinishLeader(CoordinatorState state, Curves curves)
-    {
-        var areAllPaused = state.Trials.All(trial => trial.Phase == TrialPhase.Paused || trial.IsLost);
-        if (!areAllPaused || !TrialSearch.HasDrawnAll(state))
-        {
-            return null;
-        }
-
-        var leader = curves
-            .Trials.Where(curve => curve.IsPaused && !curve.IsLost)
-            .OrderByDescending(curve => curve.Rung)
-            .ThenBy(curve => curve.ScoreAt(curve.Rung))
-            .FirstOrDefault();
-        if (leader is null)
-        {
-            return null;
-        }
-
-        var reason =
-            $"leads at {curves.Describe(leader, leader.Rung)}, and no trial is left to compare it with, so it trains to the end";
-        var exempt = state.Trials[leader.Index] with { LastCheckedStep = TrialRecord.NeverCheck };
-        return Resume(state, exempt, new StoppingDecision(TrialAction.Continue, reason));
+        return null;
     }
 
     /// <summary>Returns the sweep's stopping rule. Null if there is none.</summary>

@@ -11,9 +11,6 @@ namespace DivCo.Training.Evaluation.Metrics;
 /// </summary>
 internal static class ImageDistance
 {
-    /// <summary>Fewer held-out images than this don't show how real images vary, so the metric uses training images.</summary>
-    public const int LeastHeldOut = 10;
-
     /// <summary>Up to this value of <see cref="CountSwaps"/>, images clearly depend on their conditions.</summary>
     private const double Recognisable = 0.5;
 

@@ -303,7 +303,7 @@ public sealed record TrainingConfig
 
     internal static FieldDefault CheckpointEveryDefault =>
         new(
-            "1000; more if samples would take over a tenth of the time, fewer if early_terminate needs them; 10000000, or never, for a loop that validates"
+            "a tenth of the steps, but at most 1000 unless samples would take over a tenth of the time; 10000000, or never, for a loop that validates"
         )
         {
             OfSweep = spec => CheckpointSteps.Choose(spec),

@@ -1,12 +1,11 @@
 using System.Numerics;
-using DivCo.Protocol.Search;
 using DivCo.Protocol.V1;
 
 namespace DivCo.Training.Settings;
 
 /// <summary>
-/// The default of <c>checkpoint.every</c>, with which checkpoints and their samples take at most a tenth of the time. It comes from counted work
-/// instead of measured times, so a sweep gets its metrics at the same steps on every machine.
+/// The default of <c>checkpoint.every</c>. Each trial gets at least ten checkpoints, and those of a long trial take at most a tenth of its time.
+/// That comes from counted work instead of measured times, so a sweep gets its metrics at the same steps on every machine.
 /// </summary>
 public static class CheckpointSteps
 {
@@ -14,6 +13,9 @@ public static class CheckpointSteps
 
     /// <summary>The largest value, and the default of a loop that validates. Its only regular checkpoints are then those of its validations.</summary>
     public const int Never = 10_000_000;
+
+    /// <summary>The fewest values of its goal that a trial gets by default. Fewer make no curve, and leave early stopping nothing to decide.</summary>
+    public const int Fewest = 10;
 
     /// <summary>The time for hashing, auditing and copying the state, and for the features of the samples, in steps.</summary>
     private const int FixedCost = 90;
@@ -27,12 +29,6 @@ public static class CheckpointSteps
     private const int LoopSteps = 1000;
     private const int StepsPerCost = 9;
     private const int Rounding = 500;
-
-    /// <summary>With <c>early_terminate</c>, the first comparison is at a multiple of this step.</summary>
-    private const int RungRounding = 200;
-
-    /// <summary>With <c>early_terminate.patience</c>, a trial without <c>epochs</c> has at least so many checkpoints.</summary>
-    private const int CheckpointsForPatience = 20;
 
     /// <summary>Returns true if a complete trial saves and measures a checkpoint after this step.</summary>
     public static bool Contain(TrialSpec trial, int step) => step == trial.Steps || step % trial.Checkpoint.Every == 0;
@@ -67,20 +63,9 @@ public static class CheckpointSteps
         }
 
         var space = new FieldValues(new(given) { Trial = given.Trial ?? new() });
-        var every = TrainingWay.Of(given) == TrainingWay.Python ? LoopSteps : ChooseForSamples(space);
-
-        // Stopping bad trials saves more time than their samples take.
-        if (StoppingRules.ComparesTrials(given))
-        {
-            var rung = Curves.GetMinSteps(given.EarlyTerminate, space.Corners.Min(trial => trial.Steps));
-            every = Math.Min(every, Math.Max(rung / RungRounding * RungRounding, RungRounding));
-        }
-
-        if (given.EarlyTerminate is { HasPatience: true })
-        {
-            var usual = every;
-            every = Math.Clamp(space.Corners.Min(trial => ChooseForPatience(trial, usual)), 1, Never);
-        }
+        var usual = TrainingWay.Of(given) == TrainingWay.Python ? LoopSteps : ChooseForSamples(space);
+        var shortest = space.Corners.Min(trial => trial.Steps);
+        var every = Math.Clamp(shortest / Fewest, 1, usual);
 
         // Only checkpoints are evaluated.
         var evaluated = space.Integers("evaluation.every").Where(steps => steps is > 0 and <= Never);
@@ -93,10 +78,6 @@ public static class CheckpointSteps
         var cost = space.Corners.Max(EstimateCost);
         return (int)Math.Clamp(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding, Never);
     }
-
-    /// <summary>A patience counts checkpoints. Whoever sets <c>epochs</c> expects it to count those, as in Lightning.</summary>
-    private static int ChooseForPatience(TrialSpec trial, int usual) =>
-        trial.Epochs > 0 ? trial.Steps / trial.Epochs : Math.Min(usual, trial.Steps / CheckpointsForPatience);
 
     /// <summary>Returns the time of a checkpoint, in steps.</summary>
     private static double EstimateCost(TrialSpec trial)
