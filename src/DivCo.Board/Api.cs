@@ -79,23 +79,14 @@ internal sealed class Api(HttpContext call) : ClusterApi(() => GetInvoker(call),
         return (trials, revision);
     }
 
-    /// <summary>
-    /// Returns a trial's reports after a step, sorted by step. There may be two reports of the same step, because the metrics of a checkpoint arrive
-    /// later than its losses. This method merges them.
-    /// </summary>
-    public async Task<IReadOnlyList<MetricsReport>> GetHistory(string trial, int afterStep = 0)
+    /// <summary>Returns a trial's reports as they were written. The metrics of a checkpoint may follow the losses of later steps.</summary>
+    public async IAsyncEnumerable<MetricsReport> ReadHistory(string trial)
     {
-        using var history = Sweeps.History(new HistoryRequest { TrialId = trial, AfterStep = afterStep }, Deadline);
-        SortedDictionary<int, MetricsReport> reports = [];
+        using var history = Sweeps.History(new HistoryRequest { TrialId = trial }, Deadline);
         await foreach (var report in history.ResponseStream.ReadAllAsync())
         {
-            if (!reports.TryAdd(report.Step, report))
-            {
-                reports[report.Step].MergeFrom(report);
-            }
+            yield return report;
         }
-
-        return [.. reports.Values];
     }
 
     public async Task<IReadOnlyList<Sample>> ListSamples(string trial) =>

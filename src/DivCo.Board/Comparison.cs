@@ -9,37 +9,13 @@ namespace DivCo.Board;
 /// </summary>
 internal static class Comparison
 {
-    private const int MostTrials = 8,
-        MaxReports = 400;
+    private const int MostTrials = 8;
 
     /// <param name="trials">Comma-separated trial ids.</param>
     public static async Task<IResult> Page(HttpContext call, Api cluster, string trials = "")
     {
         var chosen = await Find(cluster, trials);
         return await Html.Page<ComparePage>(call, new { Trials = chosen, Settings = Differences(chosen) });
-    }
-
-    public static async Task<IResult> History(HttpContext call, Api cluster, string trials)
-    {
-        var histories = await Task.WhenAll(
-            Ids(trials)
-                .Select(async id => new
-                {
-                    trial = id,
-                    points = ChartPoints
-                        .Thin(await cluster.GetHistory(id), MaxReports)
-                        .Select(report => new
-                        {
-                            step = report.Step,
-                            metrics = CompressedJson.Round(
-                                report.Metrics.Where(metric =>
-                                    !MetricNames.IsSummary(metric.Key, report.Metrics.ContainsKey)
-                                )
-                            ),
-                        }),
-                })
-        );
-        return CompressedJson.Send(call, histories);
     }
 
     private static async Task<IReadOnlyList<ComparedTrial>> Find(Api cluster, string trials) =>

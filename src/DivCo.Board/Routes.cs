@@ -70,14 +70,13 @@ public static class Routes
             )
         );
         board.MapGet("compare", Comparison.Page);
-        board.MapGet("compare/history", Comparison.History);
+        board.MapGet("curves", TrialCurves.Send);
 
         var sweep = board.MapGroup("sweeps/{id}");
         sweep.MapGet("", SweepEndpoints.Page);
         sweep.MapGet("live", SweepEndpoints.Updates);
         sweep.MapGet("trials", SweepEndpoints.Trials);
         sweep.MapGet("trials.csv", SweepEndpoints.Csv);
-        sweep.MapGet("curves", SweepEndpoints.Curves);
         sweep.MapPost("extend", SweepEndpoints.Extend);
         sweep.MapPost("stop", (Api cluster, string id) => Act(id, cluster.StopAsync(id)));
         sweep.MapPost("resume", (Api cluster, string id) => Act(id, cluster.Resume(id)));
@@ -85,7 +84,6 @@ public static class Routes
         var trial = sweep.MapGroup("{trial:int}");
         trial.MapGet("", TrialEndpoints.Page);
         trial.MapGet("live", TrialEndpoints.Updates);
-        trial.MapGet("history", TrialEndpoints.History);
         trial.MapGet("samples", TrialEndpoints.PictureSteps);
         trial.MapGet("samples/{step}", TrialEndpoints.Picture);
         trial.MapGet("samples/{step}/thumbnail", TrialEndpoints.Thumbnail);

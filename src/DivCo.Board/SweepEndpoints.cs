@@ -29,11 +29,19 @@ internal static class SweepEndpoints
         );
     }
 
-    /// <summary>Streams updates: the part above the charts when it changes, and the table rows of trials that have changed.</summary>
+    /// <summary>Streams updates: the parts of the page when they change, and the rows and curves of trials that have changed.</summary>
     /// <param name="after">The revision that the page already has.</param>
-    /// <param name="metrics">Metrics that have a column in the page's table, separated by commas.</param>
-    public static IResult Updates(HttpContext call, Api cluster, string id, ulong after, string metrics)
+    /// <param name="column">Metrics that have a column in the page's table.</param>
+    public static IResult Updates(
+        HttpContext call,
+        Api cluster,
+        string id,
+        ulong after,
+        string[] column,
+        [AsParameters] CurveChoice choice
+    )
     {
+        var curves = new CurveUpdates(cluster, choice);
         var seen = 0UL;
         IReadOnlyList<Trial> best = [];
         bool? mayAct = null;
@@ -43,6 +51,7 @@ internal static class SweepEndpoints
             var sweep = await cluster.GetSweepAsync(id);
             mayAct ??= await cluster.MayChange(sweep);
             IReadOnlyList<Trial> changed = [];
+            List<Trial> advanced = [];
             if (sweep.Status.Revision != seen)
             {
                 best = await ChooseCards(cluster, sweep);
@@ -52,7 +61,9 @@ internal static class SweepEndpoints
 
                 // In sweeps with several seeds or metrics, a result can also change the ranks of other trials, so send all trials.
                 var isReordered = sweep.Status.Means.Count > 0 || sweep.Spec.Goal.Count > 1;
+                var known = after;
                 (changed, after) = await cluster.GetChangedTrials(sweep, isReordered ? 0 : after);
+                advanced.AddRange(changed.Where(trial => trial.Revision > known));
                 seen = sweep.Status.Revision;
             }
 
@@ -68,15 +79,21 @@ internal static class SweepEndpoints
                     MayAct = mayAct,
                 }
             );
-            var table = new TrialColumns(sweep, metrics.Split(',', StringSplitOptions.RemoveEmptyEntries), Routes.Now);
+            var table = new TrialColumns(sweep, column, Routes.Now);
             if (changed.Any(table.Lacks))
             {
                 return [Live.Reload]; // A trial has a new metric, for which the page's table has no column.
             }
 
-            return changed.Count == 0
-                ? [facts]
-                : [facts, Live.Data("trials", new { revision = after, rows = changed.Select(table.Row) })];
+            if (advanced.Count(trial => trial.State.HasEnded()) > CurveUpdates.MostTrials)
+            {
+                return [Live.Reload]; // The page was hidden for long, and only needs some of these curves.
+            }
+
+            var cards = await Live.RenderPart<BestTrials>(call, "best", new { Sweep = sweep, Best = best });
+            var rows = Live.Data("trials", new { revision = after, rows = changed.Select(table.Row) });
+            var lines = await curves.Next(sweep, advanced);
+            return changed.Count == 0 ? [facts, cards, .. lines] : [facts, cards, rows, .. lines];
         });
     }
 
@@ -109,33 +126,8 @@ internal static class SweepEndpoints
         return Results.File(Encoding.UTF8.GetBytes(csv), "text/csv; charset=utf-8", $"{id}-trials.csv");
     }
 
-    /// <summary>Returns learning curves: the sweep's metric at each step, for some trials.</summary>
-    /// <param name="trials">Indices of the trials, separated by commas.</param>
-    public static async Task<IResult> Curves(HttpContext call, Api cluster, string id, string trials)
-    {
-        const int MaxCurves = 24,
-            MaxPoints = 200;
-        var metric = (await cluster.GetSweepAsync(id)).Spec.Goal[0].Name;
-        var curves = await Task.WhenAll(
-            trials
-                .Split(',')
-                .Distinct()
-                .Take(MaxCurves)
-                .Select(async trial =>
-                {
-                    var reports = await cluster.GetHistory($"{id}/{trial}");
-                    var points = reports
-                        .Where(report => report.Metrics.TryGetValue(metric, out var value) && double.IsFinite(value))
-                        .Select(report => new[] { report.Step, CompressedJson.Round(report.Metrics[metric])!.Value })
-                        .ToList();
-                    return (Trial: trial, Points: CompressedJson.Downsample(points, MaxPoints));
-                })
-        );
-        return CompressedJson.Send(call, curves.ToDictionary(curve => curve.Trial, curve => curve.Points));
-    }
-
     /// <summary>Returns the best trials. If settings have several seeds, returns the best trial of each, so that one setting can't fill all cards.</summary>
-    private static async Task<IReadOnlyList<Trial>> ChooseCards(Api cluster, Sweep sweep)
+    public static async Task<IReadOnlyList<Trial>> ChooseCards(Api cluster, Sweep sweep)
     {
         if (sweep.Status.Means.Count == 0)
         {

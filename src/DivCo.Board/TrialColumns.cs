@@ -10,6 +10,9 @@ namespace DivCo.Board;
 /// </summary>
 internal sealed class TrialColumns
 {
+    /// <summary>A loop may log hundreds of values. The curves and the CSV file have all of them.</summary>
+    private const int MostMetrics = 24;
+
     private static readonly string[] _states = [.. System.Enum.GetValues<State>().Select(States.Describe)];
 
     private readonly SweepSpec _spec;
@@ -22,7 +25,14 @@ internal sealed class TrialColumns
     {
         _spec = sweep.Spec;
         _parameters = [.. DisplayText.Searched(sweep)];
-        _metrics = [.. metrics.Where(name => name != _spec.Goal[0].Name).Distinct().Order(StringComparer.Ordinal)];
+        _metrics =
+        [
+            .. metrics
+                .Where(name => name != _spec.Goal[0].Name)
+                .Distinct()
+                .Order(StringComparer.Ordinal)
+                .Take(MostMetrics),
+        ];
         _now = now;
     }
 
@@ -58,7 +68,9 @@ internal sealed class TrialColumns
             states = _states,
             higherIsBetter = _spec.Goal[0].Direction == "maximize",
             isDistance = DisplayText.IsRankedByDistance(_spec),
-            steps = _spec.Trial.Steps,
+            hasAllMetrics = trials.All(trial =>
+                trial.Metrics.Keys.Except(_metrics).All(name => name == _spec.Goal[0].Name)
+            ),
             metrics = _metrics,
             names,
             hints = paths.Select(path => DisplayText.Hint(path, _spec)),
@@ -67,8 +79,9 @@ internal sealed class TrialColumns
         };
     }
 
-    /// <summary>Returns whether a trial has reported a metric that has no column.</summary>
-    public bool Lacks(Trial trial) => trial.Metrics.Keys.Except(_metrics).Any(name => name != _spec.Goal[0].Name);
+    /// <summary>Returns whether a trial has reported a metric that has no column, although there is room for one.</summary>
+    public bool Lacks(Trial trial) =>
+        _metrics.Length < MostMetrics && trial.Metrics.Keys.Except(_metrics).Any(name => name != _spec.Goal[0].Name);
 
     public object?[] Row(Trial trial) =>
         [

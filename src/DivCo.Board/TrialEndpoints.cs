@@ -1,5 +1,6 @@
 using System.Net.ServerSentEvents;
 using DivCo.Board.Pages;
+using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using Grpc.Core;
 
@@ -8,8 +9,6 @@ namespace DivCo.Board;
 /// <summary>Handles the requests of a trial's page: the page itself, its updates, pictures and log.</summary>
 internal static class TrialEndpoints
 {
-    private const int MaxReports = 1500;
-
     public static async Task<IResult> Page(HttpContext call, Api cluster, string id, int trial)
     {
         var sweep = await cluster.GetSweepAsync(id);
@@ -21,6 +20,7 @@ internal static class TrialEndpoints
                 Trial = await cluster.GetTrialAsync($"{id}/{trial}"),
                 Steps = await Steps(cluster, $"{id}/{trial}"),
                 Checkpoints = await cluster.ListCheckpointsAsync($"{id}/{trial}"),
+                Digits = ValueDigits.Count(await SweepEndpoints.ChooseCards(cluster, sweep)),
                 Routes.Now,
                 MayAct = await cluster.MayChange(sweep),
             }
@@ -28,9 +28,16 @@ internal static class TrialEndpoints
     }
 
     /// <summary>Streams the parts of a trial's page that have changed.</summary>
-    /// <param name="after">The last step for which the page has all metrics.</param>
-    public static IResult Updates(HttpContext call, Api cluster, string id, int trial, int after)
+    public static IResult Updates(
+        HttpContext call,
+        Api cluster,
+        string id,
+        int trial,
+        [AsParameters] CurveChoice choice
+    )
     {
+        var curves = new CurveUpdates(cluster, choice);
+        var digits = ValueDigits.Usual;
         var name = $"{id}/{trial}";
         var revision = ulong.MaxValue;
         bool? mayAct = null;
@@ -41,6 +48,11 @@ internal static class TrialEndpoints
             sweep ??= await cluster.GetSweepAsync(id);
             mayAct ??= await cluster.MayChange(sweep);
             var now = await cluster.GetTrialAsync(name);
+            if (now.Revision != revision)
+            {
+                digits = ValueDigits.Count(await SweepEndpoints.ChooseCards(cluster, sweep));
+            }
+
             var facts = await Live.RenderPart<TrialFacts>(
                 call,
                 "facts",
@@ -48,16 +60,16 @@ internal static class TrialEndpoints
                 {
                     Sweep = sweep,
                     Trial = now,
+                    Digits = digits,
                     Routes.Now,
                     MayAct = mayAct,
                 }
             );
             if (now.Revision == revision)
             {
-                return [facts, .. parts];
+                return [facts, .. parts, .. await curves.Next(sweep, [])];
             }
 
-            var reports = await cluster.GetHistory(name, after);
             parts =
             [
                 await Live.RenderPart<TrialEvents>(call, "events", new { Trial = now }),
@@ -65,22 +77,20 @@ internal static class TrialEndpoints
                 await Live.RenderPart<TrialCheckpoints>(
                     call,
                     "checkpoints",
-                    new { Sweep = sweep, Checkpoints = await cluster.ListCheckpointsAsync(name) }
+                    new
+                    {
+                        Sweep = sweep,
+                        Digits = digits,
+                        Checkpoints = await cluster.ListCheckpointsAsync(name),
+                    }
                 ),
                 Live.Data("samples", await Steps(cluster, name)),
-                Live.Data("history", History(reports, now)),
+                Live.Data("marks", ListMarks(now)),
             ];
             revision = now.Revision;
-            after = reports.LastOrDefault(report => report.Metrics.ContainsKey(sweep.Spec.Goal[0].Name))?.Step ?? after;
-            return [facts, .. parts];
+            return [facts, .. parts, .. await curves.Next(sweep, [now])];
         });
     }
-
-    public static async Task<IResult> History(HttpContext call, Api cluster, string id, int trial) =>
-        CompressedJson.Send(
-            call,
-            History(await cluster.GetHistory($"{id}/{trial}"), await cluster.GetTrialAsync($"{id}/{trial}"))
-        );
 
     public static async Task<IResult> PictureSteps(HttpContext call, Api cluster, string id, int trial) =>
         CompressedJson.Send(call, await Steps(cluster, $"{id}/{trial}"));
@@ -126,11 +136,15 @@ internal static class TrialEndpoints
         string type
     )
     {
+        var samples = await cluster.ListSamples(request.TrialId);
+        if (samples.Count == 0)
+        {
+            return Results.NoContent(); // The list of sweeps can't know which loops have pictures.
+        }
+
         if (int.TryParse(step, out var wanted))
         {
-            var samples = await cluster.ListSamples(request.TrialId);
-            request.Name = (samples.LastOrDefault(one => StepOf(one) <= wanted) ?? samples.FirstOrDefault())?.Name
-                ?? "";
+            request.Name = (samples.LastOrDefault(one => StepOf(one) <= wanted) ?? samples[0]).Name;
         }
 
         var part = await cluster.Checkpoints.DownloadSampleAsync(request, cluster.Deadline);
@@ -141,12 +155,11 @@ internal static class TrialEndpoints
         return Results.Bytes(part.Data.Memory, type);
     }
 
-    private static object History(IReadOnlyList<MetricsReport> reports, Trial trial) =>
+    /// <summary>Returns the events that the charts mark: changes of the number of workers, and skipped updates.</summary>
+    private static object ListMarks(Trial trial) =>
         new
         {
-            points = ChartPoints
-                .Thin(reports, MaxReports)
-                .Select(report => new { step = report.Step, metrics = CompressedJson.Round(report.Metrics) }),
+            step = trial.Step,
             events = trial
                 .Events.Where(one => one.Kind != "checkpoint")
                 .Select(one => new { step = one.Step, workers = one.Workers }),

@@ -64,11 +64,7 @@ public sealed class AxisTests(Chromium browser) : BoardInBrowser(browser)
     public async Task The_labels_of_a_constant_metric_have_places_of_their_own()
     {
         await using var page = await Open("login");
-        const string History = """[{"points": [{"step": 1, "metrics": {"psnr": 22.8}}]}]""";
-        await page.Page.RouteAsync(
-            url => url.Contains("/history?", StringComparison.Ordinal),
-            route => route.FulfillAsync(new() { Body = History })
-        );
+        Cluster.History = _ => [new() { Step = 1, Metrics = { ["psnr"] = 22.8 } }];
         await page.Page.AddInitScriptAsync(
             "window.places = {}; CanvasRenderingContext2D.prototype.fillText = (text, x, y) => { places[text] = y; };"
         );
@@ -76,24 +72,7 @@ public sealed class AxisTests(Chromium browser) : BoardInBrowser(browser)
         await page.Page.WaitForFunctionAsync("() => '20' in places");
         var places = await page.Page.EvaluateAsync<double[]>("[places['20'], places['30']]");
 
-        // The axis spans 22.8 on 136 pixels.
-        Assert.Equal(10 / 22.8 * 136, places[0] - places[1], tolerance: 2);
-    }
-
-    [Fact]
-    public async Task Compared_figures_can_have_a_logarithmic_axis()
-    {
-        await using var page = await Open("compare?trials=fashion-tau/4,first/0");
-        var straight = await Drawn();
-        await page.Page.Locator("#log").CheckAsync();
-        await page.Page.WaitForFunctionAsync(
-            "before => document.querySelector('#figures canvas').toDataURL() !== before",
-            straight
-        );
-
-        Task<string> Drawn() =>
-            page.Page.EvaluateAsync<string>(
-                "new Promise(drawn => requestAnimationFrame(() => requestAnimationFrame(() => drawn(document.querySelector('#figures canvas').toDataURL()))))"
-            );
+        // The axis spans 22.8 on 158 pixels.
+        Assert.Equal(10 / 22.8 * 158, places[0] - places[1], tolerance: 2);
     }
 }

@@ -50,7 +50,7 @@ public sealed class FolderTests(Chromium browser) : IAsyncLifetime
 
         await page.Go($"{_board.Urls.Single()}/sweeps/tau/4");
         await page.Page.WaitForFunctionAsync("() => document.getElementById('sample').naturalWidth > 1000");
-        await page.Page.Locator("#training canvas").First.WaitForAsync();
+        await page.Page.Locator("#curves canvas").First.WaitForAsync();
         Assert.Empty(page.ConsoleMessages);
     }
 

@@ -48,11 +48,11 @@ internal sealed class OpenPage : IAsyncDisposable
             fault.Nodes.Select(node => $"{fault.Id}: {node.Html} ({fault.Help})")
         );
 
-    /// <summary>Returns the number of bytes transferred for this page, without pictures.</summary>
+    /// <summary>Returns the number of bytes transferred for this page, without pictures and curves.</summary>
     public Task<int> CountLoadedBytes() =>
         Page.EvaluateAsync<int>(
             """
-            ['navigation', 'resource'].flatMap(kind => performance.getEntriesByType(kind)).filter(one => one.initiatorType !== 'img').reduce((sum, one) => sum + one.transferSize, 0)
+            ['navigation', 'resource'].flatMap(kind => performance.getEntriesByType(kind)).filter(one => one.initiatorType !== 'img' && !one.name.includes('/curves?')).reduce((sum, one) => sum + one.transferSize, 0)
             """
         );
 

@@ -89,18 +89,9 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     public async Task A_sweep_of_one_trial_has_no_charts_that_compare_trials()
     {
         await using var page = await Open("sweeps/first");
-        await Assertions.Expect(page.Page.Locator("#curves canvas")).ToBeVisibleAsync();
+        await Assertions.Expect(page.Page.Locator("#curves canvas").First).ToBeVisibleAsync();
         await Assertions.Expect(page.Page.Locator("#parallel-card")).ToBeHiddenAsync();
         await Assertions.Expect(page.Page.Locator("#history")).ToBeHiddenAsync();
-    }
-
-    [Fact]
-    public async Task There_is_space_between_the_facts_of_a_trial_and_its_pictures()
-    {
-        await using var page = await Open("sweeps/fashion-tau/4");
-        var facts = (await page.Page.Locator("#facts").BoundingBoxAsync())!;
-        var samples = (await page.Page.Locator("#samples").BoundingBoxAsync())!;
-        Assert.InRange(samples.Y - (facts.Y + facts.Height), 10, 40);
     }
 
     [Fact]

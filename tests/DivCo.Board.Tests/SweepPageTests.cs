@@ -97,7 +97,7 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
     }
 
     [Fact]
-    public async Task A_first_visit_loads_little_beside_pictures()
+    public async Task A_first_visit_loads_little_beside_pictures_and_curves()
     {
         await using var page = await Open("sweeps/fashion-tau");
         var bytes = await page.CountLoadedBytes();

@@ -15,6 +15,16 @@ public sealed class WordsTests
     public void An_image_distance_has_two_decimals_and_zero_has_no_sign(double value, string expected) =>
         Assert.Equal(expected, DisplayText.Metric(value, new() { Goal = { new Metric { Name = "image_distance" } } }));
 
+    [Theory]
+    [InlineData(0.0065771, "0.006577")]
+    [InlineData(-1.98e-5, "\u22121.98e\u22125")]
+    [InlineData(1234.56, "1235")]
+    [InlineData(4294967295, "4294967295")]
+    public void A_number_has_the_four_digits_of_the_terminal_and_an_integer_is_complete(
+        double value,
+        string expected
+    ) => Assert.Equal(expected, DisplayText.Number(value));
+
     [Fact]
     public void The_image_distance_of_a_loop_is_a_name_like_any_other()
     {

@@ -166,7 +166,7 @@ class TestHere:
         shutil.move("job1", "job2")
         second, shown = run(arguments={"config": {"roots": (str(folder / "job2"),)}}, **search)
         assert second.id == first.id
-        assert_mentions(shown, "job2", "arguments.config.roots.0")
+        assert_mentions(shown, "job2", "config.roots.0")
         added = second.extend(1)[1]
         assert (added.state, added.changed_at) == ("succeeded", [])
         assert float(added.load().validate()["error"]) == pytest.approx(added.value)

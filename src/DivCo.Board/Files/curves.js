@@ -1,144 +1,164 @@
-// Charts over time: the sweep's best value so far, and the learning curves of single trials.
-import { frame, gutter, scale, short, surface, tip, trace } from './draw.js';
-import { dots, pointAt } from './slices.js';
-import { TRIAL, VALUE } from './trials.js';
+// The card of CurvesCard.razor: a chart for each metric, with a curve for each trial. Sweeps, trials and comparisons all open with it.
+import { load, on, reconnect } from './live.js';
+import { element } from './draw.js';
+import { AXES, chart } from './chart.js';
 
-const BOTTOM = 24,
-  TOP = 10,
-  BEST = 10,
-  RUNNING = 6,
-  NEAR = 12;
+// TrialCurves has the same numbers.
+const MOST_CHARTS = 12,
+  MOST_TRIALS_PER_REQUEST = 16;
+const MOST_KEPT_TRIALS = 400;
+const find = id => document.getElementById(id);
 
-export function history(plot, trials, { open }) {
-  let x, y;
-  const draw = surface(plot, (pen, width, height, colour) => {
-    const { outcome, compared } = trials,
-      last = Math.max(1, trials.count - 1);
-    y = scale(outcome.min, outcome.max, height - BOTTOM, TOP);
-    const left = gutter(pen, y);
-    x = scale(0, last, left + 8, width - 8);
-    frame(pen, colour, { x, y, width, height, left, bottom: BOTTOM - 4, whole: true });
-    // Each dot is a trial, and the line shows the best value so far. With thousands of dots, draw the line above them, with an outline. With fewer
-    // dots, draw the line below the dots, so that it doesn't hide the best ones.
-    const isCrowd = compared.length > 1000,
-      all = () => dots(pen, colour, trials, compared, row => x(row), y);
-    if (isCrowd) all();
-    for (const [style, wide] of compared.length
-      ? [
-          [colour.card, isCrowd ? 5 : 0.1],
-          [colour.best, 2],
-        ]
-      : []) {
-      Object.assign(pen, { strokeStyle: style, lineWidth: wide, lineJoin: 'miter' });
-      trace(
-        pen,
-        stairs(compared.toSorted((a, b) => a - b)).map(([row, value]) => [x(row), y(value)]),
-      );
-    }
-    if (!isCrowd) all();
-  });
-  pointAt(
-    plot,
-    trials,
-    row => x && [x(row), y(trials.at(VALUE, row))],
-    row => [
-      ['trial', String(trials.at(TRIAL, row))],
-      [trials.outcome.name, short(trials.at(VALUE, row))],
-    ],
-    open,
-  );
-  trials.addEventListener('shown', draw);
+/**
+ * Fills the card. Call `show` with the trials to draw, the most important first. Each has an `id`, a `label`, and a `hue` unless it's grey.
+ * A trial with a hue is in the legend, with its `value` and `details`. Add `query()` to the address of the page's event stream.
+ * @param hooks `decorate` draws below the curves, and `explain` adds to the tooltip. `light` and `choose` get the trial under the pointer.
+ */
+export function curves(hooks = {}) {
+  const card = find('curves-card'),
+    [search, pages, smoothing, log, by] = ['find', 'pages', 'smoothing', 'log', 'by'].map(find),
+    [range, previous, next] = pages.children;
+  const loaded = new Map(),
+    groups = new Map();
+  let trials = [],
+    charts = new Map(),
+    asked = [],
+    first = 0,
+    loading = Promise.resolve();
 
-  function stairs(rows) {
-    const steps = [];
-    let best = null;
-    for (const row of rows) {
-      if (best !== null && trials.score(row) >= trials.score(best)) continue;
-      if (best !== null) steps.push([row, trials.at(VALUE, best)]);
-      steps.push([row, trials.at(VALUE, row)]);
-      best = row;
-    }
-    return [...steps, [Math.max(1, trials.count - 1), trials.at(VALUE, best)]];
+  const view = {
+    ...hooks,
+    pointed: null,
+    lit: null,
+    listTrials: () =>
+      trials.filter(({ id }) => loaded.has(id)).map(trial => ({ ...trial, data: loaded.get(trial.id) })),
+    /** Returns the end of the horizontal axis, which all charts share. */
+    findEnd() {
+      const ends = view
+        .listTrials()
+        .flatMap(({ data }) =>
+          Object.values(data.curves).map(curve => AXES[view.by].place(data, curve.points.at(-1)?.[0] ?? 0)),
+        );
+      return Math.max(0, ...ends) || 1;
+    },
+    point(place, id) {
+      view.pointed = place;
+      light(id);
+      hooks.light?.(id);
+    },
+  };
+
+  function light(id) {
+    view.lit = id;
+    charts.forEach(one => one.point());
   }
-}
 
-/** @param load Fetches each trial's points as [step, value]. */
-export function learning(plot, trials, { load, open }) {
-  let lines = new Map(),
-    x,
-    y,
-    near = null;
-  const isRunning = row => trials.state(row) === 'running';
-  const draw = surface(plot, (pen, width, height, colour) => {
-    const points = [...lines.values()].flat(),
-      values = points.map(([, value]) => value);
-    if (!points.length) return;
-    y = scale(Math.min(...values), Math.max(...values), height - BOTTOM, TOP);
-    const left = gutter(pen, y);
-    x = scale(0, trials.steps, left + 8, width - 8);
-    frame(pen, colour, { x, y, width, height, left, bottom: BOTTOM - 4, whole: true });
-    for (const [row, line] of [...lines].sort(([a], [b]) => (a === trials.lit) - (b === trials.lit))) {
-      const isLit = row === trials.lit,
-        style = isLit ? colour.best : isRunning(row) ? colour.accent : colour.scale[trials.tone(row)];
-      Object.assign(pen, { strokeStyle: style, fillStyle: style, lineWidth: isLit ? 3 : 1.6, lineJoin: 'round' });
-      pen.setLineDash(isRunning(row) ? [5, 4] : []);
-      const places = line.map(([step, value]) => [x(step), y(value)]);
-      trace(pen, places);
-      pen.setLineDash([]);
-      pen.beginPath();
-      pen.arc(...places.at(-1), isLit ? 4 : 2.5, 0, 7);
-      pen.fill();
-    }
-  });
-
-  const say = tip(plot);
-  plot.addEventListener('pointermove', event => {
-    if (!x) return;
-    const box = plot.getBoundingClientRect(),
-      [across, up] = [event.clientX - box.left, event.clientY - box.top];
-    let distance = NEAR;
-    near = null;
-    for (const [row, line] of lines) {
-      const point = line.reduce((best, one) =>
-          Math.abs(x(one[0]) - across) < Math.abs(x(best[0]) - across) ? one : best,
-        ),
-        off = Math.abs(y(point[1]) - up);
-      if (off < distance) [distance, near] = [off, { row, point }];
-    }
-    trials.light(near?.row ?? -1);
-    say(
-      across,
-      up,
-      near && [
-        ['trial', String(trials.at(TRIAL, near.row))],
-        ['step', String(near.point[0])],
-        [trials.outcome.name, short(near.point[1])],
-      ],
-    );
-  });
-  plot.addEventListener('pointerleave', () => {
-    trials.light(-1);
-    say(0, 0, null);
-  });
-  plot.addEventListener('click', () => {
-    if (near) open(near.row);
-  });
-
-  let asked = '';
-  async function update() {
-    const running = trials.shown.filter(isRunning).slice(0, RUNNING),
-      rows = [...new Set([...trials.drawn.slice(-BEST), ...running])];
-    // Load the curves again only if other trials are shown, or if a running trial has reached a new step.
-    const question = rows
-      .map(row => `${row}:${isRunning(row) ? trials.at(trials.names.indexOf('step'), row) : ''}`)
-      .join();
-    if (question === asked) return;
-    asked = question;
-    const found = rows.length ? await load(rows.map(row => trials.at(TRIAL, row))) : {};
-    if (question !== asked) return;
-    lines = new Map(rows.map(row => [row, found[trials.at(TRIAL, row)] ?? []]).filter(([, line]) => line.length));
-    draw();
+  function query() {
+    const names = asked.map(name => ['curve', name]);
+    return new URLSearchParams([['among', trials.length], ...names]);
   }
-  trials.addEventListener('lit', draw);
-  return update;
+
+  /** Returns the metrics that match the search, in the order in which the server chooses the first ones. */
+  function listMatches() {
+    const words = search.value.toLowerCase().split(/\s+/).filter(Boolean);
+    return [...groups.keys()]
+      .filter(name => !words.length || words.some(word => name.toLowerCase().includes(word)))
+      .sort((a, b) => groups.get(a) - groups.get(b) || (a < b ? -1 : 1));
+  }
+
+  function arrange() {
+    const matches = listMatches(),
+      names = matches.slice(first, first + MOST_CHARTS);
+    card.hidden = groups.size === 0;
+    search.hidden = pages.hidden = groups.size <= MOST_CHARTS;
+    range.value = names.length ? `${first + 1}–${first + names.length} of ${matches.length}` : 'no such metric';
+    previous.disabled = first === 0;
+    next.disabled = first + MOST_CHARTS >= matches.length;
+    if (JSON.stringify(names) !== JSON.stringify([...charts.keys()])) {
+      charts = new Map(names.map(name => [name, charts.get(name) ?? chart(name, view)]));
+      find('curves').replaceChildren(...[...charts.values()].map(one => one.figure));
+    }
+
+    const epoch = [...by.options].find(option => option.value === 'epoch');
+    epoch.disabled = epoch.hidden = view.listTrials().some(({ data }) => !data.stepsPerEpoch);
+    if (epoch.disabled && epoch.selected) by.value = 'step';
+    Object.assign(view, { smoothing: +smoothing.value, isLog: log.checked, by: by.value });
+    charts.forEach(one => one.draw());
+  }
+
+  function take(list) {
+    for (const data of list) {
+      loaded.set(data.trial, data);
+      for (const [name, group] of Object.entries(data.groups))
+        groups.set(name, Math.min(group, groups.get(name) ?? group));
+    }
+    arrange();
+  }
+
+  /** Loads the missing trials, a few at a time, so that the most important ones appear at once. */
+  async function loadMissing() {
+    for (;;) {
+      const missing = trials.filter(({ id }) => !loaded.has(id)).slice(0, MOST_TRIALS_PER_REQUEST),
+        names = asked;
+      if (!missing.length) return;
+      const list = await load(`curves?trials=${missing.map(({ id }) => id)}&${query()}`);
+      if (names === asked) take(list.filter(data => !loaded.has(data.trial))); // the event stream may have sent newer ones
+    }
+  }
+
+  function complete() {
+    loading = loading.then(loadMissing);
+    return loading;
+  }
+
+  function turnTo(position) {
+    first = position;
+    const isStart = first === 0 && !search.value.trim();
+    asked = isStart ? [] : listMatches().slice(first, first + MOST_CHARTS);
+    loaded.clear();
+    arrange();
+    reconnect();
+    complete();
+  }
+
+  function createKey({ id, label, hue, value = '', details = '' }) {
+    const mark = element('i');
+    mark.style.background = `var(--${hue})`;
+    const key = element('a', { className: 'key', href: `sweeps/${id}`, title: details }, mark, label);
+    key.append(element('b', { textContent: value }), element('small', { textContent: details }));
+    key.onpointerenter = () => view.point(null, id);
+    key.onpointerleave = () => view.point(null, null);
+    return key;
+  }
+
+  let legend;
+  function show(chosen, others = '') {
+    trials = chosen;
+    if (loaded.size > MOST_KEPT_TRIALS) {
+      for (const id of loaded.keys()) if (!trials.some(trial => trial.id === id)) loaded.delete(id);
+    }
+    const coloured = trials.length > 1 ? trials.filter(trial => trial.hue) : [];
+    if (legend !== JSON.stringify([coloured, others])) {
+      legend = JSON.stringify([coloured, others]);
+      find('keys').replaceChildren(...coloured.map(createKey), element('small', { textContent: others }));
+      find('keys').hidden = coloured.length === 0;
+    }
+    arrange();
+    return complete();
+  }
+
+  // All pages remember the same choices.
+  const stored = JSON.parse(localStorage.getItem('curves') ?? '{}');
+  smoothing.value = stored.smoothing ?? smoothing.value;
+  log.checked = stored.isLog ?? false;
+  by.value = stored.by ?? by.value;
+  card.querySelector('.controls').oninput = () => {
+    arrange();
+    localStorage.setItem('curves', JSON.stringify({ smoothing: view.smoothing, isLog: view.isLog, by: view.by }));
+  };
+  search.oninput = () => turnTo(0);
+  previous.onclick = () => turnTo(first - MOST_CHARTS);
+  next.onclick = () => turnTo(first + MOST_CHARTS);
+  on('curves', take);
+  return { show, light, query };
 }

@@ -51,8 +51,8 @@ addEventListener('theme', () => {
   worn = undefined;
 });
 
-/** Colours for up to four lines in one chart. */
-export const hues = colour => [colour.accent, colour.best, colour.scale2, colour.soft];
+/** The names of the colours that tell trials apart. */
+export const HUES = ['accent', 'best', 'hue2', 'hue3', 'hue4', 'hue5', 'hue6', 'hue7'];
 
 /** Adds a canvas that fills its container and is redrawn when the size or theme changes. Call the returned function when the data changes. */
 export function surface(place, draw) {
@@ -120,21 +120,41 @@ function powers(min, max) {
   return ticks;
 }
 
-/** Formats a number with the given number of significant digits. */
+/** Formats a number for an axis. */
 export function short(value, digits = 3) {
   if (value == null) return '–';
-  const size = Math.abs(value);
-  const text =
-    size !== 0 && (size >= 1e5 || size < 1e-3)
-      ? value.toExponential(1).replace('.0', '').replace('+', '')
-      : String(+value.toPrecision(digits));
-  return text.replaceAll('-', '−');
+  const size = Math.abs(value),
+    rounded = +value.toPrecision(digits);
+  return tidy(size !== 0 && (size >= 1e5 || size < 1e-3) ? rounded.toExponential() : String(rounded));
 }
 
+/** Formats a value like DisplayText.Number. */
+export function precise(value, digits = 4) {
+  if (value == null) return '–';
+  if (Number.isSafeInteger(value)) return tidy(String(value));
+  const rounded = +value.toPrecision(digits),
+    size = Math.abs(rounded);
+  return tidy(size >= 1e-4 && size < 1e6 ? String(rounded) : rounded.toExponential());
+}
+
+/** Formats a value of the goal like DisplayText.Metric, with the digits that the server has chosen for the page. */
+export function formatGoal(value, isDistance) {
+  if (isDistance && value != null) return tidy(value.toFixed(2).replace('-0.00', '0.00'));
+  return precise(value, +document.querySelector('[data-digits]').dataset.digits);
+}
+
+/** Formats whole seconds. */
+export function span(seconds) {
+  if (seconds >= 3600) return `${Math.floor(seconds / 3600)} h ${Math.floor(seconds / 60) % 60} min`;
+  return seconds >= 60 ? `${Math.floor(seconds / 60)} min ${seconds % 60} s` : `${seconds} s`;
+}
+
+const tidy = text => text.replace('+', '').replaceAll('-', '−');
+
 /** Returns ticks with labels that have enough digits to differ. */
-function labelled(ticks) {
+export function labelled(ticks) {
   const digits =
-    [3, 4, 5, 6].find(digits => new Set(ticks.map(tick => short(tick, digits))).size === ticks.length) ?? 3;
+    [3, 4, 5, 6, 7, 8].find(digits => new Set(ticks.map(tick => short(tick, digits))).size === ticks.length) ?? 3;
   return ticks.map(tick => [tick, short(tick, digits)]);
 }
 
@@ -162,7 +182,7 @@ export function frame(pen, colour, { x, y, width, height, left, bottom, rows = 4
   if (!x) return;
   Object.assign(pen, { textBaseline: 'top', textAlign: 'center' });
   let free = -Infinity;
-  for (const tick of x.ticks(width < 340 ? 3 : 6).filter(value => !whole || Number.isInteger(value))) {
+  for (const tick of x.ticks(width < 420 ? 3 : 6).filter(value => !whole || Number.isInteger(value))) {
     const text = label(tick),
       half = pen.measureText(text).width / 2,
       at = Math.min(width - half, Math.max(half, x(tick)));
@@ -179,28 +199,6 @@ export function trace(pen, points, strength = 1) {
   points.forEach(([x, y], i) => (i ? pen.lineTo(x, y) : pen.moveTo(x, y)));
   pen.stroke();
   pen.globalAlpha = 1;
-}
-
-/** Returns the lower end of a chart's value axis. For the training speed it's 0. Otherwise, small variations would look like problems. */
-export const floor = (name, values) => (name === 'samples_per_s' ? 0 : Math.min(...values));
-
-const NOISY = 60;
-
-/** Draws a readable line. A loss with many points gets its moving average, drawn above the faint original line. */
-export function course(pen, name, points) {
-  const isNoisy = points.length >= NOISY && name.startsWith('loss');
-  trace(pen, points, isNoisy ? 0.28 : 1);
-  if (!isNoisy) return;
-  const reach = Math.round(points.length / 25),
-    sums = [0];
-  for (const [, y] of points) sums.push(sums.at(-1) + y);
-  trace(
-    pen,
-    points.map(([x], i) => {
-      const near = Math.min(reach, i, points.length - 1 - i);
-      return [x, (sums[i + near + 1] - sums[i - near]) / (2 * near + 1)];
-    }),
-  );
 }
 
 /** Adds a tooltip next to the pointer. It shows pairs of name and value, and null hides it. */

@@ -59,7 +59,8 @@ const SILENCE = 30_000,
   SOON = 500,
   LACK = 'no connection';
 let failures = 0,
-  lack = LACK;
+  lack = LACK,
+  leaveStream = () => {};
 
 const pause = time => new Promise(over => setTimeout(over, time));
 
@@ -73,6 +74,9 @@ export async function load(address) {
     await pause(PAUSE);
   }
 }
+
+/** Opens the event stream again, because its address has changed. */
+export const reconnect = () => leaveStream();
 
 /** Listens to the event stream at an address while the page is visible. Call it when the page is ready for updates. */
 export async function listen(address = () => document.body.dataset.live) {
@@ -115,6 +119,7 @@ async function hear(address, isTurn) {
       watch = setTimeout(leave, SILENCE);
     };
     wait();
+    leaveStream = leave;
     document.addEventListener('visibilitychange', leave, { once: true });
     source.onerror = () => {
       failures++;

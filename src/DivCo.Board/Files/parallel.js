@@ -1,10 +1,10 @@
 // Parallel coordinates: each trial is a line through its settings to its result. Dragging along an axis selects a range of values.
-import { element, scale, short, surface, tip } from './draw.js';
+import { element, labelled, precise, scale, surface, tip } from './draw.js';
 import { TRIAL } from './trials.js';
 
 const TOP = 40,
   BOTTOM = 10,
-  SIDE = 46,
+  SIDE = 66,
   AXIS = 72,
   NEAR = 12,
   SLICE = 10;
@@ -115,10 +115,9 @@ export function parallel(place, trials, { keep, open }) {
       lineJoin: 'round',
       fillStyle: colour.ink,
     });
-    const ticks = axis.words ? axis.words.map((_, i) => i) : at.ticks(5);
-    for (const tick of ticks) {
-      const text = axis.words ? fit(pen, axis.words[tick], AXIS - 10) : short(tick),
-        y = Math.min(height - 7, Math.max(TOP + 2, at(tick)));
+    const ticks = axis.words ? axis.words.map((word, i) => [i, fit(pen, word, AXIS - 10)]) : labelled(at.ticks(5));
+    for (const [tick, text] of ticks) {
+      const y = Math.min(height - 7, Math.max(TOP + 2, at(tick)));
       pen.strokeText(text, at.x + 7, y);
       pen.fillText(text, at.x + 7, y);
     }
@@ -167,7 +166,12 @@ export function parallel(place, trials, { keep, open }) {
         ? null
         : [
             ['trial', String(trials.at(TRIAL, row))],
-            ...axes.map(axis => [axis.name, trials.text(axis.column, trials.at(axis.column, row), short)]),
+            ...axes.map(({ name, column }) => [
+              name,
+              column === trials.outcome.column
+                ? trials.formatValue(row)
+                : trials.text(column, trials.at(column, row), precise),
+            ]),
           ],
     );
   });

@@ -1,6 +1,6 @@
 // Shows which settings matter. Each setting has a chart with the results of all trials. A percentage says how much of the results' variance this
 // setting explains by itself.
-import { element, frame, gutter, scale, short, surface, tip, trace } from './draw.js';
+import { element, frame, gutter, precise, scale, short, surface, tip, trace } from './draw.js';
 import { TRIAL, VALUE } from './trials.js';
 
 const LEAST = 8,
@@ -106,8 +106,8 @@ export function slices(place, card, trials, { open }) {
       row => x && [x(trials.at(axis.column, row)), y(trials.at(VALUE, row))],
       row => [
         ['trial', String(trials.at(TRIAL, row))],
-        [axis.name, trials.text(axis.column, trials.at(axis.column, row), short)],
-        [trials.outcome.name, short(trials.at(VALUE, row))],
+        [axis.name, trials.text(axis.column, trials.at(axis.column, row), precise)],
+        [trials.outcome.name, trials.formatValue(row)],
       ],
       open,
     );

@@ -1,10 +1,11 @@
 // The page of a sweep. One text filter selects the trials that all charts and the table show.
 import { listen, load, on } from './live.js';
-import { short } from './draw.js';
-import { Trials, TRIAL } from './trials.js';
+import { HUES, precise, short } from './draw.js';
+import { Trials, TRIAL, VALUE } from './trials.js';
 import { parallel } from './parallel.js';
 import { slices } from './slices.js';
-import { history, learning } from './curves.js';
+import { history } from './best.js';
+import { curves } from './curves.js';
 import { stepSlider } from './slider.js';
 import { table } from './table.js';
 
@@ -53,18 +54,17 @@ function keep({ name, words }, from, to) {
   choose();
 }
 
-// Hide charts that would be empty. A chart that compares trials needs at least two trials, and the chart of settings also needs a searched setting.
+// The charts of a search need a searched setting, two trials and a result.
 const arrange = () => {
-  find('charts').hidden = find('filter').hidden = trials.ranking.length === 0;
-  find('history').closest('.card').hidden = trials.count < 2;
-  find('parallel-card').hidden = trials.count < 2 || trials.axes.length === 0;
+  find('filter').hidden = trials.count < 2;
+  find('charts').hidden = trials.ranking.length === 0 || trials.count < 2 || trials.axes.length === 0;
+  find('more-metrics').hidden = trials.hasAllMetrics;
 };
 trials.addEventListener('shown', arrange);
 arrange();
 parallel(find('parallel'), trials, { keep, open });
 slices(find('slices'), find('slices-card'), trials, { open });
 history(find('history'), trials, { open });
-const learn = learning(find('curves'), trials, { open, load: chosen => load(`${here}/curves?trials=${chosen}`) });
 const compare = find('compare'),
   sweep = here.split('/').at(-1);
 table(find('table'), trials, {
@@ -76,6 +76,44 @@ table(find('table'), trials, {
   },
 });
 choose();
+
+// The running and the best trials have colours. A trial keeps its colour for as long as it's one of them.
+const MOST_CURVES = 200, // see CurveUpdates
+  MOST_RUNNING_HUES = 4;
+const idOf = row => `${sweep}/${trials.at(TRIAL, row)}`;
+const charts = curves({
+  light: id => trials.light(id ? trials.columns[TRIAL].indexOf(+id.split('/')[1]) : -1),
+  choose(id) {
+    location.href = `sweeps/${id}`;
+  },
+});
+let hues = new Map();
+function showCurves() {
+  const byPlace = (a, b) => (trials.place[a] ?? trials.count) - (trials.place[b] ?? trials.count);
+  const started = trials.shown.filter(row => trials.state(row) !== 'queued' || trials.step(row) > 0).sort(byPlace),
+    running = started.filter(row => trials.state(row) === 'running');
+  const rows = [...new Set([...running.slice(0, MOST_RUNNING_HUES), ...started])].slice(0, MOST_CURVES);
+  const coloured = rows.slice(0, HUES.length).sort(byPlace);
+  hues = new Map([...hues].filter(([row]) => coloured.includes(row)));
+  const free = HUES.filter(hue => ![...hues.values()].includes(hue));
+  for (const row of coloured.filter(row => !hues.has(row))) hues.set(row, free.shift());
+
+  const describe = row => ({
+    id: idOf(row),
+    label: `trial ${trials.at(TRIAL, row)}`,
+    hue: hues.get(row),
+    value: trials.at(VALUE, row) == null ? '' : trials.formatValue(row),
+    details: trials.axes
+      .map(axis => `${axis.name}=${trials.text(axis.column, trials.at(axis.column, row), precise)}`)
+      .join(' '),
+  });
+  const grey = rows.slice(HUES.length),
+    rest =
+      started.length > rows.length ? `; to see the other ${count(started.length - rows.length)}, filter above` : '';
+  return charts.show([...coloured, ...grey].map(describe), grey.length ? `${grey.length} more in grey${rest}` : '');
+}
+trials.addEventListener('shown', showCurves);
+trials.addEventListener('lit', () => charts.light(trials.lit < 0 ? null : idOf(trials.lit)));
 
 // Show the pictures of all trials at the same step. They can be compared, because all of them use the same latent codes.
 const showCards = stepSlider(),
@@ -96,9 +134,10 @@ on('trials', ({ revision, rows }) => {
   trials.take(rows);
   trials.revision = revision;
   say();
-  learn();
 });
 addEventListener('news', pictures);
-listen(() => `${here}/live?after=${trials.revision}&metrics=${trials.metrics}`);
-await Promise.all([learn(), pictures()]);
+const drawn = showCurves(),
+  columns = new URLSearchParams(trials.metrics.map(name => ['column', name]));
+listen(() => `${here}/live?after=${trials.revision}&${columns}&${charts.query()}`);
+await Promise.all([drawn, pictures()]);
 document.body.dataset.ready = '';

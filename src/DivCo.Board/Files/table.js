@@ -1,5 +1,5 @@
 // The table of trials. The page only contains the rows that are visible at the moment, so it scrolls fast even with ten thousand trials.
-import { colours, element, short } from './draw.js';
+import { colours, element, precise, span } from './draw.js';
 import { FIRST, STATE, TRIAL, VALUE } from './trials.js';
 
 const HEIGHT = 32,
@@ -105,19 +105,7 @@ export function table(place, trials, { address, chosen }) {
 
   function cell(row, column) {
     const value = trials.at(column, row),
-      text = trials.text(
-        column,
-        value,
-        column === time
-          ? span
-          : column === VALUE
-            ? trials.isDistance
-              ? distance
-              : metric
-            : column > time
-              ? figure
-              : short,
-      );
+      text = column === VALUE ? trials.formatValue(row) : trials.text(column, value, column === time ? span : precise);
     if (column === TRIAL) return element('td', {}, element('a', { href: address(value), textContent: value }));
     if (column === STATE) {
       const reason = trials.at(why, row) ?? '';
@@ -145,17 +133,3 @@ export function table(place, trials, { address, chosen }) {
   trials.addEventListener('shown', sort);
   sort();
 }
-
-const distance = value => value.toFixed(2).replace('-0.00', '0.00').replace('-', '−'); // further digits are random
-const metric = value =>
-  Math.abs(value) > 0.001 && Math.abs(value) < 10 ? value.toFixed(3).replace('-', '−') : short(value);
-const figure = value =>
-  Number.isInteger(value) || Math.abs(value) < 0.001 || Math.abs(value) >= 1000
-    ? short(value)
-    : value.toPrecision(3).replace('-', '−');
-const span = value =>
-  value >= 3600
-    ? `${Math.floor(value / 3600)} h ${Math.floor(value / 60) % 60} min`
-    : value >= 60
-      ? `${Math.floor(value / 60)} min ${value % 60} s`
-      : `${value} s`;

@@ -1,4 +1,6 @@
 // The trials of a sweep, for the charts and the table. The data has an array for each column. A "row" is the index of a trial in all these arrays.
+import { formatGoal } from './draw.js';
+
 export const TRIAL = 0,
   STATE = 1,
   VALUE = 2,
@@ -40,6 +42,14 @@ export class Trials extends EventTarget {
   text(column, value, write) {
     const axis = this.axes.find(one => one.column === column);
     return value == null ? '–' : axis?.words ? axis.words[value] : write(value);
+  }
+
+  step(row) {
+    return this.at(FIRST + this.axes.length, row);
+  }
+
+  formatValue(row) {
+    return formatGoal(this.at(VALUE, row), this.isDistance);
   }
 
   /** Extends each axis to include all trials. Some values are outside of the search space, because it was changed. */

@@ -12,32 +12,20 @@ internal static class DisplayText
     /// <summary>Counting the different trials of a larger search would slow down every update of a page.</summary>
     private const int MostCountedCombinations = 1000;
 
-    /// <summary>Formats a number with three significant digits.</summary>
-    public static string Number(double? value) =>
+    /// <summary>Formats a number with the digits that the terminal shows. <c>precise</c> in <c>draw.js</c> does the same.</summary>
+    public static string Number(double? value, int digits = ValueDigits.Usual) =>
         value switch
         {
             null => "–",
             { } number when !double.IsFinite(number) => "not finite",
-            0 => "0",
-            { } number when Math.Abs(number) is >= 0.001 and < 100_000 => Plain(number),
-            { } number => number.ToString("0.##e0").Replace('-', '−'),
+            { } number => FormatFinite(number, digits).Replace('-', '−'),
         };
 
-    /// <summary>Formats a value of a sweep's goal with enough digits to compare trials. Image distances only get two decimals, because further digits are random.</summary>
-    public static string Metric(double? value, SweepSpec spec)
-    {
-        if (value is not { } number || !double.IsFinite(number))
-        {
-            return Number(value);
-        }
-
-        if (IsRankedByDistance(spec))
-        {
-            return MetricNames.FormatImageDistance(number).Replace('-', '−');
-        }
-
-        return Math.Abs(number) is > 0.001 and < 10 ? number.ToString("0.000") : Number(value);
-    }
+    /// <summary>Formats a value of a sweep's goal. Image distances only get two decimals, because further digits are random.</summary>
+    public static string Metric(double? value, SweepSpec spec, int digits = ValueDigits.Usual) =>
+        value is { } number && double.IsFinite(number) && IsRankedByDistance(spec)
+            ? MetricNames.FormatImageDistance(number).Replace('-', '−')
+            : Number(value, digits);
 
     /// <summary>Returns the heading for the values of a sweep's goal. Empty for a damaged sweep.</summary>
     public static string Goal(SweepSpec spec) =>
@@ -212,9 +200,14 @@ internal static class DisplayText
     public static bool CanExtend(Sweep sweep) =>
         sweep.Spec.Method != SearchMethods.Grid || sweep.Spec.Limits.HasMaxTrials;
 
-    private static string Plain(double number)
+    private static string FormatFinite(double number, int digits)
     {
-        var digits = Math.Max(0, 2 - (int)Math.Floor(Math.Log10(Math.Abs(number))));
-        return Math.Round(number, Math.Min(digits, 15)).ToString("0.######").Replace('-', '−');
+        if (double.IsInteger(number) && Math.Abs(number) <= ParameterPath.MaxExactInteger)
+        {
+            return $"{(long)number}"; // a seed must be complete to be copied
+        }
+
+        var rounded = double.Parse(number.ToString($"G{digits}"));
+        return rounded.ToString(Math.Abs(rounded) is >= 1e-4 and < 1e6 ? "0.############" : "0.########e0");
     }
 }

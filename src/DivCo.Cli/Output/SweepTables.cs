@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
@@ -9,6 +10,9 @@ namespace DivCo.Cli.Output;
 
 internal static class SweepTables
 {
+    /// <summary>A table may have thousands of rows, so its digits are only counted once.</summary>
+    private static readonly ConditionalWeakTable<SweepStatus, StrongBox<int>> _digits = [];
+
     /// <summary>Number of lines on the screen that aren't table rows: two above the table, its heading, and the shell prompt.</summary>
     private const int LinesAround = 8;
 
@@ -436,12 +440,18 @@ internal static class SweepTables
         new(FormatValue(trial, ComparedMetric(sweep), sweep), trial.Id == sweep.Status.Best ? Color.Green : null);
 
     /// <summary>Formats a trial's value of a goal.</summary>
-    public static string FormatValue(Trial trial, string metric, Sweep sweep) =>
-        TrainingWay.Of(sweep.Spec).IsImageDistance(metric)
-        && trial.Metric(metric) is { } value
-        && double.IsFinite(value)
+    public static string FormatValue(Trial trial, string metric, Sweep sweep)
+    {
+        if (trial.Metric(metric) is not { } value || !double.IsFinite(value))
+        {
+            return FormatMetric(trial, metric);
+        }
+
+        var digits = _digits.GetValue(sweep.Status, status => new(ValueDigits.Count(status.Trials))).Value;
+        return TrainingWay.Of(sweep.Spec).IsImageDistance(metric)
             ? MetricNames.FormatImageDistance(value)
-            : FormatMetric(trial, metric);
+            : Terminal.FormatNumber(value, digits);
+    }
 
     private static string FormatMetric(Trial trial, string name) => Terminal.FormatNumber(trial.Metric(name));
 }

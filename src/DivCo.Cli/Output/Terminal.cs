@@ -246,5 +246,6 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     }
 
     /// <summary>Formats a number with four significant digits.</summary>
-    public static string FormatNumber(double? number) => number is { } value ? (value + 0.0).ToString("G4") : "-"; // adding 0 turns -0 into 0
+    public static string FormatNumber(double? number, int digits = Protocol.ValueDigits.Usual) =>
+        number is { } value ? (value + 0.0).ToString($"G{digits}") : "-"; // adding 0 turns -0 into 0
 }

@@ -26,12 +26,12 @@ internal static class SpecInput
 
         foreach (var warning in file.Warnings)
         {
-            terminal.Write(warning.ToMessage(file.Path, MessageKind.Warning));
+            terminal.Write(file.ToMessage(warning, MessageKind.Warning));
         }
 
         foreach (var error in file.Errors)
         {
-            terminal.Write(error.ToMessage(file.Path, MessageKind.Error));
+            terminal.Write(file.ToMessage(error, MessageKind.Error));
         }
     }
 

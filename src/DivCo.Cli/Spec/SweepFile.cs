@@ -173,6 +173,15 @@ internal sealed record SweepFile(
     /// <inheritdoc cref="Locate(Violation, IReadOnlyDictionary{string, Place})"/>
     public Finding Locate(Violation violation) => Locate(violation, Places);
 
+    /// <summary>Returns the message of a finding. It calls a hyperparameter <c>lr</c> if its user did.</summary>
+    public Message ToMessage(Finding finding, MessageKind kind)
+    {
+        const string Prefix = $"parameters.{ArgumentValue.Group}.";
+        var isBare = BareNames.Any(name => finding.Field.StartsWith(Prefix + name, StringComparison.Ordinal));
+        var field = isBare ? $"parameters.{finding.Field[Prefix.Length..]}" : finding.Field;
+        return (finding with { Field = field }).ToMessage(Path, kind);
+    }
+
     private static List<Finding> InOrder(IEnumerable<Finding> findings) =>
         [.. findings.OrderBy(finding => finding.Place.Line).ThenBy(finding => finding.Place.Column)];
 

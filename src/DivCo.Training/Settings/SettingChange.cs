@@ -8,11 +8,17 @@ namespace DivCo.Training.Settings;
 /// <param name="KeepsTrials">True if the earlier trials can continue despite the change, as with more steps.</param>
 public sealed record SettingChange(string Field, object? Before, object? Now, bool KeepsTrials)
 {
-    public override string ToString() => $"{Field} ({Show(Now)} instead of {Show(Before)})";
+    /// <summary>The field as its user writes it: an argument only has its prefix if a setting has the same name.</summary>
+    private string Name =>
+        Field.Split('.', 3) is [var section, ArgumentValue.Group, var name] && !PythonStepFields.HasMeaning(name)
+            ? $"{section}.{name}"
+            : Field;
+
+    public override string ToString() => $"{Name} ({Show(Now)} instead of {Show(Before)})";
 
     /// <summary>Returns the change as <c>--set</c> would make it, such as <c>steps=8</c>.</summary>
     public string FormatNew() =>
-        $"{(Field.StartsWith("trial.", StringComparison.Ordinal) ? Field["trial.".Length..] : Field)}={Show(Now)}";
+        $"{(Name.StartsWith("trial.", StringComparison.Ordinal) ? Name["trial.".Length..] : Name)}={Show(Now)}";
 
     private static string Show(object? value) =>
         value switch

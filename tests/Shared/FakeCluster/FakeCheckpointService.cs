@@ -24,6 +24,11 @@ internal sealed class FakeCheckpointService(FakeCluster cluster) : CheckpointSer
     public override Task<ListSamplesResponse> ListSamples(ListSamplesRequest request, ServerCallContext context)
     {
         var trial = cluster.FindTrial(request.TrialId);
+        if (!cluster.HasPictures)
+        {
+            return Task.FromResult(new ListSamplesResponse());
+        }
+
         return Task.FromResult(
             new ListSamplesResponse
             {

@@ -39,6 +39,10 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>Returns the answer to a request for a picture.</summary>
     public Func<DownloadSampleRequest, FileChunk> Picture { get; set; } = request => new() { File = request.Name };
 
+    public bool HasPictures { get; set; } = true;
+
+    public Func<Trial, IEnumerable<MetricsReport>> History { get; set; } = FakeSweep.HistoryOf;
+
     /// <summary>Returns the next state of the sweep after a client has seen the current one. Null if the sweep doesn't change.</summary>
     public Func<Sweep, Sweep?> Next { get; set; } = _ => null;
 

@@ -124,8 +124,8 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
     {
         cluster.Admit(context);
         foreach (
-            var report in FakeSweep
-                .HistoryOf(cluster.FindTrial(request.TrialId))
+            var report in cluster
+                .History(cluster.FindTrial(request.TrialId))
                 .Where(report => report.Step > request.AfterStep)
         )
         {

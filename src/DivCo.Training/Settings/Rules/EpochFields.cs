@@ -119,8 +119,11 @@ public static class EpochFields
     }
 
     /// <summary>Returns a fraction if the shards can't share an epoch's batches evenly. Null if the trial has no epochs, or its rows weren't counted.</summary>
-    public static double? CountStepsPerEpoch(TrialSpec trial) =>
-        trial.HasEpochs ? CountSteps(trial, epochs: CountShards(trial)) / (double)CountShards(trial) : null;
+    public static double? CountStepsPerEpoch(TrialSpec trial) => trial.HasEpochs ? CountStepsPerPass(trial) : null;
+
+    /// <summary>Returns the steps of one pass over the data, even if the trial's length is given in steps. Null if its rows weren't counted.</summary>
+    public static double? CountStepsPerPass(TrialSpec trial) =>
+        CountSteps(trial, epochs: CountShards(trial)) / (double)CountShards(trial);
 
     /// <summary>Returns the steps in which a trial completes its epochs. Null if its rows weren't counted.</summary>
     internal static long? CountSteps(TrialSpec trial) => CountSteps(trial, trial.Epochs);
