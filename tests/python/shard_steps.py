@@ -142,9 +142,14 @@ class Accumulates(Gan):
 
 
 class SumsByHand(Gan):
+    """It has no wrapper. Its call of init_process_group has the usual guard, as in Accelerate."""
+
     wrapped_by_reference = ()
 
-    @divco.no_sync()
+    def prepare(self):
+        if not distributed.is_initialized():
+            distributed.init_process_group("gloo")
+
     def train_step(self, batch):
         self.d.zero_grad()
         loss = self.judge(batch["x"], batch)
@@ -571,6 +576,34 @@ class AverageHoldsNetwork(AveragesInFirst):
     def prepare(self):
         super().prepare()
         self.average.online = self.G
+
+
+class WrapsAndAveragesInFirst(AveragesInFirst):
+    separate = ()
+    wrapped_by_reference = ()
+
+    def prepare(self):
+        self.average = copy.deepcopy(self.G).requires_grad_(False)
+        self.wrapper = DistributedDataParallel(self.G)
+
+    def compute_loss(self, rows):
+        return (self.wrapper(rows) - rows.roll(1, 1)).square().mean()
+
+
+class MeanTeacher(Single):
+    """The average follows the statistics of its own shard, and gives the targets."""
+
+    def prepare(self):
+        self.G = nn.Sequential(self.G, nn.BatchNorm1d(3))
+        self.teacher = copy.deepcopy(self.G).requires_grad_(False).eval()
+
+    def compute_loss(self, rows):
+        return (self.G(rows) - self.teacher(rows.cos())).square().mean()
+
+    def train_step(self, batch):
+        super().train_step(batch)
+        for average, value in zip(self.teacher.state_dict().values(), self.G.state_dict().values()):
+            average.copy_(0.5 * average + 0.5 * value)
 
 
 class WritesToCache(Single):

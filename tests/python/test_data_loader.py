@@ -4,6 +4,7 @@ import collections
 import contextlib
 import dataclasses
 import gc
+import itertools
 
 import divco
 import pytest
@@ -204,6 +205,41 @@ class TestPositions:
         with pytest.raises(StepError) as refusal:
             stand_in.Trial(main)
         assert_mentions(str(refusal.value), "global_step", "step", "epoch")
+
+
+class Estimating(Sampler):
+    """Its length is always 3, but its passes have the given numbers of batches. None never ends."""
+
+    def __init__(self, *counts):
+        self.counts = counts
+        self.epoch = 0
+
+    def set_epoch(self, epoch):
+        self.epoch = epoch
+
+    def __len__(self):
+        return 3
+
+    def __iter__(self):
+        return itertools.islice(itertools.repeat([0, 1]), self.counts[min(self.epoch, len(self.counts) - 1)])
+
+
+class TestEpochs:
+    def train(self, counts, epochs):
+        return stand_in.Trial(lambda: count_positions(DataLoader(X, batch_sampler=Estimating(*counts))), epochs=epochs)
+
+    @pytest.mark.parametrize(
+        ("counts", "words"),
+        [([None], ["more", "epoch 0"]), ([4], ["4", "epoch 0"]), ([3, 2], ["2", "epoch 1"])],
+    )
+    def test_each_pass_must_have_the_length_from_which_the_steps_come(self, counts, words):
+        with pytest.raises(StepError) as error:
+            self.train(counts, epochs=2).train(6)
+        assert_mentions(str(error.value), "len(loader) = 3", *words, "steps=")
+
+    @pytest.mark.parametrize(("counts", "epochs"), [([3, 3, 1], 2), ([None], None), ([4], None)])
+    def test_that_holds_neither_after_the_last_epoch_nor_with_steps(self, counts, epochs):
+        assert len(self.train(counts, epochs).worker.dataset.list_batches(first=0, count=9)) == 9
 
 
 class Opened(Dataset):

@@ -1,10 +1,16 @@
 """Tests of the versions by which a trial notices that a library has changed."""
 
 import importlib
+import pathlib
 import sys
+import types
 
 import pytest
+import stand_in
+from assertions import assert_mentions
+from divco._child.process import tested_versions, user_warnings
 from divco._child.training import construction
+from shard_steps import Single
 
 
 @pytest.fixture
@@ -54,3 +60,25 @@ def test_only_the_imported_parts_of_a_namespace_package_count(list_with):
         files[f"lab_space.{part}-2.0.dist-info/top_level.txt"] = "lab_space\n"
         files[f"lab_space.{part}-2.0.dist-info/RECORD"] = f"lab_space/{part}/__init__.py,,\n"
     assert list_with(files, "lab_space.used") == {"lab_space": "1.0", "lab_space_used": "2.0"}
+
+
+class TestTestedVersions:
+    def list_warnings(self):
+        user_warnings.take()
+        stand_in.Trial(Single.main)
+        return [warning for warning in user_warnings.take() if "tested" in warning]
+
+    def test_those_of_these_tests_get_no_warning(self):
+        importlib.import_module("lightning")
+        assert self.list_warnings() == []
+
+    def test_another_one_gets_a_warning(self, monkeypatch):
+        lightning = types.ModuleType("pytorch_lightning")
+        lightning.__version__ = "2.60.0rc1"
+        monkeypatch.setitem(sys.modules, "pytorch_lightning", lightning)
+        [warning] = self.list_warnings()
+        assert_mentions(warning, "pytorch_lightning", "2.60.0rc1", "2.6")
+
+    def test_the_page_on_the_installation_names_them(self):
+        page = (pathlib.Path(__file__).parents[2] / "docs/install.md").read_text()
+        assert_mentions(page, "PyTorch", *tested_versions._TESTED["torch"], *tested_versions._TESTED["lightning"])

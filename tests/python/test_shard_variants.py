@@ -46,6 +46,8 @@ VARIANTS = [
     steps.OwnHead,
     steps.OwnScale,
     steps.LocalSgd,
+    steps.WrapsAndAveragesInFirst,
+    steps.MeanTeacher,
 ]
 CODEBOOKS = [
     steps.Codebook,
@@ -212,6 +214,29 @@ def find_drift(kind):
     return message
 
 
+def is_distributed():
+    return distributed.is_available() and distributed.is_initialized()
+
+
+def start_group():
+    distributed.init_process_group("gloo")
+
+
+def start_once():
+    if not distributed.is_initialized():
+        distributed.init_process_group("gloo")
+
+
+def start_unless_distributed():
+    if not is_distributed():
+        distributed.init_process_group("gloo")
+
+
+def start_through_function():
+    if not distributed.is_initialized():
+        start_group()
+
+
 class TestDrift:
     @pytest.mark.parametrize(
         ("kind", "words"),
@@ -240,13 +265,42 @@ class TestDrift:
         assert first["G.weight"].equal(second["G.weight"])
         assert not first["average.weight"].equal(second["average.weight"])
 
-    def test_a_step_with_a_wrapper_does_not_get_the_weights_of_shard_0(self):
+    def test_under_torchrun_a_weight_that_no_optimizer_trains_keeps_its_values_and_gets_a_warning(self):
         class Projecting(steps.OwnHead):
             def prepare(self):
                 super().prepare()
                 self.projection = nn.Parameter(torch.tensor(float(distributed.get_rank())), requires_grad=False)
 
-        assert_mentions(find_drift(Projecting), "projection")
+        def work(seat):
+            user_warnings.take()
+            trial = Shard(seat, Projecting.main).train(1).compare()
+            return find_trainer(trial).projection.item(), user_warnings.take()
+
+        for shard, (value, [warning]) in enumerate(run_shards(2, work)):
+            assert value == shard
+            assert_mentions(warning, "projection", "shard 0", "per_shard")
+
+    def test_under_torchrun_a_weight_that_is_only_frozen_at_first_may_not_differ(self):
+        class Thawing(steps.Single):
+            def __init__(self):
+                super().__init__()
+                self.G = nn.parallel.DistributedDataParallel(self.G)
+                self.late = nn.Parameter(torch.tensor(float(distributed.get_rank())), requires_grad=False)
+                self.optimizer = torch.optim.SGD(self.parameters(), 0.1)
+
+        assert_mentions(find_drift(Thawing), "late")
+
+    @pytest.mark.parametrize("start", [start_group, start_once, start_unless_distributed, start_through_function])
+    def test_nothing_is_averaged_after_init_process_group(self, start):
+        kind = type("Unwrapped", (steps.Single,), {"prepare": lambda _: start()})
+        assert_mentions(find_drift(kind), "G.weight", "init_process_group", "all_reduce")
+
+    def test_a_script_that_only_asks_for_the_group_finds_it_and_is_averaged(self):
+        class Asking(steps.Single):
+            def prepare(self):
+                assert is_distributed()
+
+        assert_equal(*train(Asking, 2))
 
     def test_a_nan_in_one_shard_is_left_to_its_own_explanation(self):
         def work(seat):
@@ -337,6 +391,8 @@ class TestCheckpoints:
             (steps.SharesBuckets, 2),
             (steps.SharesBuckets, 3),
             (steps.OwnHead, 2),
+            (steps.WrapsAndAveragesInFirst, 2),
+            (steps.MeanTeacher, 2),
             (steps.CodebookWithoutGradients, 2),
         ],
     )

@@ -156,6 +156,15 @@ class TestOrder:
         assert find_length(lambda _: range(2500)) == 3
         assert find_length(lambda _: itertools.count()) is None
 
+    @pytest.mark.parametrize(("counts", "words"), [((9,), ["more", "epoch 0"]), ((3, 2, 3), ["2", "epoch 1"])])
+    def test_each_pass_must_have_that_length(self, counts, words):
+        sized = type("Sized", (Generated,), {"__len__": lambda _: 3})
+        loader = DataLoader(sized(lambda stream: range(counts[stream.epoch % len(counts)])), 1)
+        assert len(read_lists(loader, range(6))) == 6
+        with pytest.raises(StepError) as error:
+            read_lists(loader, range(6), needs_length=True)
+        assert_mentions(str(error.value), "len(loader) = 3", *words)
+
 
 class TestRestarts:
     def test_a_restart_reads_no_earlier_batch_and_begins_an_epoch(self):

@@ -101,7 +101,7 @@ def create_metrics():
 
 
 def create_loop(case):
-    if not distributed.is_initialized():
+    if case.has_ddp and not distributed.is_initialized():
         distributed.init_process_group("gloo")
     rank = distributed.get_rank()
     net = nn.Sequential(nn.Linear(4, 8), nn.BatchNorm1d(8), nn.Tanh(), nn.Dropout(0.1), nn.Linear(8, 4))

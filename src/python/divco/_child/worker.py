@@ -26,7 +26,7 @@ from divco._child.handlers.dataset import OwnDataset
 from divco._child.handlers.state import StateFiles
 from divco._child.handlers.stream_dataset import StreamDataset
 from divco._child.handlers.training import Trainer
-from divco._child.process import compilations, forks, user_warnings
+from divco._child.process import compilations, forks, tested_versions, user_warnings
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device, limit_workspace
 from divco._child.process.interruption import Interruption
@@ -199,6 +199,7 @@ class Worker(messages.Child):
                 redirection.is_needed |= self.collectives.shard > 0 or not self.device.is_gpu
             data = constructor.load_data(module, needs_data=dataloader_workers is not None)
         self._warn_of_ranks(source)
+        tested_versions.warn_of_others()
         switches.enforce()
 
         # Fork the loaders before CUDA starts.
@@ -226,7 +227,8 @@ class Worker(messages.Child):
                     batches = StreamBatches(layout, seed, self.collectives.shard)
                     self._dataset = StreamDataset(rows, seed, self.device, batches)
                 else:
-                    self._dataset = OwnDataset(rows, seed, self.device)
+                    plan = data_loader.plan_epochs(rows.data.batch_sampler, epochs)
+                    self._dataset = OwnDataset(rows, seed, self.device, plan)
                 if is_exact and self.device.is_gpu:
                     rows.keep_witness()
             described_rows = _describe_rows(rows, fingerprint)

@@ -11,8 +11,8 @@ is_on = True
 def no_sync() -> Iterator[None]:
     """Leaves the gradients of a block's backward passes in their shard, like `DistributedDataParallel.no_sync`.
 
-    The next pass outside such a block averages them too. If your loop adds up its gradients by hand, put
-    `@divco.no_sync()` on the whole `train_step`. With a DDP wrapper of your own, use that wrapper's method instead.
+    The next pass outside such a block averages them too. With a DDP wrapper of your own, use that wrapper's method
+    instead.
     """
     global is_on
     before = is_on

@@ -17,6 +17,7 @@ from torch.utils.data import DataLoader
 
 from divco._core.errors import StepError, format_names, format_traceback, summarize
 from divco._core.keywords import suggest
+from divco._script.refusals import refuse_ending_blocks, refuse_hidden_variables
 from divco._script.variables import find_iterators, find_validation_loaders, find_variables
 from divco._state import objects
 from divco.data import Data
@@ -73,6 +74,7 @@ class Loop(nn.Module):
         TypeError: A function isn't callable, `validate` needs a batch or keeps an iterator, or `data` has a
             validation set.
         ValueError: `validate_every` isn't a positive whole number, or comes without `validate`.
+        StepError: A function hides a variable that another one reads, or the loop is inside a `with` block.
     """
 
     divco_body = "train_step"
@@ -93,6 +95,8 @@ class Loop(nn.Module):
         _check_validation(validate, validate_every)
         if isinstance(data, Data) and data.validation is not None:
             raise TypeError(VALIDATION_LOADERS_ERROR)
+        refuse_ending_blocks(train_step)
+        refuse_hidden_variables(train_step, validate, data)
 
         self.per_shard = per_shard
         self.validate_every = validate_every

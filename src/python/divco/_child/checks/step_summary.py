@@ -23,8 +23,8 @@ def describe(training: Runner) -> list[str]:
         if step.split:
             networks = format_names(dict.fromkeys(map(find_attribute, step.split.pieces)))
             lines.append(f"FSDP splits {networks}, so divco exchanges no gradients or buffers for the loop")
-        elif step.leftovers.wrappers:
-            lines.append("the loop has a DistributedDataParallel, so divco exchanges no gradients or buffers for it")
+        elif step.is_for_torchrun:
+            lines.append("the loop is written for torchrun, so divco exchanges no gradients or buffers for it")
         if own := [name for name in step.parameters if name in step.separate]:
             lines.append(f"weights that divco neither averages nor compares (per_shard): {format_names(own)}")
     return lines

@@ -43,6 +43,31 @@ class PageRequest:
         return "the batches of batch_sampler"
 
 
+@dataclasses.dataclass(frozen=True)
+class EpochPlan:
+    """The numbers from which `epochs=` has computed the steps. `batches` is the `len(loader)` of each rank."""
+
+    epochs: int
+    batches: int
+    ranks: int
+
+    def check(self, page: Page, count: int) -> None:
+        """Raises StepError unless a page fits, with which its epoch has `count` batches of all ranks."""
+        found = count // self.ranks
+        fits = found == self.batches if page.ends_epoch else found < self.batches
+        if not fits and page.epoch < self.epochs:
+            raise refuse_epoch(page.epoch, self.batches, found if page.ends_epoch else None)
+
+
+def refuse_epoch(epoch: int, expected: int, found: int | None) -> StepError:
+    """Returns the error for a pass that doesn't have `len(loader)` batches. `found` is None if it hasn't ended."""
+    return StepError(
+        f"epochs: expected len(loader) = {expected} batches in each epoch, found {found or 'more'} in epoch {epoch}. "
+        "Let each pass end after len(loader) batches. Or give steps= instead of epochs=; the parameters epoch and "
+        "is_last_batch then follow the ends of the passes, and an endless one has none"
+    )
+
+
 class Pages:
     """Runs the sampler in the process that calls `read`. It only moves forward.
 
@@ -105,9 +130,11 @@ class SampledBatches:
 
     Args:
         may_fork: False to call `read_page` in this process, so that it must also give earlier pages.
+        plan: None if the trial's length isn't given in epochs.
     """
 
-    def __init__(self, read_page: Callable[[PageRequest], Page], may_fork: bool):
+    def __init__(self, read_page: Callable[[PageRequest], Page], may_fork: bool, plan: EpochPlan | None):
+        self._plan = plan
         self._process = Loaders(read_page, int(may_fork), find_position=lambda request: request.number)
         self._kept: dict[int, Page] = {}
         self._starts = [0]
@@ -134,7 +161,10 @@ class SampledBatches:
     def _reach(self, batches: int) -> None:
         while self._starts[-1] < batches:
             page = self._read(len(self._starts) - 1)
-            self._starts.append(self._starts[-1] + len(page.batches))
+            end = self._starts[-1] + len(page.batches)
+            if self._plan:
+                self._plan.check(page, end - page.epoch * self._plan.batches * self._plan.ranks)
+            self._starts.append(end)
             if page.ends_epoch:
                 self._epoch_ends.append(self._starts[-1])
 

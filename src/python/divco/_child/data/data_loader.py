@@ -16,6 +16,7 @@ from torch.utils.data import (
 )
 from torch.utils.data._utils import worker
 
+from divco._child.data.batch_sampler import EpochPlan
 from divco._child.data.rank_samplers import count_ranks
 from divco._child.process import user_warnings
 from divco._core import messages
@@ -101,6 +102,13 @@ def describe(batch_sampler: Any, batch_size: int) -> messages.LoaderDefinition:
         "drops_last": type(batch_sampler) is BatchSampler and batch_sampler.drop_last,
         "is_distributed": count_ranks(batch_sampler) > 1,
     }
+
+
+def plan_epochs(batch_sampler: Any, epochs: int | None) -> EpochPlan | None:
+    """Returns None without `epochs`, and for a sampler without a length, with which the server refuses `epochs`."""
+    if epochs is None or _count_epoch_rows(batch_sampler, batch_size=1) is None:
+        return None
+    return EpochPlan(epochs, len(batch_sampler), count_ranks(batch_sampler))
 
 
 def _count_epoch_rows(batch_sampler: Any, batch_size: int) -> int | None:

@@ -23,7 +23,7 @@ from torch.utils.data import (
 from divco._bundle import digests, environment
 from divco._child.data import data_loader, epochs, rank_samplers, unforked
 from divco._child.data.batch_parts import copy_row, take_rows
-from divco._child.data.batch_sampler import Page, PageRequest, Pages, SampledBatches
+from divco._child.data.batch_sampler import EpochPlan, Page, PageRequest, Pages, SampledBatches
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.loaders import Loaders, note_row
 from divco._child.process import forks
@@ -151,11 +151,11 @@ class Rows:
         """The usual number of rows in a training batch of one shard."""
         return self._batch_rows
 
-    def open_sampler(self, seed: int) -> SampledBatches | None:
+    def open_sampler(self, seed: int, plan: EpochPlan | None = None) -> SampledBatches | None:
         """Returns the batches of a trial. None if there is no `batch_sampler`."""
         if not self.has_sampler:
             return None
-        return SampledBatches(self._open_pages(seed), self.may_fork)
+        return SampledBatches(self._open_pages(seed), self.may_fork, plan)
 
     @property
     def declared_files(self) -> list[str | os.PathLike[str]]:

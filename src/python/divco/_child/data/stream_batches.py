@@ -11,6 +11,7 @@ import os
 from collections.abc import Generator, Iterable
 from typing import Any, NamedTuple
 
+from divco._child.data.batch_sampler import refuse_epoch
 from divco._child.data.loaders import Loaders, PackedBatch
 from divco._child.data.rows import checksum_batch
 from divco._child.data.stream_layout import Layout, refuse_unrepeatable
@@ -259,11 +260,8 @@ class StreamBatches:
         step_end = (place.position // layout.step_batches + 1) * layout.step_batches
         if layout.restart or layout.epoch_batches or place.rank != self._own_rank or step_end <= self._known:
             return
-        if layout.length and not self._ends and (ends[0] != layout.length if ends else step_end >= layout.length):
-            user_warnings.add(
-                f"has a stream that doesn't end after the {layout.length} batches from which epochs= has computed the "
-                "steps. It trains those steps, but each epoch ends where the stream does"
-            )
+        if layout.length:
+            _check_ends(ends, len(self._ends), layout.length, step_end)
         self._known = step_end
         self._ends = ends
 
@@ -301,3 +299,12 @@ class StreamBatches:
         reader.close()
         self._readers.remove(reader)
         self._requested = {place: other for place, other in self._requested.items() if other is not reader}
+
+
+def _check_ends(ends: list[int], checked: int, length: int, count: int) -> None:
+    """Raises StepError unless each pass among the first `count` batches has the `length` that `epochs=` has used."""
+    for epoch in range(checked, len(ends)):
+        if (found := ends[epoch] - epoch * length) != length:
+            raise refuse_epoch(epoch, length, found)
+    if len(ends) < count // length:
+        raise refuse_epoch(len(ends), length, found=None)

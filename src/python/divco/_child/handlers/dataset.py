@@ -8,7 +8,7 @@ from typing import Any
 
 import torch
 
-from divco._child.data.batch_sampler import to_index
+from divco._child.data.batch_sampler import EpochPlan, to_index
 from divco._child.data.rows import Request, Rows
 from divco._child.process.device import Device
 from divco._core import messages
@@ -22,9 +22,10 @@ class OwnDataset(messages.DatasetRole):
     rows: Rows
     seed: int
     device: Device
+    epoch_plan: EpochPlan | None = None
 
     def __post_init__(self) -> None:
-        self.sampler = self.rows.open_sampler(self.seed)
+        self.sampler = self.rows.open_sampler(self.seed, self.epoch_plan)
 
     def list_batches(self, *, first: int, count: int) -> list[messages.DatasetBatch]:
         assert self.sampler is not None, "the data have no batch_sampler"

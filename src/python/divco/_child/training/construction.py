@@ -63,7 +63,7 @@ class Constructor:
 
         process_group.launch(group, self.redirection.device)
         seed_construction(seed)
-        with self.redirection.applying():
+        with self.redirection.applying(), process_group.awaiting_request():
             module = _unwrap_step(self.source.create(self.arguments, self.redirection.device, prepare))
             bundle.refuse_plain_module(module, self.source.name)
             module = adapt(module, self.source.fit, self.source.data, self.length, self.device)

@@ -6,8 +6,7 @@ from collections.abc import Callable
 
 from divco._child.training.step import Step
 from divco._core.errors import StepError
-
-_NAMES = ("step", "epoch", "batch_idx", "is_last_batch")
+from divco._script.refusals import POSITIONS
 
 
 class Positions:
@@ -59,9 +58,9 @@ def _list_wanted(step: Step) -> list[str]:
     """Returns the offered names that the body has after its batch. Raises StepError if it needs any other value."""
     parameters = list(inspect.signature(getattr(step.module, step.body)).parameters.values())[1:]
     named = [one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
-    if unknown := [one.name for one in named if one.name not in _NAMES and one.default is one.empty]:
+    if unknown := [one.name for one in named if one.name not in POSITIONS and one.default is one.empty]:
         raise StepError(
             f"{step.body} has the parameter {unknown[0]}, for which divco has no value; after the batch, "
-            f"use any of {', '.join(_NAMES)}, or give it a default"
+            f"use any of {', '.join(POSITIONS)}, or give it a default"
         )
-    return [one.name for one in named if one.name in _NAMES]
+    return [one.name for one in named if one.name in POSITIONS]

@@ -9,9 +9,10 @@ import torch
 from torch import Tensor, nn
 
 from divco._child.patches.fsdp import Units
+from divco._child.training.exchange import process_group
 from divco._child.training.split_weights import SplitWeights
 from divco._child.training.state import object_graph
-from divco._child.training.state.leftovers import Leftovers
+from divco._child.training.state.leftovers import Leftovers, find_wrappers
 from divco._core import tensors
 from divco._core.compiled import join, name_buffers, name_parameters, unwrap
 from divco._core.errors import StepError, format_names
@@ -86,14 +87,18 @@ class Step:
         parameters, buffers: By their names in checkpoints. A tensor with several names has the first.
         separate: The names of the tensors of which each shard has its own.
         split: The parameters of which FSDP gives each shard only a part. `tensors` has those parts.
+        is_for_torchrun: True if the code has called `init_process_group`, or has DDP or FSDP. It then decides by itself
+            what its shards exchange.
         networks: The names of the trained networks. They exist after `derive_networks`, like `trained` and `leftovers`.
         trained: The weights of those networks.
+        optimized: The names of `trained`, and of the optimizers' weights that are frozen at first.
         declared: The state outside the module's tensors. It exists after `declare_state`.
         steppers: The optimizers, schedulers and scalers. They exist after `declare_state`.
     """
 
     networks: list[str]
     trained: dict[str, Tensor]
+    optimized: set[str]
     leftovers: Leftovers
     declared: DeclaredState
     steppers: list[object]
@@ -109,6 +114,7 @@ class Step:
 
         self.parameters = _drop_aliases(name_parameters(module))
         self.split = SplitWeights(module, self.parameters, units)
+        self.is_for_torchrun = process_group.is_requested() or bool(units or find_wrappers(module))
         listed = self._find_listed_tensors()
         self.buffers = self._list_buffers(listed)
         self.separate = {name for name, buffer in self.buffers.items() if buffer.rule == PER_SHARD}
@@ -135,6 +141,7 @@ class Step:
             raise StepError(f"{self.body} reaches no weights; create its networks before the training, in main")
         self.networks = list(networks)
         self.trained = {name: weight for weights in networks.values() for name, weight in weights.items()}
+        self.optimized = set(self.trained).union(*optimized)
         self._refuse_quantized_weights()
         self._first_flags = [(weight, weight.requires_grad) for weight in self.parameters.values()]
         self.leftovers = Leftovers(self.module, self.parameters, self.split.units)

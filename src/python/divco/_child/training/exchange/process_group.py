@@ -2,9 +2,13 @@
 
 import contextlib
 import functools
+import itertools
 import math
+import sys
+import traceback
+import types
 import weakref
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NoReturn
 from unittest import mock
 
@@ -20,6 +24,9 @@ from divco._core import torchrun
 from divco._core.errors import StepError
 
 BACKEND = "divco"
+
+_MOST_ASKERS = 2
+"""The caller of `is_initialized` may be a function such as `is_distributed`, so its own caller counts too."""
 
 _REDUCTIONS: dict[str, Combine] = {
     "SUM": torch.add,
@@ -47,6 +54,9 @@ _subgroups: dict[str, "ShardGroup"] = {}
 
 _divisions: list[set[tuple[int, ...]]] = []
 """The ranks of all subgroups. Those in one set have one size and share no shard, as along an axis of a mesh."""
+
+_is_requested = False
+"""True once the user's code has called `init_process_group`."""
 
 _c10d: Any = torch._C._distributed_c10d
 _ProcessGroup: Any = distributed.ProcessGroup  # PyTorch's stubs lack the forms that a group in Python gets
@@ -206,7 +216,7 @@ def launch(collectives: Collectives, device: str) -> None:
     _changes.enter_context(torchrun.setting_variables(collectives.shard, collectives.shards))
     _changes.enter_context(refusals.refusing(locate_caller))
     replacements: dict[str, Callable[..., object]] = {
-        "init_process_group": lambda *_, **__: install(collectives, device),
+        "init_process_group": lambda *_, **__: _request(collectives, device),
         "destroy_process_group": lambda *_, **__: None,
         "monitored_barrier": lambda group=None, *_, **__: distributed.barrier(group),
         "new_group": _find_group,
@@ -234,11 +244,49 @@ def install(collectives: Collectives, device: str) -> None:
 
 
 def uninstall() -> None:
+    global _is_requested
+    _is_requested = False
     _changes.close()
+
+
+def is_requested() -> bool:
+    """Returns True if the user's code has called `init_process_group`, and so is written for torchrun."""
+    return _is_requested
+
+
+@contextlib.contextmanager
+def awaiting_request() -> Iterator[None]:
+    """Surrounds the setup, which has a group from the start.
+
+    As under torchrun, `if not is_initialized(): init_process_group()` still makes that call.
+    """
+    original = distributed.is_initialized
+
+    def is_initialized() -> bool:
+        askers = itertools.islice(traceback.walk_stack(sys._getframe(1)), _MOST_ASKERS)
+        if _is_requested or distributed.is_initialized is not is_initialized:  # somebody may import it by name
+            return original()
+        return original() and not any(_can_request(frame.f_code, frame.f_globals) for frame, _ in askers)
+
+    with mock.patch.object(distributed, "is_initialized", is_initialized):
+        yield
 
 
 def is_installed() -> bool:
     return isinstance(distributed_c10d._world.default_pg, ShardGroup)
+
+
+def _request(collectives: Collectives, device: str) -> None:
+    global _is_requested
+    _is_requested = True
+    install(collectives, device)
+
+
+def _can_request(code: types.CodeType, variables: Mapping[str, object]) -> bool:
+    """Returns True if some code names `init_process_group`, or a global function that does."""
+    called = [variables.get(name) for name in code.co_names]
+    codes = [code, *(function.__code__ for function in called if isinstance(function, types.FunctionType))]
+    return any("init_process_group" in one.co_names for one in codes)
 
 
 def _register(group: ShardGroup, ranks: Iterable[int]) -> ShardGroup:

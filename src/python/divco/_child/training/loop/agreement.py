@@ -4,21 +4,22 @@ from collections.abc import Mapping, Sequence
 
 from torch import Tensor
 
+from divco._child.process import user_warnings
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.seeds import Generators
-from divco._child.training.state.leftovers import Leftovers, find_wrappers
 from divco._child.training.step import CONSTANT, Step, advise_per_shard, is_inside
 from divco._core import tensors
 from divco._core.compiled import name_buffers, name_layers
 from divco._core.errors import StepError, format_names
+from divco._script.variables import OWNER
 
 
 def take_first_weights(step: Step, collectives: Collectives) -> list[str]:
-    """Gives a new step the weights and buffers of shard 0, unless its own wrappers have done what it wants of that.
+    """Gives a new step the weights and buffers of shard 0, unless it's written for torchrun.
 
     Returns the names of those that divco keeps equal.
     """
-    if collectives.link is None or step.split or find_wrappers(step.module):
+    if collectives.link is None or step.is_for_torchrun:
         return []
 
     own = {name: tensor for name, tensor in step.tensors.items() if name not in step.separate}
@@ -45,13 +46,14 @@ def find_equal_generators(roots: Mapping[str, object], device: str, collectives:
 def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:
     """Raises StepError in all shards if they differ in a weight that isn't declared as each one's own.
 
+    Under torchrun, weights that no optimizer trains may differ, so a step for torchrun only gets a warning for those.
+
     Args:
         is_finite: False if this shard's state has a NaN. That ends the trial too, with a better explanation.
     """
-    leftovers = step.leftovers
     weights = {name: weight for name, weight in step.parameters.items() if name not in step.separate}
     weights = {name: weight for name, weight in weights.items() if name not in step.split.pieces}
-    unsent = {} if leftovers.has_wrapper else _list_unsent(step)
+    unsent = {} if step.is_for_torchrun else _list_unsent(step)
     own = tensors.checksum_each(weights | unsent | _list_parts(step)) if is_finite else None
     shards = collectives.gather_json("the comparison of weights", own)
     if None in shards:
@@ -59,8 +61,14 @@ def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:
 
     drifted = _list_differing(shards)
     if names := [name for name in drifted if name in weights]:
-        raise _refuse_weights(step, leftovers, names)
-    names = [name.rpartition(" [")[0] for name in drifted]
+        if not step.is_for_torchrun or step.optimized.intersection(names):
+            raise _refuse_weights(step, names)
+        paths = _list_owners(step, names)
+        user_warnings.add(
+            f"has different weights of {format_names(paths)} in its shards, as it would under torchrun. No optimizer "
+            f"trains them, and your results have those of shard 0. If that's intended, {advise_per_shard(step, paths)}"
+        )
+    names = [name.rpartition(" [")[0] for name in drifted if name not in weights]
     if parts := [name for name in names if name in step.split.pieces]:
         raise StepError(
             f"several shards have the same part of {parts[0]}, but with different values, so each has a model of its "
@@ -107,11 +115,11 @@ def _list_differing(shards: Sequence[Mapping[str, str]]) -> list[str]:
     return [name for name, found in checksums.items() if len(found) > 1]
 
 
-def _refuse_weights(step: Step, leftovers: Leftovers, names: list[str]) -> StepError:
+def _refuse_weights(step: Step, names: list[str]) -> StepError:
     """An average follows the trained weights, so those come first."""
-    first = next((name for name in names if name in step.trained), names[0])
-    wrapped = {weight for wrapper in leftovers.wrappers.values() for weight in wrapper.parameters()}
-    if first not in step.trained:
+    first = next((name for name in names if name in step.optimized), names[0])
+    wrapped = {weight for wrapper in step.leftovers.wrappers.values() for weight in wrapper.parameters()}
+    if first not in step.optimized:
         cause = (
             "No optimizer trains it, so your own code creates or changes it differently in each shard. "
             "Give it the same values in all, or call broadcast on it"
@@ -122,10 +130,11 @@ def _refuse_weights(step: Step, leftovers: Leftovers, names: list[str]) -> StepE
             "or steps the optimizer after no_sync. Call the wrapper itself. Or the shards have different learning "
             "rates; step a scheduler in all of them, with the same value"
         )
-    elif leftovers.has_wrapper:
+    elif step.is_for_torchrun:
         cause = (
-            "It's in no DistributedDataParallel or FSDP, and divco averages nothing in a loop that has one. "
-            "Wrap its network too, or call all_reduce on its gradient"
+            "It's in no DistributedDataParallel or FSDP, and divco averages nothing once a script has one of those, or "
+            "has called init_process_group. Wrap its network, or start it with the same weights in all shards and call "
+            "all_reduce on its gradient"
         )
     else:
         cause = (
@@ -133,17 +142,21 @@ def _refuse_weights(step: Step, leftovers: Leftovers, names: list[str]) -> StepE
             "changes a weight: on a loss that steers a scheduler, as with ReduceLROnPlateau, or on gradients that you "
             "assign, as from autograd.grad"
         )
-    paths = list(dict.fromkeys(_find_owner(step, leftovers, name, names) for name in names))
+    paths = _list_owners(step, names)
     return StepError(
         f"the shards have different values of {first}, so each has a model of its own. {cause}. If each shard should "
         f"have its own values, or only average them now and then, {advise_per_shard(step, paths)}"
     )
 
 
-def _find_owner(step: Step, leftovers: Leftovers, name: str, drifted: list[str]) -> str:
+def _list_owners(step: Step, drifted: list[str]) -> list[str]:
+    return list(dict.fromkeys(_find_owner(step, name, drifted) for name in drifted))
+
+
+def _find_owner(step: Step, name: str, drifted: list[str]) -> str:
     """Returns the outermost module around a weight that has neither a wrapper nor trained weights that are equal."""
-    wrappers = [path for path, layer in name_layers(step.module).items() if layer in leftovers.wrappers.values()]
+    wrappers = [path for path, layer in name_layers(step.module).items() if layer in step.leftovers.wrappers.values()]
     excluded = [*wrappers, *(step.trained.keys() - drifted - step.separate)]
     keys = name.split(".")
-    paths = (".".join(keys[:count]) for count in range(1, len(keys)))
+    paths = (".".join(keys[:count]) for count in range(2 if keys[0] == OWNER else 1, len(keys)))
     return next((path for path in paths if not any(is_inside(other, path) for other in excluded)), name)

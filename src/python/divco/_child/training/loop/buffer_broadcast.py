@@ -2,6 +2,7 @@
 
 DDP broadcasts before a forward pass, unless the one before it had no gradients or ran under no_sync. Here, one
 collective at the end of a step serves the next first pass of all networks. It also has the buffers outside them.
+But nobody would wrap a network without trained weights, such as an EMA, so each shard keeps its own buffers there.
 """
 
 import contextlib
@@ -9,13 +10,14 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import torch
-from torch import nn
+from torch import Tensor, nn
 
 from divco._child.training.exchange.collectives import Collectives, untraced
 from divco._child.training.state.leftovers import Leftovers
 from divco._child.training.step import CONSTANT, Buffer, Step
 from divco._core import gradient_sync, tensors
 from divco._core.placement import prevent_compiling
+from divco._script.variables import OWNER
 
 _CALL = "_compiled_call_impl"
 """A module calls this attribute if it has one. Unlike a hook, it stays out of the module's copies and pickles."""
@@ -27,7 +29,9 @@ class BufferBroadcast:
     def __init__(self, step: Step, buffers: list[Buffer], collectives: Collectives, leftovers: Leftovers):
         self._collectives = collectives
         self._leftovers = leftovers
-        self._buffers = [buffer for buffer in buffers if buffer.rule != CONSTANT and buffer.tensor.numel()]
+        unwrapped = _find_unwrapped_buffers(step)
+        sent = [buffer for buffer in buffers if buffer.tensor not in unwrapped]
+        self._buffers = [buffer for buffer in sent if buffer.rule != CONSTANT and buffer.tensor.numel()]
         self._networks: dict[nn.Module, list[Buffer]] = {}
         self._calls: dict[nn.Module, Callable[..., object]] = {}
         self._is_due: dict[nn.Module, bool] = {}
@@ -105,6 +109,19 @@ class BufferBroadcast:
                 received = torch._utils._unflatten_dense_tensors(part.view(dtype), values[dtype])
                 if taken := [at for at, key in enumerate(keys) if key not in kept]:
                     torch._foreach_copy_([values[dtype][at] for at in taken], [received[at] for at in taken])
+
+
+def _find_unwrapped_buffers(step: Step) -> set[Tensor]:
+    """Returns the buffers that are only in networks without trained weights. A trainer is no network."""
+    trained = {step.parameters[name] for name in step.optimized}
+    wrapped: set[Tensor] = set()
+    unwrapped: set[Tensor] = set()
+    for name, network in step.module.named_children():
+        if trained.isdisjoint(network.parameters()):
+            unwrapped.update(network.buffers())
+        elif name != OWNER:
+            wrapped.update(network.buffers())
+    return unwrapped - wrapped
 
 
 def _restore_call(network: nn.Module, call: object) -> None:

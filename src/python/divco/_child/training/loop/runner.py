@@ -30,7 +30,7 @@ from divco._core.fixed_data import FixedData
 class Runner:
     """A loop's body with all that it needs to train. Each call changes the state, and a failure loses that state.
 
-    A step with DDP or FSDP decides by itself what its shards exchange. Any other gets all that DDP would do.
+    A step for torchrun decides by itself what its shards exchange. Any other gets all that DDP would do.
 
     Attributes:
         common: The result of `take_first_weights`.
@@ -57,9 +57,8 @@ class Runner:
                     "FSDP splits them; use another optimizer"
                 )
         leftovers = self.step.leftovers
-        shared = [] if leftovers.has_wrapper else self.common
-        weights = {name: self.step.parameters[name] for name in shared if name in self.step.parameters}
-        buffers = [self.step.buffers[name] for name in shared if name in self.step.buffers]
+        weights = {name: self.step.parameters[name] for name in self.common if name in self.step.parameters}
+        buffers = [self.step.buffers[name] for name in self.common if name in self.step.buffers]
         self._mean = GradientMean(weights, self.collectives, leftovers)
         self._broadcast = BufferBroadcast(self.step, buffers, self.collectives, leftovers)
 

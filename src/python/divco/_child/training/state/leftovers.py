@@ -25,9 +25,6 @@ class Leftovers:
         self.wrappers = find_wrappers(module)
         """Each remembers whether its next call broadcasts the buffers."""
 
-        self.has_wrapper = bool(self.wrappers or units)
-        """True if the step has DDP or FSDP, and so decides by itself what its shards exchange."""
-
         self._flags = [(key, owner, name, getattr(owner, name)) for key, (owner, name) in units.flags.items()]
         self.unsynced: set[str] = set()
         """The weights that backward passes have reached under `no_sync`, since the last mean."""
