@@ -1,6 +1,5 @@
 using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
-using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace DivCo.Board.Tests;
