@@ -181,7 +181,7 @@ internal sealed class MachineRun(
         return AssignDevices(planned, free);
     }
 
-    /// <summary>Says where the sweep trains. Idle cores are usual, but idle GPUs are worth a line.</summary>
+    /// <summary>Prints where the sweep trains, and how to use the cores or GPUs that stay idle.</summary>
     private void DescribeDevices(string id, SweepSpec planned, IReadOnlyList<DeviceChoice> devices)
     {
         var choices = devices.Distinct().ToList();
@@ -193,8 +193,7 @@ internal sealed class MachineRun(
         var isDefinite = arguments.GetValue(Arguments.Devices) is { IsDefinite: true };
         if (DeviceAssignment.ExplainIdle(planned, isDefinite ? devices : [_machine]) is { } idle)
         {
-            Action<string> write = _machine.Gpus.Count > 0 ? terminal.WriteInfo : terminal.WriteDetail;
-            write(idle);
+            terminal.WriteInfo(idle);
         }
     }
 

@@ -87,7 +87,7 @@ internal static class DeviceAssignment
             settings.Add(shards);
         }
 
-        var kind = cores > 0 ? "cores" : "devices";
+        var kind = cores > 0 ? "cores, because a CPU device is one thread" : "devices";
         var other = trials < TrialCount.Maximum(spec) ? "raise limits.max_concurrent, or " : "";
         return settings.Count == 0
             ? null

@@ -11,6 +11,7 @@ internal sealed class DeviceFit
     private readonly Dictionary<Partition, int> _sizes;
     private readonly Dictionary<Partition, int> _sizesWithoutSuspects;
     private readonly List<Partition> _partitions;
+    private int? _mostGpus;
 
     public DeviceFit(DeviceRequest request, IReadOnlyCollection<Device> announced)
     {
@@ -30,6 +31,9 @@ internal sealed class DeviceFit
 
     /// <summary>The reason why the whole cluster has too few devices for the trial. Null if it has enough.</summary>
     public DeviceWait? Misfit => _partitions.Count > 0 ? null : field ??= ExplainMisfit();
+
+    /// <summary>The most GPUs that the trial could have at once, without its suspects and without changing its hardware class.</summary>
+    public int MostGpus => _mostGpus ??= CountWorkers(IsSoundGpu).Values.DefaultIfEmpty().Max();
 
     /// <summary>Returns why the devices of a server can't train the built-in tasks, and what to do. Null if all devices can.</summary>
     public static string? ExplainWithoutLibtorch(IEnumerable<Device> devices) =>
@@ -52,6 +56,12 @@ internal sealed class DeviceFit
         device.Cordon is null && device.Fits(Request.Threads) && !Request.Needs.IsUnfit(device);
 
     private bool IsSuspect(Device device) => Request.Needs.Suspects.Contains(device.Id);
+
+    private bool IsSoundGpu(Device device) =>
+        device.SiloCores == 0
+        && CanTrain(device)
+        && !IsSuspect(device)
+        && (Request.HardwareClass is null || GetClass(device) == Request.HardwareClass);
 
     private string GetClass(Device device) => device.GetClass(Request.Runtime);
 

@@ -14,6 +14,9 @@ public sealed record DeviceRequest(string TrialId, int Min, int Priority = 0)
     /// <summary>The number of shards that the workers divide among them.</summary>
     public int Shards { get; init; } = 1;
 
+    /// <summary>True if the scheduler raises <see cref="Min"/> and <see cref="Max"/> to one GPU for each shard, as far as the cluster has them.</summary>
+    public bool WantsGpuForEachShard { get; init; }
+
     /// <summary>The number of threads of each worker. It takes as many CPU devices of one server.</summary>
     public int Threads { get; init; } = 1;
 

@@ -1,4 +1,5 @@
 using DivCo.Cluster.Options;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Devices;
 
@@ -21,7 +22,9 @@ internal static class Scheduler
     )
     {
         var map = new DeviceMap(devices);
-        var allowed = LimitPriorities(requests, quotas).OrderBy(request => request.ArrivedAt);
+        var allowed = LimitPriorities(requests, quotas)
+            .Select(request => request.WantsGpuForEachShard ? AskForGpus(request, map, quotas) : request)
+            .OrderBy(request => request.ArrivedAt);
         var trials = map.AddTrials(allowed, leases, now);
         var ledger = new QuotaLedger(quotas, trials.Where(trial => trial.HasLease));
         var claims = FairShare.Order(Admit(trials, ledger), devices, uses, now);
@@ -55,6 +58,20 @@ internal static class Scheduler
         return from request in requests
             let highest = limits[request.Owner].Min()
             select request.Priority > highest ? request with { Priority = highest.Value } : request;
+    }
+
+    /// <summary>Makes a trial wait for one GPU for each shard, or for as many as it could ever get. Shards that share a GPU are slow.</summary>
+    private static DeviceRequest AskForGpus(DeviceRequest request, DeviceMap map, IReadOnlyList<Quota> quotas)
+    {
+        var limit = quotas.Where(quota => quota.Users.Names.Contains(request.Owner)).Min(quota => quota.MaxDevices);
+        var gpus = Math.Min(map.GetFit(request).MostGpus, limit ?? int.MaxValue);
+        if (gpus <= request.Min)
+        {
+            return request;
+        }
+
+        var workers = WorkerCount.RoundDown(gpus, request.Shards);
+        return request with { Min = Math.Max(request.Min, workers), Max = Math.Max(request.Max, workers) };
     }
 
     /// <summary>Leaves out the trials that couldn't start on any free devices, so that they delay nobody.</summary>

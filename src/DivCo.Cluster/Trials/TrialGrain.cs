@@ -485,7 +485,10 @@ internal sealed class TrialGrain(
     private void StartTimer() =>
         _timer ??= this.RegisterGrainTimer(
             _ => RunTurn(),
-            new GrainTimerCreationOptions(TimeSpan.Zero, State.Order!.Size.Max == 1 ? _singleDevicePeriod : _period)
+            new GrainTimerCreationOptions(
+                TimeSpan.Zero,
+                State.Order is { Size.Max: 1, WantsGpuForEachShard: false } ? _singleDevicePeriod : _period
+            )
             {
                 KeepAlive = true,
             }

@@ -14,7 +14,7 @@ internal static class TrialGrowth
     {
         var growth = state.Growth;
         var min = state.Size.Min;
-        if (growth.IsOver || min == state.Order!.Size.Max)
+        if (growth.IsOver || min == state.MostWorkers)
         {
             return growth;
         }
@@ -46,11 +46,10 @@ internal static class TrialGrowth
 
         if (members != Math.Max(growth.Workers, min))
         {
-            return Explain(
-                growth,
-                members,
-                members > growth.Workers ? "no trial ahead in the queue needs them" : "it has lost the others"
-            );
+            var gain = state.SpreadsOverGpus
+                ? "its shards are faster on GPUs of their own"
+                : "no trial ahead in the queue needs them";
+            return Explain(growth, members, members > growth.Workers ? gain : "it has lost the others");
         }
 
         // Workers that are about to join have already taken some of the room.
@@ -66,7 +65,7 @@ internal static class TrialGrowth
     private static GrowthState Limit(TrialState state, int members, int room)
     {
         var order = state.Order!;
-        if (MayChangeWeights(order))
+        if (MayChangeWeights(order) && !state.SpreadsOverGpus)
         {
             return Explain(
                 state.Growth,
@@ -75,9 +74,9 @@ internal static class TrialGrowth
             );
         }
 
-        if (members + room >= order.Size.Max)
+        if (members + room >= state.MostWorkers)
         {
-            return state.Growth with { Most = order.Size.Max };
+            return state.Growth with { Most = state.MostWorkers };
         }
 
         var most = Math.Max(members, WorkerCount.RoundDown(members + room, order.Trial));

@@ -67,4 +67,10 @@ public sealed record TrialOrder(
 
     /// <summary>The numbers of devices that the sweep allows the trial.</summary>
     internal QuorumSize Size => new(WorkerCount.FindLeast(Resources), WorkerCount.FindMost(Resources, Trial));
+
+    /// <summary>True for a loop with several shards, unless the user has chosen its number of workers.</summary>
+    internal bool WantsGpuForEachShard =>
+        TrainingWay.Of(Trial).Runtime == TrialRuntime.Python
+        && WorkerCount.CountShards(Trial) > 1
+        && WorkerCount.IsOpen(WorkerCount.OpenIfAbsent(Resources));
 }

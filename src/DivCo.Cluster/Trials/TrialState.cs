@@ -87,20 +87,30 @@ public sealed record TrialState
     /// <summary>True if somebody waits for the trial to stop or to pause, so that a step that hangs gets less time.</summary>
     internal bool MustHalt => Order!.Stop || PauseReason is not null;
 
+    /// <summary>True if the trial has GPUs, and takes one for each shard without being asked to.</summary>
+    internal bool SpreadsOverGpus => Lease is { Devices: [{ SiloCores: 0 }, ..] } && Order!.WantsGpuForEachShard;
+
+    /// <summary>The most devices that the trial may have, of the kind that it has now.</summary>
+    internal int MostWorkers => SpreadsOverGpus ? WorkerCount.CountShards(Order!.Trial) : Order!.Size.Max;
+
     /// <summary>The numbers of devices that the trial wants now.</summary>
     internal QuorumSize Size
     {
         get
         {
-            var allowed = Order!.Size;
+            var allowed = Order!.Size with { Max = MostWorkers };
             var min = Math.Clamp(Retries.LeastWorkers, allowed.Min, allowed.Max);
 
             // If the user has named no maximum, the first workers show how many fit in the main memory.
-            var first = WorkerCount.IsOpen(Order.Resources) ? min : allowed.Max;
+            // A loop has a process for each shard anyway, so it needn't start on one GPU.
+            var first = WorkerCount.IsOpen(Order.Resources) && !SpreadsOverGpus ? min : allowed.Max;
             var most = Crashes.IsLastTry ? min : Growth.Most ?? first;
             return new(min, Math.Clamp(most, min, allowed.Max));
         }
     }
+
+    /// <summary>True if the trial has had a reason to take fewer workers than it has shards, such as failures.</summary>
+    private bool HasLimitedItself => Crashes.IsLastTry || Growth.Most < WorkerCount.CountShards(Order!.Trial);
 
     /// <summary>Returns the trial's request for devices of any hardware class.</summary>
     internal DeviceRequest CreateRequest(string trialId) =>
@@ -108,6 +118,7 @@ public sealed record TrialState
         {
             Max = Size.Max,
             Shards = WorkerCount.CountShards(Order.Trial),
+            WantsGpuForEachShard = Order.WantsGpuForEachShard && !HasLimitedItself,
             Threads = WorkerCount.CountThreads(Order.Trial),
             Owner = Order.Owner ?? "",
             MaxConcurrent = Order.MaxConcurrent,

@@ -13,6 +13,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>UUID of the GPU. Null for a CPU thread.</summary>
     public Guid? Gpu { get; init; }
 
+    /// <summary>The GPUs of all shards in their order, if the child sees them as under torchrun. Null if it only sees its own.</summary>
+    public IReadOnlyList<Guid>? ShardGpus { get; init; }
+
     public string Python { get; init; } = ChildEnvironment.Python;
 
     /// <summary>Null if the child uses the temporary folder of this process.</summary>
@@ -69,6 +72,12 @@ public sealed record ChildHost(string HardwareClass)
     public HostedShards Shards { get; init; }
 
     internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
+
+    /// <summary>The child's value of CUDA_VISIBLE_DEVICES.</summary>
+    internal string VisibleGpus => Gpu is { } own ? string.Join(',', (ShardGpus ?? [own]).Select(GpuNames.Of)) : "";
+
+    /// <summary>The number of the child's GPU among the <see cref="VisibleGpus"/>.</summary>
+    internal int GpuNumber => ShardGpus?.TakeWhile(gpu => gpu != Gpu).Count() ?? 0;
 
     /// <summary>Returns the value of <see cref="MayFork"/>: false if <c>resources.dataloader_workers</c> is 0, and null if it isn't set.</summary>
     public static bool? AllowsForks(Resources? resources) =>

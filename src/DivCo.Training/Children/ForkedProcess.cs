@@ -5,7 +5,6 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using DivCo.Protocol;
-using DivCo.Training.Hardware;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Training.Children;
@@ -41,7 +40,8 @@ internal sealed partial class ForkedProcess : IDisposable
         {
             Dictionary<string, string> variables = new()
             {
-                ["CUDA_VISIBLE_DEVICES"] = host.Gpu is { } gpu ? GpuNames.Of(gpu) : "",
+                ["CUDA_VISIBLE_DEVICES"] = host.VisibleGpus,
+                ["DIVCO_OWN_GPU"] = host.GpuNumber.ToString(CultureInfo.InvariantCulture),
             };
             if (host.Scratch is { } scratch)
             {

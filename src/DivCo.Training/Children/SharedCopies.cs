@@ -68,7 +68,7 @@ public sealed class SharedCopies
         }
     }
 
-    /// <summary>Counts a large checkpoint as being written, until the result is disposed. Workers that regroup meanwhile would make a second copy.</summary>
+    /// <summary>Counts a checkpoint that leaves no room for another copy as being written, until the result is disposed. Workers that regroup meanwhile would make a second copy.</summary>
     internal IDisposable BeginWrite() => Begin(Phase.Write, () => true, CancellationToken.None);
 
     /// <summary>Counts a child as starting, until the result is disposed.</summary>

@@ -10,5 +10,7 @@ public static class GpuNames
     /// <param name="model">The driver's name, such as "NVIDIA A100-SXM4-40GB MIG 1g.5gb".</param>
     public static void Add(Guid gpu, string model) => _isMig[gpu] = model.Contains(" MIG ", StringComparison.Ordinal);
 
-    public static string Of(Guid gpu) => _isMig.GetValueOrDefault(gpu) ? $"MIG-{gpu}" : $"GPU-{gpu}";
+    public static bool IsMig(Guid gpu) => _isMig.GetValueOrDefault(gpu);
+
+    public static string Of(Guid gpu) => IsMig(gpu) ? $"MIG-{gpu}" : $"GPU-{gpu}";
 }

@@ -8,7 +8,7 @@ namespace DivCo.Training.Loop;
 /// <summary>
 /// The part of a training that saves its state in checkpoints. The training thread only copies the state. A background thread writes the copy and
 /// does nothing else, so the weights never wait for a picture or a metric. <see cref="CheckpointResults"/> adds those afterwards.
-/// Only one copy exists at a time: the next checkpoint waits until the previous one is on disk.
+/// The next checkpoint only waits for the disk if earlier ones have more copies than <see cref="Replica.SpareCopies"/>.
 /// </summary>
 internal sealed class CheckpointRecorder : IDisposable
 {
@@ -69,7 +69,7 @@ internal sealed class CheckpointRecorder : IDisposable
     public Task<WrittenCheckpoint?> Save(IReadOnlyDictionary<string, double> metrics, CancellationToken abort)
     {
         var start = Stopwatch.GetTimestamp();
-        Flush(abort);
+        WaitForWriter(_run.Replica.SpareCopies, abort);
         var copy = _run.Replica.Copy();
         var history = _run.Replica.ReadHistory();
         var waited = Stopwatch.GetElapsedTime(start);
@@ -80,11 +80,7 @@ internal sealed class CheckpointRecorder : IDisposable
 
     /// <summary>Waits until all checkpoints are on disk.</summary>
     /// <exception cref="CheckpointException">A checkpoint couldn't be written.</exception>
-    public void Flush(CancellationToken abort) =>
-        _run.Output.WaitForWriter(
-            timeout => _writer.Wait(unfinished: 0, timeout, abort),
-            $"cannot write to {_run.Checkpoints.Root} yet: the file system is slow or doesn't respond"
-        );
+    public void Flush(CancellationToken abort) => WaitForWriter(unfinished: 0, abort);
 
     /// <summary>Writes the queued checkpoints, but no longer retries failed writes, because the training has ended or continues elsewhere.</summary>
     public void Dispose()
@@ -93,6 +89,12 @@ internal sealed class CheckpointRecorder : IDisposable
         _writer.Dispose();
         _leaving.Dispose();
     }
+
+    private void WaitForWriter(int unfinished, CancellationToken abort) =>
+        _run.Output.WaitForWriter(
+            timeout => _writer.Wait(unfinished, timeout, abort),
+            $"cannot write to {_run.Checkpoints.Root} yet: the file system is slow or doesn't respond"
+        );
 
     private WrittenCheckpoint Write(
         ICheckpointContent copy,

@@ -77,8 +77,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>The skips that are known without waiting. Those of a GPU arrive with <see cref="ReadHistory"/>.</summary>
     internal abstract SkipHistory KnownSkips { get; }
 
-    /// <summary>True if the state is so large that the training should wait, rather than have copies of two steps on the host.</summary>
-    internal virtual bool KeepsOneCopy => false;
+    /// <summary>True if the host may lack the memory for copies of two steps. It's the same on all ranks.</summary>
+    internal virtual bool HasLargeState => false;
+
+    /// <summary>Number of earlier checkpoints that may still have their copies when the state is copied again. Only rank 0 knows it.</summary>
+    internal virtual int SpareCopies => 0;
 
     /// <summary>True if the next step begins with an audit, which copies the state.</summary>
     internal virtual bool IsAuditDue => false;

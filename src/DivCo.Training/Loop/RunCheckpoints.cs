@@ -68,12 +68,12 @@ internal sealed class RunCheckpoints(
         }
     }
 
-    /// <summary>Waits until a large state has no copy, if a checkpoint or an audit is about to make one.</summary>
+    /// <summary>Waits until the host has room for a copy of a large state, if a checkpoint or an audit is about to make one.</summary>
     public void MakeRoomForCopy(DueWork due)
     {
-        if (Replica.KeepsOneCopy && (due.Checkpoint || Replica.IsAuditDue))
+        if (Replica.HasLargeState && (due.Checkpoint || Replica.IsAuditDue))
         {
-            exchange.WaitForResults(unfinished: 0, abort); // the writer of a checkpoint has the previous copy
+            exchange.WaitForResults(Replica.SpareCopies, abort); // the writer of a checkpoint has its copy
         }
     }
 

@@ -6,7 +6,7 @@ using DivCo.Training.Diagnosis;
 namespace DivCo.Training.Loop;
 
 /// <summary>The part of a run that ends a trial whose metric no longer improves. All ranks must make the same calls.</summary>
-/// <remarks>The training waits for the metrics of each checkpoint. Otherwise, the step at which it ends would depend on their speed.</remarks>
+/// <remarks>Unless a loop's validation has returned the metric, the training waits for each checkpoint's. Otherwise, its last step would depend on their speed.</remarks>
 internal sealed class RunPatience(TrainingRun run, PauseExchange exchange, CancellationToken abort)
 {
     /// <summary>Why the trial ends before its last step. Null while it goes on.</summary>
@@ -24,11 +24,18 @@ internal sealed class RunPatience(TrainingRun run, PauseExchange exchange, Cance
             return;
         }
 
-        exchange.WaitForResults(unfinished: 0, abort);
-        var plateau = Replica.ReadHistory().Plateau ?? Plateau.None;
+        var history = Replica.ReadHistory();
+        var validated = Replica.IsValidated ? history.Validation!.Metrics : null;
+        var isKnown = validated?.ContainsKey(patience.MetricName) == true;
+        exchange.WaitForResults(unfinished: isKnown ? int.MaxValue : 0, abort);
+        var plateau = history.Plateau ?? Plateau.None;
+        if (run.IsFirstRank)
+        {
+            plateau = patience.Count(plateau, step, isKnown ? validated! : ReadMetrics(step));
+        }
 
         // A lost worker may have interrupted this exchange in an earlier run, so all ranks take the whole plateau of rank 0.
-        plateau = Share(run.IsFirstRank ? patience.Count(plateau, step, ReadMetrics(step)) : plateau);
+        plateau = Share(plateau);
         Replica.SetPlateau(plateau);
         End = patience.FindEnd(plateau, Replica.Validates ? "validation" : "checkpoint");
     }

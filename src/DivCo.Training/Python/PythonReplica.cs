@@ -26,6 +26,9 @@ public sealed class PythonReplica : Replica
     /// <summary>The libraries that differ from those which have trained the state, or from another rank's. Null if none does.</summary>
     private string? _libraryChange;
 
+    /// <summary>True if the host had no room for a second copy of the state when the last checkpoint made its own.</summary>
+    private bool _lacksRoomForCopy;
+
     /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses its first step.</summary>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="TrainingConfigException">The trial's settings don't fit the step or its data. The message has a line for each error.</exception>
@@ -88,7 +91,10 @@ public sealed class PythonReplica : Replica
 
     internal override SkipHistory KnownSkips => _state.KnownSkips;
 
-    internal override bool KeepsOneCopy => Memory.KeepsOneCopy;
+    internal override bool HasLargeState => Memory.HasLargeState;
+
+    /// <remarks>On a CPU, the writer takes its time from the training anyway.</remarks>
+    internal override int SpareCopies => Memory.IsOnGpu && !_lacksRoomForCopy ? 1 : 0;
 
     internal override bool IsAuditDue => _state.IsAuditDue;
 
@@ -169,7 +175,14 @@ public sealed class PythonReplica : Replica
         if (isLast || !SkipsChecks)
         {
             // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
-            _state.Audit(mayTrain: !isLast && _state.CanTrainAhead, abort);
+            // The children are then ahead, so the checkpoint needs the files of all shards first.
+            var mayTrain = !isLast && Memory.IsOnGpu;
+            if (mayTrain)
+            {
+                _state.Assemble();
+            }
+
+            _state.Audit(mayTrain, abort);
         }
     }
 
@@ -225,7 +238,8 @@ public sealed class PythonReplica : Replica
     internal override ICheckpointContent Copy()
     {
         var (files, outline) = _state.Copy(proves: !SkipsChecks);
-        return new Content(Step, files, outline) { Write = KeepsOneCopy ? _state.Copies.BeginWrite() : null };
+        _lacksRoomForCopy = HasLargeState && !Memory.HasRoomForCopy(HostMemory.MeasureFreeBytes(), HostMemory.JobBytes);
+        return new Content(Step, files, outline) { Write = _lacksRoomForCopy ? _state.Copies.BeginWrite() : null };
     }
 
     internal override ICheckpointContent CopyWithoutProof()
@@ -383,8 +397,12 @@ public sealed class PythonReplica : Replica
         var hasTrained = HasTrained;
         var seat = new ShardSeat(Config.DataShards, run.Communicator.Size > 1 ? run.Communicator : null);
 
+        // If a child sees all GPUs, cuda:LOCAL_RANK is the shard's GPU without a redirection, which slows every call of PyTorch.
+        var gpus = RankGpu.ListForShards(messages.Gather(RankGpu.Of(_host.Gpu)), Config.DataShards);
+        var host = _host with { ShardGpus = _state.Definition.NamesLocalRank ? gpus : null };
+
         _state.EndChildren();
-        var shards = new PythonState(Config, _host, seat, run.Halt?.Abort ?? CancellationToken.None);
+        var shards = new PythonState(Config, host, seat, run.Halt?.Abort ?? CancellationToken.None);
         using var before = _state;
         _state = shards;
         _hasShards = true;

@@ -137,9 +137,6 @@ internal sealed class PythonState : IDisposable
     /// <summary>True if the schedule has an audit before the next step.</summary>
     public bool IsAuditDue => _isAudited && AuditSchedule.IsAudited(Step, Batches.StepsPerEpoch, Probe.FirstValidation);
 
-    /// <summary>True if the files have the whole state during an audit, so that a checkpoint doesn't need the child afterwards.</summary>
-    public bool CanTrainAhead => _sharesCopies && !IsSharded;
-
     /// <inheritdoc cref="Replica.IsValidated"/>
     public bool IsValidated => _history.Validation?.Step == Step;
 

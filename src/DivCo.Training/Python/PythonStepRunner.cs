@@ -1,4 +1,5 @@
 using DivCo.Collectives;
+using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Loop;
 
@@ -64,6 +65,15 @@ internal sealed class PythonStepRunner : IStepRunner
     {
         var workers = run.Communicator.Size;
         var shards = _state.Config.DataShards;
+        if (workers < shards && _state.Memory.IsOnGpu && run.IsFirstRank)
+        {
+            run.Route.Warning(
+                $"has {shards} shards on {CountText.Format(workers, "GPU")}, so they take turns, and send their gradients through the host's memory. "
+                    + $"That's slow: give it {shards} GPUs (devices, resources.workers), or fewer shards, which changes the weights"
+            );
+            return;
+        }
+
         if (workers == 1)
         {
             return;

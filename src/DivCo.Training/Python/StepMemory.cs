@@ -38,8 +38,8 @@ public sealed record StepMemory
     /// <summary>True if the children should take turns to construct the module.</summary>
     internal bool HasLargeModule => ModuleBytes > 128 << 20;
 
-    /// <inheritdoc cref="Loop.Replica.KeepsOneCopy"/>
-    internal bool KeepsOneCopy => IsOnGpu && StateBytes > 512 << 20;
+    /// <inheritdoc cref="Loop.Replica.HasLargeState"/>
+    internal bool HasLargeState => IsOnGpu && StateBytes > 512 << 20;
 
     private long WindowBytes => Math.Min(GradientBytes, ShardWindows.Bytes);
 
@@ -76,6 +76,12 @@ public sealed record StepMemory
             throw new TrainingConfigException($"trial.module: {outOfMemory}");
         }
     }
+
+    /// <summary>Returns true if a further copy of the state takes at most a quarter of the spare memory. Other trials may want one too.</summary>
+    /// <param name="freeBytes">The free memory of the machine or the container.</param>
+    /// <param name="limit">The memory of the whole job.</param>
+    internal bool HasRoomForCopy(long freeBytes, long limit) =>
+        4 * StateBytes <= Math.Min(freeBytes, limit - CountBytes(workers: Shards));
 
     /// <summary>Returns the fewest shards that so many of the trial's workers have.</summary>
     private int CountShards(int workers) => workers == AllWorkers ? Shards : workers * (Shards / AllWorkers ?? 1);

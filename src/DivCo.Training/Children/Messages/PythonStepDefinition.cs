@@ -24,6 +24,9 @@ internal sealed record PythonStepDefinition(
     /// <summary>True if the loop has a function <c>validate</c>, or the LightningModule a validation.</summary>
     public bool Validates { get; init; }
 
+    /// <summary>True if the user's code has that word, and so may choose its GPU by it.</summary>
+    public bool NamesLocalRank { get; init; }
+
     /// <summary>Returns the versions as one line, which is short enough for a trial's record.</summary>
     public string DescribeVersions()
     {

@@ -12,6 +12,9 @@ namespace DivCo.Training.Diagnosis;
 /// <param name="goal">The first metric of the sweep's goal.</param>
 public sealed class Patience(EarlyTerminate rule, Metric goal)
 {
+    /// <summary>The name of the metric that must improve.</summary>
+    public string MetricName => goal.Name;
+
     /// <summary>Returns null unless there is a rule with <c>patience</c>.</summary>
     public static Patience? Create(EarlyTerminate? rule, Metric? goal) =>
         rule is { HasPatience: true } && goal is not null ? new(rule, goal) : null;

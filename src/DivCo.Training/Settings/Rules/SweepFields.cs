@@ -147,7 +147,9 @@ public static class SweepFields
             "Devices that train one trial together. With a range such as [1, 4], it takes as many as are free or within its owner's share. The weights don't depend on the number."
         )
         {
-            Default = new("from 1 to all devices in divco run; 1 on a cluster"),
+            Default = new(
+                "a GPU for each shard of a loop; otherwise from 1 to all devices in divco run, and 1 on a cluster"
+            ),
             OtherNames = ["gpus", "gpu", "num_gpus", "ngpus", "devices", "world_size", "elastic"],
         },
         new(

@@ -19,6 +19,7 @@ from torch.nn.utils import parametrize
 
 from divco._core import compiled
 from divco._core.errors import StepError
+from divco._core.placement import add_index
 
 ERRORS = (pickle.PickleError, TypeError, AttributeError, RuntimeError, ValueError)
 """The ways in which objects refuse to be pickled."""
@@ -174,7 +175,7 @@ def _restore_mapped(path: str, is_writable: bool, layout: Mapping[str, Any]) -> 
 
 def _restore_gpu(locations: _Locations, has_index: bool) -> torch.device:
     """A device with an index must still equal that of a tensor."""
-    return torch.device("cuda:0" if has_index and locations.for_gpus == "cuda" else locations.for_gpus)
+    return torch.device(add_index(locations.for_gpus) if has_index else locations.for_gpus)
 
 
 def _reduce_parallel(wrapper: Any) -> tuple[Any, ...]:

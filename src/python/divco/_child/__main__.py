@@ -78,9 +78,9 @@ def run_child(socket: int) -> None:
         )
     else:
         from divco._core import progress
-        from divco._core.placement import ignore_gpu_numbers, keep_visible_gpus
+        from divco._core.placement import keep_visible_gpus, take_gpu
 
-        ignore_gpu_numbers()
+        take_gpu(int(os.environ.pop("DIVCO_OWN_GPU", "0")))
         progress.listen(functools.partial(channel.report_progress, connection))
         worker = create_worker(functools.partial(channel.announce, connection))
         with keep_visible_gpus(report_ignored_gpus):

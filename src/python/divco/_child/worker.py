@@ -58,7 +58,7 @@ from divco._core.errors import (
     summarize,
 )
 from divco._core.fixed_data import FixedData
-from divco._core.placement import Redirection
+from divco._core.placement import Redirection, get_own_gpu
 from divco._lightning.step import Length
 from divco._state.found import ROOT
 
@@ -196,7 +196,7 @@ class Worker(messages.Child):
         with self.collectives.connected(), self._length_calls.watching():
             module = constructor.create_module(seed, self.collectives)
             if source.names_local_rank():
-                redirection.is_needed |= self.collectives.shard > 0 or not self.device.is_gpu
+                redirection.is_needed |= self.collectives.shard != get_own_gpu() or not self.device.is_gpu
             data = constructor.load_data(module, needs_data=dataloader_workers is not None)
         self._warn_of_ranks(source)
         switches.enforce()
@@ -268,6 +268,7 @@ class Worker(messages.Child):
             "rows": described_rows,
             "dataloader_workers": dataloader_workers or 0,
             "validates": validates(module),
+            "names_local_rank": source.names_local_rank(),
             "versions": versions,
             "libraries": construction.list_libraries(versions, source.list_libraries()),
         }

@@ -339,6 +339,7 @@ class PythonStepDefinition(TypedDict):
     libraries: dict[str, str]
     dataloader_workers: int
     validates: bool
+    names_local_rank: bool
 
 
 class SetupRole(Protocol):

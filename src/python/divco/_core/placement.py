@@ -1,7 +1,9 @@
 """Keeps code that chooses a GPU on the device that it was given."""
 
 import contextlib
+import functools
 import os
+import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 from unittest import mock
@@ -17,6 +19,7 @@ VISIBLE_GPUS = "CUDA_VISIBLE_DEVICES"
 
 _FACTORIES = _device._device_constructors()
 _create_parallel = nn.DataParallel.__init__
+_own_gpu = 0
 
 
 class _NoGpus(int):
@@ -27,7 +30,7 @@ class _NoGpus(int):
 
 
 class Redirection(TorchFunctionMode):
-    """A mode that sends a tensor to one device, whichever GPU the code names. It slows each call of PyTorch a little.
+    """A mode that sends a tensor to one device, whichever GPU the code names. It slows each call of PyTorch.
 
     Attributes:
         is_needed: True once the code has named a GPU that isn't the device.
@@ -59,14 +62,14 @@ class Redirection(TorchFunctionMode):
                     f"DataParallel has the GPUs {list(device_ids)}, but a worker has only one; "
                     f"give it one, and set shards.data: {len(device_ids)}"
                 )
-            return _create_parallel(wrapper, module, [torch.device(self.device).index or 0], dim=dim)
+            return _create_parallel(wrapper, module, [torch.device(add_index(self.device)).index], dim=dim)
 
         def count_for_remainder() -> int:
             return count_gpus() or _NoGpus()
 
         with (
             self,
-            mock.patch.object(torch.cuda, "device_count", count_for_remainder),
+            mock.patch.object(torch.cuda, "device_count", count_for_remainder if self.device == "cpu" else count_gpus),
             mock.patch.object(torch._C, "_accelerator_setDeviceIndex", self._redirect),
             mock.patch.object(nn.DataParallel, "__init__", create_parallel),
             mock.patch.object(torch.serialization, "default_restore_location", restore_here),
@@ -79,7 +82,7 @@ class Redirection(TorchFunctionMode):
         options = dict(kwargs or {})
         if func is torch.device:  # the result stays as it is, because code compares with it
             device = func(*args, **options)
-            self.is_needed |= device.type == "cuda" and bool(device.index)
+            self.is_needed |= device.type == "cuda" and device.index not in (None, _own_gpu)
             return device
         if func is Tensor.cuda:
             options.update(zip(("device", "non_blocking"), args[1:]))
@@ -100,22 +103,52 @@ class Redirection(TorchFunctionMode):
         if type(given) not in (int, str, torch.device):
             return given
         name = f"cuda:{given}" if isinstance(given, int) else str(given)
-        if not name.startswith("cuda") or name.removesuffix(":0") == self.device:
+        if not name.startswith("cuda") or name in (self.device, add_index(self.device)):
             return given
         if not self.is_needed:  # compiled code must not have a side effect
             self.is_needed = True
         return self.device
 
 
-def ignore_gpu_numbers() -> None:
-    """Lets any number stand for this process's only GPU in the functions of torch.cuda, such as synchronize."""
+def take_gpu(number: int) -> None:
+    """Makes one of the visible GPUs this process's own, without starting CUDA.
+
+    Any number then stands for that GPU in the functions of torch.cuda, such as synchronize.
+    """
+    global _own_gpu
+    _own_gpu = number
     find_index = torch.cuda._utils._get_device_index
 
     def find_own_index(device: Any, optional: bool = False, allow_cpu: bool = False) -> int:
-        return min(find_index(device, optional, allow_cpu), 0)  # the CPU has -1
+        index = find_index(device, optional, allow_cpu)
+        return index if index < 0 else number  # the CPU has -1
 
     for module in (torch.cuda, torch.cuda.memory):
         vars(module)["_get_device_index"] = find_own_index
+    if "," in os.environ.get(VISIBLE_GPUS, ""):
+        torch.cuda._lazy_call(functools.partial(torch._C._cuda_setDevice, number))  # type: ignore[no-untyped-call]
+        _hide_count_of_gpus()
+
+
+def _hide_count_of_gpus() -> None:
+    """Lets only PyTorch itself count several GPUs. Otherwise, the weights could depend on where the shards run."""
+    count_gpus = torch.cuda.device_count
+
+    def count_for_caller() -> int:
+        caller = sys._getframe(1).f_globals.get("__name__", "")
+        return count_gpus() if caller.startswith("torch.") and caller != "torch.accelerator" else 1
+
+    vars(torch.cuda)["device_count"] = count_for_caller
+
+
+def get_own_gpu() -> int:
+    """Returns the number of this process's GPU. It's 0, unless a shard sees the GPUs of all shards."""
+    return _own_gpu
+
+
+def add_index(device: str) -> str:
+    """Returns "cuda" with the number of this process's GPU, and any other name as it is."""
+    return f"cuda:{_own_gpu}" if device == "cuda" else device
 
 
 @contextlib.contextmanager

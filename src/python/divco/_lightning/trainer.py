@@ -10,6 +10,7 @@ from typing import Any
 import torch
 from torch import distributed
 
+from divco._core.placement import add_index
 from divco._lightning import logs, refusals
 from divco._lightning.fit import DUMMY_LOGGER, FINDS_UNUSED_PARAMETERS
 
@@ -22,7 +23,7 @@ def create_trainer(lightning: Any, keywords: Mapping[str, Any], device: str) -> 
     if shards > 1:
         environments = importlib.import_module(f"{lightning.__name__}.plugins.environments")
         keywords["strategy"] = lightning.strategies.DDPStrategy(
-            parallel_devices=[torch.device("cuda:0" if device == "cuda" else device)] * shards,
+            parallel_devices=[torch.device(add_index(device))] * shards,
             cluster_environment=environments.TorchElasticEnvironment(),
             find_unused_parameters=finds_unused,
             start_method="fork",  # the launcher never runs, but a notebook refuses the default one

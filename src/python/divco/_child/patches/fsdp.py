@@ -21,6 +21,7 @@ from divco._child.patches import imports
 from divco._core import split
 from divco._core.compiled import unwrap
 from divco._core.errors import StepError, format_names
+from divco._core.placement import add_index
 
 _FIRST_VERSION = "torch.distributed.fsdp.fully_sharded_data_parallel"
 _STATE_DICTS = "torch.distributed.checkpoint.state_dict"
@@ -72,7 +73,7 @@ def _adapt_wrapper(device: str, module: Any) -> Iterator[None]:
     @functools.wraps(wrap)
     def wrap_here(*arguments: Any, **keywords: Any) -> None:
         options = inspect.signature(wrap).bind(*arguments, **keywords).arguments
-        options["device_id"] = torch.device("cuda:0" if device == "cuda" else device)
+        options["device_id"] = torch.device(add_index(device))
 
         # Only the first pass would lack that prefetch, so a step that's repeated would have other collectives.
         options["forward_prefetch"] = False

@@ -17,7 +17,7 @@ from divco._child.patches import deterministic_operators
 from divco._child.process import host_memory, user_warnings
 from divco._core import messages, oom
 from divco._core.errors import PRIVATE_FILES, DeviceError, MissingError, OutOfMemoryError, StepError
-from divco._core.placement import VISIBLE_GPUS
+from divco._core.placement import VISIBLE_GPUS, get_own_gpu
 
 _ON_CPU = "to train without GPUs, use --devices cpu"
 _TEST_SIZE = 16
@@ -33,7 +33,7 @@ _SIZES = re.compile(r"Tried to allocate ([0-9.]+ \w+)\..*?capacity of ([0-9.]+ \
 
 
 class Device:
-    """A CPU thread, or the only GPU that this process sees. Creating it doesn't start CUDA.
+    """A CPU thread, or the GPU of this process. Creating it doesn't start CUDA.
 
     Raises MissingError for a GPU if this PyTorch only supports CPUs.
     """
@@ -41,7 +41,7 @@ class Device:
     def __init__(self, name: messages.ChildDevice):
         self.name = name
         self.is_gpu = name == "cuda"
-        self._lease = _ONE_GPU.fullmatch(os.environ.get(VISIBLE_GPUS, ""))
+        self._lease = _ONE_GPU.fullmatch(os.environ.get(VISIBLE_GPUS, "").split(",")[get_own_gpu()])
         self._has_started = False
         self._counts_ooms = False
         self._may_pin = self.is_gpu
@@ -261,7 +261,7 @@ def _require_gpu(leased: uuid.UUID) -> None:
     driver = ctypes.CDLL("libcuda.so.1")
     device = ctypes.c_int()
     answer = ctypes.create_string_buffer(len(leased.bytes))
-    if code := driver.cuDeviceGet(ctypes.byref(device), 0) or driver.cuDeviceGetUuid_v2(answer, device):
+    if code := driver.cuDeviceGet(ctypes.byref(device), get_own_gpu()) or driver.cuDeviceGetUuid_v2(answer, device):
         user_warnings.add(f"can't check that it runs on its own GPU, because the driver doesn't name it (error {code})")
     elif answer.raw != leased.bytes:
         raise StepError(

@@ -98,7 +98,7 @@ class Constructor:
         if self.redirection.is_needed:
             lines.append(
                 f"each GPU that the code names stands for the worker's {'GPU' if self.device == 'cuda' else 'CPU'}; "
-                "that slows each call of PyTorch a little, so prefer the device of a weight or of the batch"
+                "that slows each call of PyTorch, so prefer the device of a weight or of the batch"
             )
         return lines
 

@@ -11,6 +11,7 @@ import torch
 
 from divco._child.training.state import object_graph
 from divco._child.training.state.object_graph import numpy
+from divco._core.placement import get_own_gpu
 
 _UNSEEDED_PACKAGES = sys.stdlib_module_names | {"networkx", "sympy", "torch"}
 """PyTorch has only its default generators. Reading all its variables would copy 30 MB of the fork server's memory."""
@@ -35,7 +36,7 @@ class Generators:
             found.append(("numpy", numpy.random.mtrand._rand))
         if device == "cuda":
             torch.cuda.init()
-            found.append(("cuda", torch.cuda.default_generators[0]))
+            found.append(("cuda", torch.cuda.default_generators[get_own_gpu()]))
         reached = [(path, value) for path, value in object_graph.walk(roots or {}) if _is_generator(value)]
         reached = [(path, value) for path, value in reached if not any(value is one for one in fixed)]
         self._own = {id(value) for _, value in reached} - {id(value) for _, value in found}
