@@ -1,0 +1,16 @@
+"""The steps that the benchmark trains, and those that it measures. Audits come before steps 1, 2, 4, 8 and so on."""
+
+MODELS = {"dcgan": "DCGAN", "gpt": "GPT", "lightning": "GPT in Lightning"}
+REPORT_EVERY = 10
+
+# The steps of a timeline have two reports, and no audit.
+TIMELINE = range(33, 53)
+GPU_STEPS = 56
+
+# These have neither an audit nor a checkpoint.
+SMALL_WINDOW = range(1025, 1995)
+SMALL_STEPS = 2000
+
+CHECKPOINT_STEP = 6
+PAUSES = {"a checkpoint": range(5, 7), "an audit two steps later": range(7, 9)}
+LARGE_STEPS = 11
