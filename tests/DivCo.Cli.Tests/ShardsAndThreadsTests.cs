@@ -12,7 +12,7 @@ namespace DivCo.Cli.Tests;
 public sealed class ShardsAndThreadsTests
 {
     [Theory]
-    [InlineData("batch_size=64", "cpu:32", "1 of 32", "trial.threads: 32", "trial.shards.data: 32,")]
+    [InlineData("batch_size=64", "cpu:32", "1 of 32", "one thread", "trial.threads: 32", "trial.shards.data: 32,")]
     [InlineData("batch_size=6", "cuda:0,1,2,3", "1 of 4", "set trial.shards.data: 3,")]
     [InlineData("batch_size=7", "cuda:0,1,2,3", "trial.shards.data: 4", "multiple of 4")]
     [InlineData("parameters.batch_size=[6,8] limits.max_concurrent=1", "cuda:0,1,2,3", "max_concurrent", "data: 2,")]

@@ -88,7 +88,7 @@ class TestOutOfMemory:
         monkeypatch.setenv("NULLGPU_SHARED", str(folder))
         settings = {"steps": 2, "batch_size": 16, "arguments": {"width": 1024}, "shards": {"data": 2}}
         assert divco.run(Layers.main, **settings, devices="cuda:0,1").best.state == "succeeded"
-        assert_mentions(capfd.readouterr(), "needs at least 2 devices")
+        assert "out of memory" not in "".join(capfd.readouterr())  # it has never tried one GPU
         with pytest.raises(RuntimeError, match="ran out of memory.*2 devices, or set trial.shards.data: 1"):
             divco.run(Layers.main, **settings, devices="cuda:0", results="alone")
 

@@ -9,7 +9,8 @@ import pytest
 import shard_steps as steps
 import torch
 import workspace
-from assertions import assert_equal
+from assertions import assert_equal, assert_mentions
+from gpu_rank_steps import create_loop_on
 from gpu_shard_steps import MATRIX_BYTES, Counted, OnLocalRank, create_validating_loop
 from test_shards import read_state, train
 
@@ -47,22 +48,45 @@ def count_a_step(server, folder, wrapper):
     return [json.loads((folder / f"{moment}.json").read_text()) for moment in ("start-5", "pass-5", "start-6")]
 
 
-class TestOneShard:
-    def test_a_checkpoint_uploads_the_state_once_and_changes_no_bit(self, server, shared_folder):
-        def train_alone(name, **settings):
+class TestCheckpoints:
+    @pytest.mark.parametrize("shards", [1, 2])
+    def test_a_checkpoint_uploads_the_state_once_and_changes_no_bit(self, shards, server, shared_folder):
+        def train_validating(name, **settings):
             arguments = {"folder": str(shared_folder)}
-            common = {"steps": 14, "batch_size": 4, "seed": 0, "arguments": arguments, "server": server}
-            return divco.run(create_validating_loop, name=name, **common, **settings)[0]
+            common = {"steps": 16, "batch_size": 4, "seed": 0, "arguments": arguments, "server": server}
+            return divco.run(
+                create_validating_loop, name=f"{name}-{shards}", shards={"data": shards}, **common, **settings
+            )[0]
 
-        audited = train_alone("audited")
+        audited = train_validating("audited")
         before, after = (json.loads((shared_folder / f"start-{step}.json").read_text()) for step in (11, 13))
         uploaded = sum(after[name] - before[name] for name in ("up_pinned", "up_pageable"))
         assert 1 <= uploaded / (6 * MATRIX_BYTES) <= 1.1
 
-        unaudited = train_alone("unaudited", exact=False)
+        unaudited = train_validating("unaudited", exact=False)
         assert_equal(read_state(audited, 12)[0], read_state(unaudited, 12)[0])
-        assert_equal(read_state(audited, 14)[0], read_state(unaudited, 14)[0])
+        assert_equal(read_state(audited, 16)[0], read_state(unaudited, 16)[0])
         assert audited.metrics["validations"] == 3
+
+
+class TestGpuForEachShard:
+    def train(self, server, gpu, **settings):
+        common = {"steps": 3, "batch_size": 8, "seed": 0, "shards": {"data": 2}, "server": server}
+        return divco.run(create_loop_on, arguments={"gpu": gpu}, **common, **settings)
+
+    def test_the_trials_of_a_search_take_turns_on_both_gpus(self, server):
+        sweep = self.train(server, "cuda", parameters={"lr": [0.1, 0.2]})
+        assert [(trial.metrics["gpus"], trial.warning) for trial in sweep] == [(2, "")] * 2
+
+    @pytest.mark.parametrize("gpu", ["cuda:0", "cuda:{rank}"])
+    def test_a_numbered_gpu_needs_no_mode_and_gets_the_bits_of_a_shared_one(self, gpu, server):
+        own = self.train(server, gpu)[0]
+        assert [own.metrics[name] for name in ("gpus", "modes", "count")] == [2, 0, 1]
+
+        shared = self.train(server, gpu, resources={"workers": 1})[0]
+        assert [shared.metrics[name] for name in ("gpus", "modes", "count")] == [1, gpu != "cuda:0", 1]
+        assert_mentions(shared.warning, "2 shards on 1 GPU", "resources.workers")
+        assert own.weights_sha256 == shared.weights_sha256
 
 
 class TestShards:

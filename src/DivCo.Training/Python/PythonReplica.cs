@@ -415,17 +415,24 @@ public sealed class PythonReplica : Replica
     {
         var messages = new RankMessages(run.Communicator, () => 0);
         _fingerprint.Compare(run.Communicator, messages);
-        var ranks = messages.Gather(new RankStart(Loaded, Python.Carried, Libraries, _libraryChange));
+        var ranks = messages.Gather(
+            new RankStart(
+                Loaded,
+                Python.Carried,
+                Libraries,
+                _libraryChange,
+                RankGpu.Of(_host.Gpu),
+                _state.Definition.ChoosesGpuByRank
+            )
+        );
         var checkpoint = ranks.Select(rank => rank.Loaded).FirstOrDefault(one => one is not null);
         var hasTrained = HasTrained;
         var seat = new ShardSeat(Config.DataShards, run.Communicator.Size > 1 ? run.Communicator : null);
-
-        // If a child sees all GPUs, cuda:LOCAL_RANK is the shard's GPU without a redirection, which slows every call of PyTorch.
-        var gpus = RankGpu.ListForShards(messages.Gather(RankGpu.Of(_host.Gpu)), Config.DataShards);
-        var host = _host with { ShardGpus = _state.Definition.NamesLocalRank ? gpus : null };
+        var gpus = RankGpu.ListForShards([.. ranks.Select(rank => rank.Gpu)], Config.DataShards);
+        var isKnown = ranks.Any(rank => rank.ChoosesGpuByRank);
 
         _state.EndChildren();
-        var shards = new PythonState(Config, host, seat, run.Halt?.Abort ?? CancellationToken.None);
+        var shards = CreateShards(seat, gpus, isKnown, run.Halt?.Abort ?? CancellationToken.None);
         using var before = _state;
         _state = shards;
         _hasShards = true;
@@ -452,6 +459,26 @@ public sealed class PythonReplica : Replica
             _hasShards = false;
             shards.IsInitial = false;
         }
+    }
+
+    /// <summary>Lets code that chooses its GPU by its rank see all GPUs. Otherwise it needs a redirection, which slows every call of PyTorch.</summary>
+    /// <param name="gpus">Null unless each shard has its own GPU, and may see the others.</param>
+    /// <param name="isKnown">True if a rank already knows that the code chooses so.</param>
+    private PythonState CreateShards(ShardSeat seat, List<Guid>? gpus, bool isKnown, CancellationToken cancel)
+    {
+        if (gpus is null || !isKnown)
+        {
+            // Shard 0 alone can't show whether cuda:0 is a fixed number or its rank.
+            var shards = new PythonState(Config, _host, seat, cancel);
+            if (gpus is null || !shards.Definition.ChoosesGpuByRank)
+            {
+                return shards;
+            }
+
+            shards.Dispose();
+        }
+
+        return new PythonState(Config, _host with { ShardGpus = gpus }, seat, cancel);
     }
 
     /// <summary>Compares this step's libraries with those that have trained the state that it has just got. After the last step, they don't matter.</summary>
@@ -516,7 +543,9 @@ public sealed class PythonReplica : Replica
         LoadedCheckpoint? Loaded,
         CarriedState? Carried,
         IReadOnlyDictionary<string, string> Libraries,
-        string? LibraryChange
+        string? LibraryChange,
+        RankGpu Gpu,
+        bool ChoosesGpuByRank
     );
 
     private sealed class Content(int step, StateFiles files, PythonStepOutline outline) : ICheckpointContent

@@ -86,7 +86,7 @@ internal sealed class PythonStep : IDisposable
             group.Join();
             var request = CreateRequest(config, bundle.Handle, host.Device, host.DataloaderWorkers, host.MayFork);
             var definitions = group.CallAll(_ => request, beforeCollective: turn.Dispose);
-            var definition = definitions[0];
+            var definition = definitions[0] with { ChoosesGpuByRank = definitions[^1].ChoosesGpuByRank };
             var fit = new PythonStepFit(definition);
             fit.Check();
             fit.CheckShards(definitions, config.Step.IsExact);

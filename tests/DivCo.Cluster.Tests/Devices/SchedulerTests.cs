@@ -1,5 +1,7 @@
 using CsCheck;
 using DivCo.Cluster.Devices;
+using DivCo.Cluster.Options;
+using DivCo.Training.Settings;
 using static DivCo.Cluster.Tests.Devices.TestPool;
 
 namespace DivCo.Cluster.Tests.Devices;
@@ -10,6 +12,48 @@ public sealed class SchedulerTests
     private const int Turn = 600;
 
     private readonly TestPool _pool = new(CreateServer("a", 4));
+
+    [Theory]
+    [InlineData(4, 4, "4 0 0")]
+    [InlineData(4, 2, "2 2 0")]
+    [InlineData(7, 4, "4 0 0")]
+    [InlineData(3, 4, "2 0 0")]
+    [InlineData(1, 4, "1 0 0")]
+    public void Loops_take_turns_to_have_a_GPU_for_each_shard_or_as_many_as_there_are(
+        int gpus,
+        int shards,
+        string workers
+    )
+    {
+        _pool.Devices = CreateGpus(gpus);
+        Assert.Equal(workers, SubmitLoops(shards));
+        _pool.End("bob/0");
+        Assert.Equal(workers[..1], $"{_pool.Locate("bob/1").Length}");
+    }
+
+    [Fact]
+    public void Loops_on_CPUs_get_their_fewest_workers_first()
+    {
+        _pool.Devices = [.. _pool.Devices.Select(device => device with { StepHardwareClass = "step" })];
+        Assert.Equal("1 1 1", SubmitLoops(shards: 4));
+    }
+
+    [Fact]
+    public void A_loop_does_not_wait_for_GPUs_that_are_cordoned()
+    {
+        var gpus = CreateGpus(4);
+        gpus[3] = gpus[3] with { Cordon = new(gpus[3].Id, CordonCause.Operator, "repair") };
+        _pool.Devices = gpus;
+        Assert.Equal("2 0 0", SubmitLoops(shards: 4));
+    }
+
+    [Fact]
+    public void A_loop_does_not_wait_for_more_GPUs_than_its_quota_allows()
+    {
+        _pool.Devices = CreateGpus(4);
+        _pool.Limit(new Quota("bob", new(["bob"])) { MaxDevices = 2 });
+        Assert.Equal("2 0 0", SubmitLoops(shards: 4));
+    }
 
     [Fact]
     public void A_higher_priority_pauses_the_latest_trial_which_then_continues_before_new_ones()
@@ -287,5 +331,28 @@ public sealed class SchedulerTests
                 },
                 threads: 1
             );
+    }
+
+    private static Device[] CreateGpus(int count) =>
+        [.. CreateServer("a", count).Select(device => device with { SiloCores = 0, StepHardwareClass = "gpu" })];
+
+    /// <summary>Returns the number of workers of each of three new trials.</summary>
+    private string SubmitLoops(int shards)
+    {
+        string[] trials = ["bob/0", "bob/1", "bob/2"];
+        foreach (var trial in trials)
+        {
+            _pool.Ask(
+                new(trial, Min: 1)
+                {
+                    Owner = "bob",
+                    Shards = shards,
+                    Runtime = TrialRuntime.Python,
+                    WantsGpuForEachShard = true,
+                }
+            );
+        }
+
+        return string.Join(' ', trials.Select(trial => _pool.Locate(trial).Length));
     }
 }

@@ -51,6 +51,41 @@ public sealed class TrialGrowthTests
         Assert.Equal(4, _state.Size.Max);
     }
 
+    [Theory]
+    [InlineData(true, true)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    public void A_loop_starts_with_a_GPU_for_each_shard_and_keeps_them(bool isLocal, bool isExact)
+    {
+        UseLoop(isLocal);
+        _trial.Exact = isExact;
+        Assert.True(_state.CreateRequest("t/0") is { WantsGpuForEachShard: true, Max: 1 });
+        StartOnGpus();
+        Assert.Equal(8, _state.Size.Max);
+        Decide(room: 0);
+        Assert.True(_state.CreateRequest("t/0") is { WantsGpuForEachShard: true, Max: 8 });
+        Assert.Equal(8, _state.Quorum.Members.Count);
+    }
+
+    [Fact]
+    public void Only_a_loop_without_a_number_of_workers_wants_a_GPU_for_each_shard()
+    {
+        Assert.False(_state.CreateRequest("t/0").WantsGpuForEachShard);
+        UseLoop(isLocal: false);
+        _state.Order!.Resources.Workers = WorkerCount.Between(1, 8);
+        Assert.False(_state.CreateRequest("t/0").WantsGpuForEachShard);
+    }
+
+    [Fact]
+    public void A_loop_that_keeps_failing_gives_up_its_further_GPUs()
+    {
+        UseLoop(isLocal: false);
+        StartOnGpus();
+        _state = _state with { Quorum = _state.Quorum with { Failures = TrialLifecycle.MaxFailures - 1 } };
+        Decide();
+        Assert.True(_state.CreateRequest("t/0") is { WantsGpuForEachShard: false, Max: 1 });
+    }
+
     [Fact]
     public void A_trial_that_keeps_failing_returns_to_its_minimum_for_good()
     {
@@ -95,9 +130,24 @@ public sealed class TrialGrowthTests
         Assert.True(Decide(QuorumMemberPhase.Halted) is { WorkersSave: true, KeepsPlace: true, Dismiss: [_] });
     }
 
-    private void Start(int workers)
+    private void UseLoop(bool isLocal)
     {
-        var members = _devices[..workers];
+        _trial.Task = "";
+        _trial.Module = "step.py:main";
+        _state = _state with { Order = _state.Order! with { Resources = isLocal ? _state.Order.Resources : new() } };
+    }
+
+    private void StartOnGpus()
+    {
+        Start([.. _devices.Select(device => device with { SiloCores = 0 })]);
+        _state = _state with { Growth = new() };
+    }
+
+    private void Start(int workers) => Start(_devices[..workers]);
+
+    private void Start(Device[] members)
+    {
+        var workers = members.Length;
         _answer = new(new Lease("t/0", 1, members));
         _state = _state with
         {

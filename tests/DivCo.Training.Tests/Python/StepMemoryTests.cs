@@ -32,6 +32,13 @@ public sealed class StepMemoryTests
         Assert.Mentions(memory.FindOutOfMemory(24 * Gib, here)!, $"{shards} shards", "at most 1 ");
     }
 
+    [Theory]
+    [InlineData(64, 83, true)]
+    [InlineData(63, 999, false)]
+    [InlineData(999, 82, false)]
+    public void A_second_copy_needs_four_times_its_size_in_the_machine_and_in_the_job(int free, int job, bool fits) =>
+        Assert.Equal(fits, _billion.HasRoomForCopy(free * Gib, job * Gib));
+
     [Fact]
     public void An_oom_names_only_the_fixes_that_help()
     {

@@ -24,8 +24,8 @@ internal sealed record PythonStepDefinition(
     /// <summary>True if the loop has a function <c>validate</c>, or the LightningModule a validation.</summary>
     public bool Validates { get; init; }
 
-    /// <summary>True if the user's code has that word, and so may choose its GPU by it.</summary>
-    public bool NamesLocalRank { get; init; }
+    /// <summary>True if the user's code has the word LOCAL_RANK, or if its setup has named the GPU with the number of a shard above 0.</summary>
+    public bool ChoosesGpuByRank { get; init; }
 
     /// <summary>Returns the versions as one line, which is short enough for a trial's record.</summary>
     public string DescribeVersions()

@@ -264,13 +264,14 @@ class Worker(messages.Child):
         )
         self.device.release_host_memory()
         versions = construction.list_versions(module, data)
+        names_own_number = self.collectives.shard > 0 and redirection.other_gpu == self.collectives.shard
         return {
             "body": step.body,
             "networks": step.networks,
             "rows": described_rows,
             "dataloader_workers": dataloader_workers or 0,
             "validates": validates(module),
-            "names_local_rank": source.names_local_rank(),
+            "chooses_gpu_by_rank": source.names_local_rank() or names_own_number,
             "versions": versions,
             "libraries": construction.list_libraries(versions, source.list_libraries()),
         }

@@ -342,7 +342,7 @@ class PythonStepDefinition(TypedDict):
     libraries: dict[str, str]
     dataloader_workers: int
     validates: bool
-    names_local_rank: bool
+    chooses_gpu_by_rank: bool
 
 
 class SetupRole(Protocol):

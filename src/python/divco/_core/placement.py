@@ -34,6 +34,7 @@ class Redirection(TorchFunctionMode):
 
     Attributes:
         is_needed: True once the code has named a GPU that isn't the device.
+        other_gpu: The number of the first such GPU. None if there is none, or if it had no number.
     """
 
     def __init__(self, device: str):
@@ -41,6 +42,7 @@ class Redirection(TorchFunctionMode):
         prevent_compiling(Redirection.__torch_function__)
         self.device = device
         self.is_needed = False
+        self.other_gpu: int | None = None
 
     @contextlib.contextmanager
     def applying(self) -> Iterator[None]:
@@ -82,7 +84,8 @@ class Redirection(TorchFunctionMode):
         options = dict(kwargs or {})
         if func is torch.device:  # the result stays as it is, because code compares with it
             device = func(*args, **options)
-            self.is_needed |= device.type == "cuda" and device.index not in (None, _own_gpu)
+            if device.type == "cuda" and device.index not in (None, _own_gpu):
+                self._note_other(str(device))
             return device
         if func is Tensor.cuda:
             options.update(zip(("device", "non_blocking"), args[1:]))
@@ -105,9 +108,14 @@ class Redirection(TorchFunctionMode):
         name = f"cuda:{given}" if isinstance(given, int) else str(given)
         if not name.startswith("cuda") or name in (self.device, add_index(self.device)):
             return given
+        self._note_other(name)
+        return self.device
+
+    def _note_other(self, name: str) -> None:
         if not self.is_needed:  # compiled code must not have a side effect
             self.is_needed = True
-        return self.device
+            number = name.removeprefix("cuda:")
+            self.other_gpu = int(number) if number.isdigit() else None
 
 
 def take_gpu(number: int) -> None:
