@@ -6,7 +6,7 @@ from torch import distributed, nn
 
 
 def create_loop_on(gpu, lr=0.1):
-    """Its validation returns how many GPUs all shards use, how many modes they have, and how many GPUs one of them counts."""
+    """Its validation returns the GPUs and the modes of all shards, and the GPUs that one of them counts."""
     device = torch.device(gpu.format(rank=distributed.get_rank()))
     net = nn.Sequential(nn.Linear(2, 8), nn.Dropout(), nn.Linear(8, 1)).to(device)
     optimizer = torch.optim.SGD(net.parameters(), lr)

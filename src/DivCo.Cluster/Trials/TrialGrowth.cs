@@ -44,12 +44,19 @@ internal static class TrialGrowth
             return state.Size.Max > members ? growth with { Most = members } : growth;
         }
 
+        // A trial that starts with its GPUs has no change to explain.
+        if (state.SpreadsOverGpus && growth.Workers == 0 && members > min)
+        {
+            return growth with { Workers = members };
+        }
+
         if (members != Math.Max(growth.Workers, min))
         {
-            var gain = state.SpreadsOverGpus
-                ? "its shards are faster on GPUs of their own"
-                : "no trial ahead in the queue needs them";
-            return Explain(growth, members, members > growth.Workers ? gain : "it has lost the others");
+            return Explain(
+                growth,
+                members,
+                members > growth.Workers ? "no trial ahead in the queue needs them" : "it has lost the others"
+            );
         }
 
         // Workers that are about to join have already taken some of the room.

@@ -3,7 +3,7 @@
 MODELS = {"dcgan": "DCGAN", "gpt": "GPT", "lightning": "GPT in Lightning"}
 REPORT_EVERY = 10
 
-# The steps of a timeline have two reports, and no audit.
+# The steps of a timeline have two reports, but no audit or checkpoint.
 TIMELINE = range(33, 53)
 GPU_STEPS = 56
 

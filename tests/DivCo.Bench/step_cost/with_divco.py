@@ -31,6 +31,7 @@ def train_on_gpus(count):
         parameters={"model": list(plan.MODELS)},
         method="grid",
         steps=plan.GPU_STEPS,
+        checkpoint={"every": plan.GPU_STEPS},
         shards={"data": gpus},
         resources={"workers": gpus},
         devices=f"cuda:{','.join(map(str, range(gpus)))}",
@@ -38,7 +39,9 @@ def train_on_gpus(count):
 
 
 def train_small():
-    sweep = divco.run(create_small_loop, steps=plan.SMALL_STEPS, devices="cpu:1")
+    sweep = divco.run(
+        create_small_loop, steps=plan.SMALL_STEPS, checkpoint={"every": plan.SMALL_STEPS}, devices="cpu:1"
+    )
     meter.save("hash", sweep.best.weights_sha256)
 
 
