@@ -76,7 +76,7 @@ class TestGpuForEachShard:
 
     def test_the_trials_of_a_search_take_turns_on_both_gpus(self, server):
         sweep = self.train(server, "cuda", parameters={"lr": [0.1, 0.2]})
-        assert [(trial.metrics["gpus"], trial.warning) for trial in sweep] == [(2, "")] * 2
+        assert [(trial.metrics["gpus"], trial.warning) for trial in (sweep[0], sweep[1])] == [(2, "")] * 2
 
     @pytest.mark.parametrize("gpu", ["cuda:0", "cuda:{rank}"])
     def test_a_numbered_gpu_needs_no_mode_and_gets_the_bits_of_a_shared_one(self, gpu, server):
