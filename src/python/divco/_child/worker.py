@@ -58,7 +58,7 @@ from divco._core.errors import (
     summarize,
 )
 from divco._core.fixed_data import FixedData
-from divco._core.placement import Redirection
+from divco._core.placement import Redirection, get_own_gpu
 from divco._lightning.step import Length
 from divco._state.found import ROOT
 
@@ -196,7 +196,7 @@ class Worker(messages.Child):
         with self.collectives.connected(), self._length_calls.watching():
             module = constructor.create_module(seed, self.collectives)
             if source.names_local_rank():
-                redirection.is_needed |= self.collectives.shard > 0 or not self.device.is_gpu
+                redirection.is_needed |= self.collectives.shard != get_own_gpu() or not self.device.is_gpu
             data = constructor.load_data(module, needs_data=dataloader_workers is not None)
         self._warn_of_ranks(source)
         tested_versions.warn_of_others()
@@ -264,12 +264,14 @@ class Worker(messages.Child):
         )
         self.device.release_host_memory()
         versions = construction.list_versions(module, data)
+        names_own_number = self.collectives.shard > 0 and redirection.other_gpu == self.collectives.shard
         return {
             "body": step.body,
             "networks": step.networks,
             "rows": described_rows,
             "dataloader_workers": dataloader_workers or 0,
             "validates": validates(module),
+            "chooses_gpu_by_rank": source.names_local_rank() or names_own_number,
             "versions": versions,
             "libraries": construction.list_libraries(versions, source.list_libraries()),
         }
