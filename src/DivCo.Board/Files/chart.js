@@ -4,7 +4,7 @@ import { element, formatGoal, frame, gutter, precise, scale, short, span, surfac
 const BOTTOM = 22,
   TOP = 6,
   DECADES = 1e6,
-  OUTLIER = 10,
+  OUTLIER = 100,
   FEWEST_TO_SMOOTH = 8,
   LONG_CURVE = 100,
   MOST_IN_TIP = 8;
@@ -132,11 +132,13 @@ export function chart(name, view) {
   const draw = surface(box, (pen, width, height, colour) => {
     lines = listLines();
     describe();
-    const lists = lines.map(line => line.points.map(([, number]) => number));
+    const lists = lines.map(line => [...line.points, ...(line.smoothed ?? [])].map(([, number]) => number));
     const isLog = view.isLog && lists.every(list => list.every(number => number >= 0)) && !!findRange(lists, true);
-    if (view.isLog && !isLog) note.textContent = 'linear: not all values are positive';
+    if (view.isLog && !isLog) note.textContent = 'not all positive';
     const range = findRange(lists, isLog);
     if (!range) return;
+    const beyond = lists.filter(list => list.some(number => number < range[0] || number > range[1])).length;
+    if (beyond) note.textContent = `${beyond} beyond the axis`;
 
     // The axis of the speed starts at 0. Otherwise, small variations would look like problems.
     const [low, high] = name === 'samples_per_s' && !isLog ? [0, range[1]] : range;

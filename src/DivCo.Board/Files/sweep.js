@@ -104,6 +104,7 @@ function showCurves() {
     hue: hues.get(row),
     value: trials.at(VALUE, row) == null ? '' : trials.formatValue(row),
     details: trials.axes
+      .filter(axis => trials.at(axis.column, row) != null)
       .map(axis => `${axis.name}=${trials.text(axis.column, trials.at(axis.column, row), precise)}`)
       .join(' '),
   });

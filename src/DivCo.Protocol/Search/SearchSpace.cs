@@ -89,12 +89,13 @@ public sealed class SearchSpace
         );
         given.ForEach(dimension => values[dimension.Path] = dimension.FindFirst(place)!);
         var used = _used?.Invoke(values);
-        var paths = string.Join(", ", given.Select(one => one.Path).Where(path => used?.Contains(path) != false));
+        var paths = given.Select(one => one.Path).Where(path => used?.Contains(path) != false);
+        var names = string.Join(", ", paths.Select(path => ArgumentValue.ShortenPath(path, values.Keys)));
         return new(
             values.Where(value => used?.Contains(value.Key) != false).ToDictionary(),
             given.Count == Dimensions.Count
-                ? $"has the first values of {paths}"
-                : $"has the first values of {paths}; the others: {proposal.Reason}"
+                ? $"has the first values of {names}"
+                : $"has the first values of {names}; the others: {proposal.Reason}"
         );
     }
 
