@@ -138,7 +138,7 @@ def _read_options(loader: DataLoader[Any]) -> LoaderOptions:
             "train: the DataLoader has batch_size=None, but divco needs the examples of each batch; if an item "
             "of your Dataset is a whole batch, use batch_size=1 and collate_fn=operator.itemgetter(0)"
         )
-    if is_prepared:
+    if is_prepared and vars(loader)["gradient_state"].num_steps > 1:
         user_warnings.add(
             "has a DataLoader of Accelerate. It gets the same batches, but nothing iterates over it, so "
             "accelerator.accumulate doesn't notice the end of an epoch; use the parameter is_last_batch for that"
