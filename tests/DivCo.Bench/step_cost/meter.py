@@ -72,9 +72,12 @@ def drop_values_in_child():
 
 
 def _run_yardstick():
-    """Does the same work in each step of each side, to show how fast the machine is at that moment."""
-    words = {f"word {number}": [number] for number in range(1000)}
-    sorted(words.items(), key=lambda item: item[0][::-1])
+    """Does the same work in each step of each side, to show how fast the machine is at that moment.
+
+    It creates few containers, because those would start the garbage collector.
+    """
+    words = {f"word {number}": number for number in range(2000)}
+    sorted(words, key=lambda word: word[::-1])
 
 
 def _find_clock(process):

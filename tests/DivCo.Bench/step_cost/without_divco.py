@@ -37,7 +37,8 @@ def train_loop(model, gpus):
 
 def fit(gpus):
     import lightning
-    from lightning.pytorch import loggers, plugins, strategies
+    from lightning.pytorch import loggers, strategies
+    from lightning.pytorch.plugins.environments import TorchElasticEnvironment
 
     class DropValues(lightning.Callback):
         def on_train_batch_start(self, trainer, *_):
@@ -46,7 +47,7 @@ def fit(gpus):
 
     strategy = "auto"
     if gpus > 1:
-        environment = plugins.environments.TorchElasticEnvironment()
+        environment = TorchElasticEnvironment()
         strategy = strategies.DDPStrategy(cluster_environment=environment, ddp_comm_hook=noop_hook, init_sync=False)
     trainer = lightning.Trainer(
         max_steps=plan.GPU_STEPS,
