@@ -161,7 +161,7 @@ class LateCounter(Base):
 
 
 class LateObject(Base):
-    """Counts in an object that the setup hasn't created."""
+    """Counts in an object that the setup hasn't created, and that a checkpoint can't create."""
 
     named = "self.calls"
 
@@ -216,7 +216,7 @@ class InitialisesFromData(Base):
 
 
 class LoaderInside(Base):
-    named = "without a name"
+    named = "the iterator self.others"
 
     def setup(self):
         self.others = itertools.cycle(torch.utils.data.DataLoader(Rows(), 4, shuffle=True))

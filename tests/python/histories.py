@@ -1,8 +1,15 @@
-"""Trains a program of programs.py through stops, kills and validations, and compares it with plain PyTorch."""
+"""Trains a program of programs.py through stops, kills and validations, and compares it with plain PyTorch.
 
+`python histories.py COUNT [FIRST_SEED]` tries that many random programs, and counts their results.
+"""
+
+import collections
 import functools
 import pathlib
+import random
+import sys
 import tempfile
+import warnings
 from typing import NamedTuple
 
 import forked_shards
@@ -52,13 +59,21 @@ class Failure(NamedTuple):
     details: str = ""
 
 
-def draw(random, program):
-    """Returns one event or two, in their order. `random` is a random.Random."""
-    steps = random.sample(range(1, STEPS - 1), random.choice([1, 1, 2]))
-    events = [Event(step, random.choice(["stop", "kill", "validate"])) for step in sorted(steps)]
-    if events[0] == Event(1, "kill") and program.needs_audit():
-        events[0] = Event(1, "stop")  # docs/limits.md says that such state is lost until an audit has seen it
-    return events
+def draw(seed):
+    """Returns a program, and its history: one event or two, in their order."""
+    choices = random.Random(seed)
+    program = programs.draw(choices)
+    steps = choices.sample(range(1, STEPS - 1), choices.choice([1, 1, 2]))
+    return program, [Event(step, choices.choice(["stop", "kill", "validate"])) for step in sorted(steps)]
+
+
+@functools.cache
+def warm_up():
+    """Imports all that a first training needs, so that each fork has it."""
+    with tempfile.TemporaryDirectory() as folder:
+        file = pathlib.Path(folder, "program.py")
+        file.write_text(programs.Program().write())
+        stand_in.Trial(programs.import_main(file)).train(2).validate()
 
 
 def find_failure(program, history):
@@ -71,12 +86,12 @@ def find_failure(program, history):
         except AssertionError as error:
             return Failure("the reference fails", str(error))
         try:
-            found, warnings = _train(file, program.shards, history, AUDITS)
+            found, warned = _train(file, program.shards, history, AUDITS)
         except AssertionError as error:
             return Failure("divco refuses it" if "StepError" in str(error) else "the trial fails", str(error))
 
-    if warnings:
-        return Failure("divco warns", "\n".join(warnings))
+    if warned:
+        return Failure("divco warns", "\n".join(warned))
     if found.weights != expected.weights:
         return Failure("the weights differ silently")
     if repr(found.validations) != repr(expected.validations):  # a NaN doesn't equal itself
@@ -116,16 +131,16 @@ def _train(file, shards, history, audits):
     validations = {}
     start = 0
     checkpoint = None
-    warnings = set()
+    warned = set()
     for end in [event.step for event in history if event.kind != "validate"] + [STEPS]:
         events = [event for event in history if start < event.step <= end]
         work = functools.partial(_train_stage, file, start, checkpoint, events, audits)
         stages = forked_shards.run_shards(shards, work)
-        warnings.update(stage.warning for stage in stages if stage.warning)
+        warned.update(stage.warning for stage in stages if stage.warning)
         validations |= stages[0].validations
         start = end
         checkpoint = stages[0].checkpoint
-    return Outcome([stage.weights for stage in stages], validations), sorted(warnings)
+    return Outcome([stage.weights for stage in stages], validations), sorted(warned)
 
 
 def _train_stage(file, start, checkpoint, events, audits, seat):
@@ -156,3 +171,23 @@ def _train_stage(file, start, checkpoint, events, audits, seat):
 def _hash_weights(loop, shard):
     """Includes the buffers of shard 0. Other shards get them at the end of a step, and DDP's ranks in the next one."""
     return tensors.checksum_each(loop.model.state_dict() if shard == 0 else dict(loop.model.named_parameters()))
+
+
+def main(count, first=0):
+    """Prints each program that isn't equal, and then the counts. Returns 1 if there is any."""
+    warnings.simplefilter("ignore")
+    warm_up()
+    counts = collections.Counter()
+    for seed in range(first, first + count):
+        program, history = draw(seed)
+        failure = find_failure(program, history)
+        counts[failure.kind if failure else "equal"] += 1
+        if failure:
+            print(f"seed {seed}: {failure.kind}: {failure.details[-600:]}\n{program}, {history}\n", flush=True)
+    for kind, number in counts.most_common():
+        print(f"{number} of {count}: {kind}")
+    return int(counts["equal"] < count)
+
+
+if __name__ == "__main__":
+    sys.exit(main(*map(int, sys.argv[1:])))

@@ -44,13 +44,11 @@ class Place(NamedTuple):
         expression: Reads or assigns the value.
         setup: The line that creates its holder.
         keyword: The declaration that an inner function needs to assign it.
-        needs_audit: True if checkpoints only hold it after an audit has seen it carry state.
     """
 
     expression: str
     setup: str = ""
     keyword: str = ""
-    needs_audit: bool = False
 
 
 LAYERS = {
@@ -323,6 +321,33 @@ EXTRAS = {
         if step == 5:
             model[2].bias_mask[0] = 0""",
     ),
+    "timer": Part(
+        """
+        clock = {'last': time.perf_counter(), 'steps': 0}
+        durations = Meter()""",
+        "shift += clock['steps']",
+        """
+        durations.add(time.perf_counter() - clock['last'])
+        clock.update(last=time.perf_counter(), steps=clock['steps'] + 1)""",
+    ),
+    "meter_of_an_epoch": Part(
+        "meters = {}",
+        """
+        if batch_idx == 0:
+            meters['x'] = Meter()
+        meters['x'].add(x.sum().item())
+        shift += meters['x'].total""",
+    ),
+    "cache": Part("masks = {}", "shift += masks.setdefault((step % 3, x.device), torch.rand(4))"),
+    "memo": Part("table = functools.cache(lambda size: torch.arange(size).sum())", "shift += table(step % 3)"),
+    "progress_bar": Part(
+        """
+        from tqdm import tqdm
+        bar = tqdm(loader, file=io.StringIO())""",
+        after="""
+        bar.update()
+        bar.set_postfix(loss=loss.item())""",
+    ),
     "multiplier": Part(
         """
         log_alpha = torch.zeros((), requires_grad=True)
@@ -375,7 +400,6 @@ STEERING = {
 }
 """The ways in which a validation changes the training."""
 
-# A checkpoint creates no object of the user's classes, so none of these replaces one, not even a named tuple.
 VALUES = {
     "int": Value("0", "VALUE += 1"),
     "float": Value("float('inf')", "VALUE = min(VALUE, 9.0) * 0.9", "min(VALUE, 10)"),
@@ -419,11 +443,14 @@ VALUES = {
     "growing_tensor": Value("torch.zeros(0, 4)", "VALUE = torch.cat([VALUE, x])", "VALUE.sum() / 10"),
     "transposed": Value("torch.ones(9, 7)", "VALUE = (VALUE.T + torch.rand(VALUE.T.shape)) / 2", "VALUE.sum(0).sum()"),
     "bfloat16": Value("torch.ones(2, dtype=torch.bfloat16)", "VALUE = VALUE * 1.1", "VALUE.sum()"),
+    "new_object": Value("Box(0)", "VALUE = Box(VALUE.value + 1)", "VALUE.value"),
+    "named_tuple": Value("Point(0, [])", "VALUE = Point(VALUE.x + 1, [VALUE.x])", "VALUE.x + sum(VALUE.rest)"),
+    "with_a_time": Value(
+        "{'count': 0, 'time': 0.0}", "VALUE.update(count=VALUE['count'] + 1, time=time.time())", "VALUE['count']"
+    ),
     "meter": Value("Meter()", "VALUE.add(loss.item())", "VALUE.total / (VALUE.count + 1)"),
 }
 
-# No checkpoint holds the attributes and the defaults of a function, or a script's own attributes on an optimizer.
-# Nor does it keep the order of a dictionary within an optimizer's group.
 PLACES = {
     "variable": Place("NAME", keyword="nonlocal"),
     "dictionary": Place("NAME['a'][1]", "NAME = {'a': {}}"),
@@ -432,11 +459,21 @@ PLACES = {
     "slots": Place("NAME.value", "NAME = Slots()"),
     "own_module": Place("NAME.value", "NAME = Own()"),
     "weight": Place("model[0].weight.NAME"),
-    "model": Place("model.NAME", needs_audit=True),
-    "global": Place("NAME", "global NAME", keyword="global", needs_audit=True),
-    "class": Place("Own.NAME", needs_audit=True),
-    "bare_class": Place("Bare.NAME", needs_audit=True),
+    "model": Place("model.NAME"),
+    "global": Place("NAME", "global NAME", keyword="global"),
+    "class": Place("Own.NAME"),
+    "bare_class": Place("Bare.NAME"),
+    "function": Place("add_up.NAME"),
+    "inner_function": Place("NAME.value", "def NAME(): pass"),
+    "default": Place("NAME()[0]", "def NAME(kept=[None]): return kept"),
+    "keyword_default": Place("NAME()['a']", "def NAME(*, kept={}): return kept"),
+    "closure": Place("NAME()[0]", "NAME = (lambda kept: lambda: kept)([None])"),
+    "optimizer": Place("optimizer.NAME"),
+    "group": Place("optimizer.param_groups[0]['NAME']['a']", "optimizer.param_groups[0]['NAME'] = {}"),
 }
+
+GROUP_VALUES = ["int", "list", "deque", "set", "counter", "ordered", "rotated", "bank", "array", "tensor"]
+"""A group is part of its optimizer's state_dict, which may have neither times nor objects."""
 
 WRITES = {"always": "True", "each_epoch": "is_last_batch", "late": "step >= 5"}
 READS = {"always": "True", "rarely": "step % 5 == 0"}

@@ -15,7 +15,7 @@ EPOCH_STEPS = 4
 STEPS = EPOCHS * EPOCH_STEPS
 
 TEMPLATE = string.Template("""\
-import argparse, collections, contextlib, copy, dataclasses, enum, random
+import argparse, collections, contextlib, copy, dataclasses, enum, functools, io, random, time
 
 import divco, numpy, torch
 from torch import distributed, nn
@@ -24,6 +24,7 @@ from torch.optim import swa_utils
 from torch.optim.lr_scheduler import *
 
 Phase = enum.Enum("Phase", "A B C", start=0)
+Point = collections.namedtuple("Point", "x rest")
 
 @dataclasses.dataclass
 class Box:
@@ -152,9 +153,6 @@ class Program:
         defaults = vars(Program())
         return {name: value for name, value in vars(self).items() if value != defaults[name]}
 
-    def needs_audit(self):
-        return any(parts.PLACES[variable.place].needs_audit for variable in self.variables)
-
     def list_simpler(self):
         """Yields each program that has one choice less."""
         for name, value in self.list_choices().items():
@@ -228,9 +226,7 @@ def import_main(file):
 
 def _draw_variable(random):
     place = random.choice(list(parts.PLACES))
-    value = random.choice(list(parts.VALUES))
-    if parts.PLACES[place].needs_audit:
-        return Variable(place, value)  # docs/limits.md says that an interruption may lose any other
+    value = random.choice(parts.GROUP_VALUES if place == "group" else list(parts.VALUES))
     reads = random.choice(list(parts.READS))
     if random.random() < 0.3:
         return Variable(place, value, reads=reads, writer="validate")

@@ -175,7 +175,7 @@ class Trial:
 
     def send_audit(self, may_train: bool) -> messages.AuditResult:
         result = self.rehearse(functools.partial(self.worker.checks.audit, may_train=may_train))
-        self.warning = result["carried"]["warning"] if result["carried"] else None
+        self.warning = result["carried"]["warning"] if result["carried"] else self.warning
         self.lost = result["carried"]["names"] if result["carried"] else self.lost
         if result["failure"]:
             raise StepError(result["failure"])

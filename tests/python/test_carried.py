@@ -3,6 +3,7 @@
 import collections
 import copy
 import itertools
+import logging
 import queue
 import time
 import types
@@ -17,13 +18,12 @@ from ordinary_steps import Base
 from plain_training import find_trainer
 from stand_in import Trial
 from torch import nn
+from torch.utils.data import DataLoader
 
 pytestmark = [
     pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
     pytest.mark.filterwarnings("ignore"),
 ]
-
-SEEN = []
 
 
 class Meter:
@@ -252,7 +252,7 @@ def train(kind):
 
 @pytest.fixture
 def huge_tensors(monkeypatch):
-    monkeypatch.setattr("divco._child.training.state.object_graph._MOST_COPIED_BYTES", 0)
+    monkeypatch.setattr("divco._state.object_graph._MOST_COPIED_BYTES", 0)
 
 
 class TestWarnings:
@@ -279,7 +279,7 @@ class TestWarnings:
         class Step(Quiet):
             def note(self, x, step):
                 if step == 3:
-                    self.meter = Meter()
+                    self.meter = collections.UserList()
 
         trial = Trial(Step.main).train(4)
         assert trial.warning is None
@@ -289,36 +289,45 @@ class TestWarnings:
     def test_a_queue_for_threads_is_named(self):
         assert "self.queue" in train(Queue).warning
 
-    def test_globals_and_closures_are_saved_but_an_iterator_gets_advice(self):
-        calls = 0
-
-        class Step(Quiet):
-            def setup(self):
-                self.counter = itertools.count()
-
-            def note(self, x, step):
-                nonlocal calls
-                calls += 1
-                SEEN.append(step)
-                next(self.counter)
-
-        warning = train(Step).warning
-        assert_mentions(warning, "self.counter", "numbers")
-        assert "SEEN" not in warning
-        assert "calls" not in warning
-
-    def test_times_and_replaced_modules_get_advice(self):
+    def test_a_replaced_module_gets_advice(self):
         class Step(Quiet):
             def setup(self):
                 self.criterion = nn.MSELoss()
-                self.times = []
 
             def follow(self, step):
-                self.times.append(time.perf_counter())
                 if step == 2:
                     self.criterion = nn.L1Loss()
 
-        assert_mentions(train(Step).warning, "self.criterion", "create all its modules", "self.times", "repeat")
+        assert_mentions(train(Step).warning, "carries self.criterion from", "before the training")
+
+    def test_logs_meters_and_loaders_with_workers_get_none(self):
+        tqdm = pytest.importorskip("tqdm").tqdm
+
+        def main():
+            model = nn.Linear(4, 1)
+            optimizer = torch.optim.SGD(model.parameters(), 0.1)
+            loader = DataLoader(list(torch.eye(4).repeat(4, 1)), 4)
+            others = DataLoader(list(torch.eye(4)), 4, num_workers=1, persistent_workers=True)
+            bar = tqdm(others)
+            file = open("log.txt", "w")  # noqa: SIM115
+            logger = logging.getLogger("training")
+            meter = None
+
+            def train_step(x, batch_idx):
+                nonlocal meter
+                meter = Meter() if batch_idx == 0 else meter
+                meter.add(time.perf_counter())
+                bar.update()
+                logger.info(meter.total)
+                print(meter.total, file=file)
+                (model(x).sum() + sum(model(other).sum() for other in others)).backward()
+                optimizer.step()
+
+            return divco.Loop(train_step, loader)
+
+        whole = Trial(main).train(3)
+        assert whole.warning is None
+        assert Trial(main).load(3, whole.save()).worker.step.module.meter.count == 3
 
     def test_a_time_in_the_extra_state_is_refused(self):
         class Step(Quiet):
@@ -328,24 +337,90 @@ class TestWarnings:
             def set_extra_state(self, state):
                 pass
 
-        with pytest.raises(StepError, match="time"):
+        with pytest.raises(StepError, match="the time.*self.get_extra_state"):
             train(Step)
 
     def test_a_missing_logged_object_shows_its_error(self):
         class Step(Quiet):
             def note(self, x, step):
                 if step == 0:
-                    self.meter = Meter()
-                self.meter.add(1)
+                    self.meter = collections.UserList()
+                self.meter.append(1)
 
         with pytest.raises(StepError) as raised:
             train(Step)
         assert_mentions(raised.value, "step 1", "self.meter", "AttributeError", "test_carried.py")
 
 
+def cycle(loader):
+    while True:
+        yield from loader
+
+
+class Endless:
+    def __init__(self, loader):
+        self.batches = cycle(loader)
+
+    def __next__(self):
+        return next(self.batches)
+
+
+def with_second_source(create, first_step=None):
+    """Step 5 has no audit, and is the only one that reads the source."""
+    model = nn.Linear(4, 1)
+    loader = DataLoader(list(torch.eye(4).repeat(4, 1)), 4)
+    others = {"unlabeled": create(loader)} if first_step is None else None
+
+    def train_step(x, step):
+        nonlocal others
+        if step == first_step:
+            others = {"unlabeled": create(loader)}
+        if step == 5:
+            next(others["unlabeled"])
+        return model(x).sum()
+
+    return divco.Loop(train_step, loader)
+
+
+class TestSources:
+    @pytest.mark.parametrize("create", [cycle, iter, itertools.cycle, enumerate, zip, Endless])
+    def test_an_iterator_is_refused_by_name_before_a_step_reads_it(self, create):
+        trial = Trial(lambda: with_second_source(create))
+        with pytest.raises(StepError, match="the iterator others.unlabeled.*one Dataset"):
+            trial.train(1)
+
+    def test_one_that_is_created_later_reaches_no_checkpoint_unnoticed(self):
+        trial = Trial(lambda: with_second_source(cycle, first_step=2)).train(3, audits=[0])
+        with pytest.raises(StepError, match="the iterator others.unlabeled"):
+            trial.save()
+
+    def test_one_that_the_step_does_not_use_is_accepted(self):
+        class Step(Base):
+            def setup(self):
+                self.weights_to_clip = self.G.parameters()
+
+        assert train(Step).warning is None
+
+    def test_a_replaced_loader_is_refused_by_name(self):
+        def main():
+            model = nn.Linear(4, 1)
+            loader = DataLoader(list(torch.eye(4).repeat(4, 1)), 4)
+
+            def train_step(x, step):
+                nonlocal loader
+                if step == 2:
+                    loader = DataLoader(loader.dataset, 2)
+                return model(x).sum()
+
+            return divco.Loop(train_step, loader)
+
+        with pytest.raises(StepError, match="replaces its loader loader"):
+            Trial(main).train(5)
+
+
 class TestValidation:
     @pytest.mark.parametrize("window", [None, 2])
-    def test_a_history_with_times_is_saved_but_mere_times_are_not(self, window):
+    def test_a_history_is_saved_with_its_times(self, window):
         class Step(Base):
             validate_every = 2
 
@@ -363,8 +438,8 @@ class TestValidation:
         continued = Trial(Step.main).load(7, whole.save())
         assert find_trainer(continued).history == find_trainer(whole).history
         assert find_trainer(continued).latest == find_trainer(whole).latest
-        assert find_trainer(continued).times == []
-        assert whole.warning.startswith("carries self.self.times from")
+        assert find_trainer(continued).times == find_trainer(whole).times
+        assert whole.warning is None
         assert (
             find_trainer(continued.train(8, audits=()))
             .G[0]
@@ -415,9 +490,9 @@ class LazyLimit(Quiet):
     limit = None
 
     def loss(self, x, y, batch):
-        self.limit = self.limit or Meter()
-        self.limit.add(0)
-        return super().loss(x * (self.limit.count if batch["step"] == 19 else 1), y, batch)
+        self.limit = self.limit or collections.UserList()
+        self.limit.append(0)
+        return super().loss(x * (len(self.limit) if batch["step"] == 19 else 1), y, batch)
 
 
 @pytest.mark.long

@@ -12,7 +12,7 @@ import torch
 from assertions import assert_equal
 from divco._core.errors import ChangedError, StepError
 from divco._state.captured import format_tree, parse_tree
-from divco._state.found import ROOT, StoredValues
+from divco._state.found import ROOT, Saved
 from ordinary_steps import Base
 from stand_in import Trial
 
@@ -55,9 +55,10 @@ def pack(tree):
 def write_export(nodes, tensors=None):
     """`nodes` has the values of the loop's variables."""
     safetensors.torch.save_file(main().G.state_dict(), "G.safetensors")
-    found = StoredValues({f"{ROOT}.{name}": node for name, node in nodes.items()}, {}.get, [], [], [])
+    places = {f"{ROOT}.{name}": [f"{ROOT}.{name} cell", "", node] for name, node in nodes.items()}
+    found = Saved(places, {}, [], {})
     tree = pack({"declared": {}})
-    safetensors.torch.save_file(tree | found.list_tensors([]) | (tensors or {}), "module.state.safetensors")
+    safetensors.torch.save_file(tree | found.list_file_tensors() | (tensors or {}), "module.state.safetensors")
     pathlib.Path("module.json").write_text('{"changed": ["G"], "attributes": {}}')
 
 
@@ -80,6 +81,8 @@ class TestExports:
             *({"origin": None, "class": name, "items": []} for name in ("Tripwire", "test_forged_state.Tripwire")),
             {"origin": None, "class": "this.Zen"},
             {"origin": None, "class": "subprocess.Popen"},
+            {"origin": None, "class": "Wired", "new": "class Wired"},
+            {"origin": None, "class": "function", "new": "self.hooks.0 function"},
             {"value": "eval", "content": "1"},
             {"generator": "NumPy", "content": "seed"},
             {"origin": None, "tensor": "x", "is_on_device": True, "strides": [1 << 40]},
@@ -94,6 +97,13 @@ class TestExports:
             divco.load_export(".", loop, trust_code=True)
         assert (loop.hooks, loop.notes) == ([trip, Tripwire], None)
         assert "this" not in sys.modules
+
+    def test_an_object_is_created_without_its_code(self):
+        write_export({"notes": {"origin": None, "class": "Tripwire", "new": "class Tripwire", ".count": 3}})
+        loop = main()
+        divco.load_export(".", loop, trust_code=True)
+        assert type(loop.notes) is Tripwire
+        assert vars(loop.notes) == {"count": 3}
 
     def test_names_of_files_and_tensors_reach_no_property(self):
         write_export({}, {"buffer.G.computed": torch.ones(1)})

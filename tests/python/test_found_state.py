@@ -2,6 +2,7 @@
 
 import contextlib
 import copy
+import datetime
 import json
 import os
 import time
@@ -12,10 +13,11 @@ import divco
 import pytest
 import torch
 from assertions import assert_mentions
-from divco._core.errors import ChangedError
-from divco._state.found import FOUND, ROOT, FoundValues, StoredValues, locate
+from divco._core.errors import ChangedError, StepError
+from divco._state.found import FOUND, ROOT, StoredValues, load_found
 from forked_shards import Shard, run_shards
 from ordinary_steps import Base
+from plain_training import find_trainer
 from stand_in import Trial
 from torch import nn
 from trials import load_exported
@@ -149,25 +151,6 @@ class Buffers(Validated):
         return self.G(x) + self.total + self.late
 
 
-class WithClock(WithAverage):
-    def finish(self, step):
-        super().finish(step)
-        if step % 8 == 0:
-            self.logged_at = time.perf_counter()
-
-
-class HalfOfACache(WithAverage):
-    """The flag is data, but what it stands for isn't."""
-
-    is_ready = False
-
-    def shift(self, x, step):
-        if not self.is_ready:
-            self.noise = torch.distributions.Normal(0.0, 1.0)
-            self.is_ready = True
-        return self.noise.sample() + self.ema.count / 10
-
-
 class WithVariable(Validated):
     """Like the statistics of EDM2."""
 
@@ -201,7 +184,28 @@ class AnnealedDropout(Validated):
         self.G[1].p *= 0.8
 
 
+class Chooses(Validated):
+    """It switches between objects of its setup, and goes on changing them under both names."""
+
+    def setup(self):
+        self.pools = ([], [])
+        self.pool = self.pools[0]
+        self.activations = [torch.cos, torch.sin]
+        self.activation = torch.cos
+
+    def shift(self, x, step):
+        return self.activation(x) * len(self.pools[1])
+
+    def finish(self, step):
+        self.pool.append(step)
+        if step == 2:
+            self.pool = self.pools[1]
+            self.activation = self.activations[1]
+
+
 class LazyObject(WithAverage):
+    """A checkpoint can't create its weak references."""
+
     def setup(self):
         self.ema = None
 
@@ -220,10 +224,9 @@ def list_saved(checkpoint):
     return [name.removeprefix(f"{ROOT}.") for name in nodes]
 
 
-def assert_saved(create, is_exact=True):
+def assert_saved(create, is_exact):
     """A kill after step 3 loses nothing, although no audit has seen that state."""
-    audits = AUDITS[:2] if is_exact else ()
-    whole = Trial(create, is_exact=is_exact).train(3, audits)
+    whole = Trial(create, is_exact=is_exact).train(3, AUDITS[:2] if is_exact else ())
     checkpoint = whole.save()
     earlier = whole.validate()
     whole.train(7, audits=[4] if is_exact else [])
@@ -237,21 +240,62 @@ def assert_saved(create, is_exact=True):
 
 
 class TestData:
-    @pytest.mark.parametrize("kind", [WithAverage, LateAverage, LazyShadows, Teacher, FadeIn, Buffers])
-    def test_it_is_saved_validated_and_continued_without_an_audit(self, kind):
-        assert_saved(kind.main, is_exact=False)
+    @pytest.mark.parametrize("is_exact", [False, True])
+    @pytest.mark.parametrize(
+        "create",
+        [
+            *(kind.main for kind in (WithAverage, LateAverage, LazyShadows, Teacher, FadeIn, Buffers)),
+            *(kind.main for kind in (WithVariable, AnnealedDropout, Chooses)),
+            with_closure,
+        ],
+    )
+    def test_it_is_saved_validated_and_continued(self, create, is_exact):
+        assert_saved(create, is_exact)
 
-    @pytest.mark.parametrize("kind", [LateAverage, Teacher, WithClock, HalfOfACache, WithVariable, AnnealedDropout])
-    def test_audits_complete_and_correct_the_choice(self, kind):
-        assert_saved(kind.main)
+    def test_a_time_is_saved_with_its_dictionary_and_fails_no_audit(self):
+        class Step(Validated):
+            def setup(self):
+                self.log = {"steps": 0, "time": 0.0, "date": None}
 
-    def test_the_closure_of_a_method_is_saved(self):
-        assert_saved(with_closure)
+            def finish(self, step):
+                self.log.update(steps=self.log["steps"] + 1, time=time.perf_counter(), date=datetime.datetime.now())
+
+        whole = Trial(Step.main).train(5)
+        assert find_trainer(Trial(Step.main).load(5, whole.save())).log == find_trainer(whole).log
+        assert whole.warning is None
+
+    def test_a_checkpoint_is_the_same_with_audits_and_without(self):
+        assert Trial(WithVariable.main).train(5).hash() == Trial(WithVariable.main).train(5, audits=()).hash()
+
+    def test_a_change_of_a_huge_tensor_that_nothing_can_undo_is_refused(self, monkeypatch):
+        class Step(Validated):
+            def setup(self):
+                self.bank = torch.zeros(99)
+
+            def finish(self, step):
+                self.bank += 1
+
+        monkeypatch.setattr("divco._state.object_graph._MOST_COPIED_BYTES", 0)
+        with pytest.raises(StepError, match="self.bank.*buffer"):
+            Trial(Step.main)
+
+    def test_the_items_of_a_long_container_are_saved_with_its_first(self, monkeypatch):
+        class Step(Validated):
+            def setup(self):
+                self.histories = [[] for _ in range(300)]
+
+            def finish(self, step):
+                self.histories[0].append(step)
+                self.histories[-1][:] = [step]
+
+        monkeypatch.setattr("divco._state.object_graph._MOST_ITEMS", 200)
+        checkpoint = Trial(Step.main).train(2).save()
+        assert find_trainer(Trial(Step.main, is_exact=False).load(2, checkpoint[:])).histories[-1] == [1]
 
     @pytest.mark.parametrize("kind", [WithAverage, LateAverage, LazyShadows])
     def test_rehearsals_leave_no_trace_in_a_huge_average(self, kind, monkeypatch):
         calm = Trial(kind.main).train(6, audits=())
-        monkeypatch.setattr("divco._child.training.state.object_graph._MOST_COPIED_BYTES", 0)
+        monkeypatch.setattr("divco._state.object_graph._MOST_COPIED_BYTES", 0)
         trial = Trial(kind.main)
         trial.validate()
         assert trial.train(6, AUDITS).hash() == calm.hash()
@@ -263,7 +307,6 @@ class TestData:
             def setup(self):
                 super().setup()
                 self.table = torch.ones(99)
-                nn.utils.spectral_norm(self.G[0])
 
             def finish(self, step):
                 self.ema.count += 1
@@ -311,13 +354,13 @@ class TestShards:
         assert warnings == (None, None)
         assert [name for name in checkpoints[0][1] if name.startswith("+shard1") and "ema" in name] == []
 
-    def test_a_time_that_no_audit_has_seen_is_no_drift(self):
+    def test_a_time_is_no_drift(self):
         class Step(Base):
             def follow(self, step):
                 self.logged_at = time.perf_counter()
 
         def inspect(seat):
-            return Shard(seat, Step.main).train(1, audits=()).worker.state.inspect_state()
+            return Shard(seat, Step.main).train(3).worker.state.inspect_state()
 
         first, second = run_shards(2, inspect)
         assert first == second
@@ -327,52 +370,17 @@ class TestOtherState:
     def test_an_object_that_only_the_validation_reads_gets_a_warning(self):
         trial = Trial(LazyObject.main).train(6, AUDITS)
         assert list(trial.validations) == [6]
-        assert_mentions(trial.warning, "self.ema", "create its objects")
-
-
-class Guarded(WithAverage):
-    """Nothing that a file names may call its code."""
-
-    computed = property(pytest.fail, pytest.fail)
-
-    def setup(self):
-        super().setup()
-        self.library = os
-        self.function = list_saved
-        self.forwarding = type("Forwarding", (), {"__getattr__": pytest.fail, "__setattr__": pytest.fail})()
+        assert_mentions(trial.warning, "carries self.ema from", "Create such objects")
 
 
 class TestForgedFiles:
-    @pytest.mark.parametrize(
-        "path",
-        [
-            "computed",
-            "computed.value",
-            "predict",
-            "G.0",
-            "G._forward_hooks",
-            "per_shard",
-            "library.sep",
-            "function.calls",
-            "function.__globals__",
-            "__class__.first_step",
-            "forwarding.other.value",
-            "ema.shadows.0",
-            "ema.count.real",
-        ],
-    )
-    def test_a_name_only_leads_to_a_plain_attribute(self, path):
-        name = f"{ROOT}.{path}"
-        assert StoredValues({name: 1}, {}.get, [], [], []).list_homes({ROOT: Guarded()}) == ([], [name])
+    @pytest.mark.parametrize("holder", ["class WithVariable", f"{__name__} dict", f"{__name__}.TOTALS dict", "os dict"])
+    def test_an_export_sets_no_variable_outside_its_module(self, holder):
+        step = WithVariable()
+        assert load_found(step, StoredValues({"forged": [holder, "forged", 1]}, {}.get), "cpu", inside="") == ["forged"]
+        assert "forged" not in {*TOTALS, *globals(), *vars(WithVariable), *vars(os)}
 
-    @pytest.mark.parametrize("node", [{"origin": None, "class": "Average"}, {"link": "os.system"}])
-    def test_a_value_is_data_or_an_object_of_the_step(self, node):
-        step = Guarded()
-        values = FoundValues(step, [locate({ROOT: step}, "self.forwarding.new")], "cpu", optimizers=[])
-        with pytest.raises(ChangedError):
-            values.install({"self.forwarding.new": node}, {}.get)
-
-    @pytest.mark.parametrize("tree", [{}, {"values": [], "buffers": [], "added": [], "dropped": []}])
+    @pytest.mark.parametrize("tree", [{}, {"places": []}, {"places": {"self.count": 1}}])
     def test_a_damaged_text_is_refused(self, tree):
         text = torch.frombuffer(bytearray(json.dumps(tree).encode()), dtype=torch.uint8)
         with pytest.raises(ChangedError):

@@ -8,9 +8,9 @@ from operator import methodcaller
 import divco
 import pytest
 import torch
-from divco._child.training.state import object_graph
 from divco._core.errors import StepError
 from divco._program import call
+from divco._state import object_graph
 from observed_project import Project, read_bundle, write_step
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")]

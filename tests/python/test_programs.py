@@ -3,15 +3,10 @@
 The quick tests have a fixed sample. DIVCO_TEST_PROGRAMS sets the number of programs, with those of the long tests.
 """
 
-import functools
 import os
-import pathlib
-import random
 
 import histories
-import programs
 import pytest
-import stand_in
 from histories import Event
 from programs import Program, Variable
 
@@ -21,17 +16,9 @@ PROGRAMS = int(os.environ.get("DIVCO_TEST_PROGRAMS", "170"))
 pytestmark = pytest.mark.filterwarnings("ignore")
 
 
-@functools.cache
-def warm_up():
-    """Imports all that a first training needs, so that each fork has it."""
-    file = pathlib.Path("program.py").absolute()
-    file.write_text(Program().write())
-    stand_in.Trial(programs.import_main(file)).train(2).validate()
-
-
 @pytest.fixture(autouse=True)
 def warmed_up(preserved_process, unchecked_rows, no_generators_of_libraries):
-    warm_up()
+    histories.warm_up()
 
 
 def mark(seed):
@@ -40,9 +27,7 @@ def mark(seed):
 
 @pytest.mark.parametrize("seed", [mark(seed) for seed in range(PROGRAMS)])
 def test_a_random_program_equals_its_plain_script(seed, request):
-    choices = random.Random(seed)
-    program = programs.draw(choices)
-    history = histories.draw(choices, program)
+    program, history = histories.draw(seed)
     failure = histories.find_failure(program, history)
     if failure:
         program, failure = histories.shrink(program, history, failure)
@@ -56,7 +41,7 @@ def test_a_random_program_equals_its_plain_script(seed, request):
 
 
 def test_lost_state_is_noticed_and_shrunk(monkeypatch):
-    monkeypatch.setattr("divco._child.training.state.found_state.install", lambda *_: None)
+    monkeypatch.setattr("divco._child.training.state.found_state.FoundState.install", lambda *_: None)
     rarely_read = Variable("variable", "int", reads="rarely")
     program = Program(layer="dropout", variables=(rarely_read,))
     history = [Event(2, "kill")]

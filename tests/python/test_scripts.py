@@ -20,11 +20,11 @@ import torch
 from assertions import assert_equal, assert_mentions
 from divco._bundle import bundle, packing
 from divco._child.process import user_warnings
-from divco._child.training.state import object_graph
 from divco._client.run import _name_step
 from divco._core.errors import StepError, suggest_fix
 from divco._core.placement import Redirection
 from divco._script.calls import bind
+from divco._state import object_graph
 from stand_in import Trial
 from torch import distributed, nn
 from torch.nn.parallel import DistributedDataParallel

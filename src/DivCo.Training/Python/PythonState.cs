@@ -320,10 +320,6 @@ internal sealed class PythonState : IDisposable
 
         var results = Rehearse(shard => new ChecksRole.Audit(Step, Batches.Get(Step, shard), mayTrain));
         Python.Note(results.Select(result => result.Carried).MaxBy(carried => carried?.Names.Count));
-        if (results.Any(result => result.HasChangedState))
-        {
-            DropFiles();
-        }
 
         if (Array.FindIndex(results, result => result.Failure is not null) is >= 0 and var failed)
         {

@@ -77,15 +77,13 @@ internal sealed record StateProof(string Rows, string State)
 
 /// <param name="Proof">Null if the audit has failed. The state is intact even then.</param>
 /// <param name="Failure">The reason why a new child would compute other bits. Null if it wouldn't.</param>
-/// <param name="Carried">Null if the child has found none so far.</param>
+/// <param name="Carried">Null if this audit has found none.</param>
 /// <param name="Record">The numbers of the step, if the child has trained it. Null if its state is the same as before.</param>
-/// <param name="HasChangedState">True if the audit may have changed which values a checkpoint holds.</param>
 internal sealed record AuditResult(
     StateProof? Proof,
     string? Failure,
     CarriedState? Carried,
-    ChildRecord? Record,
-    bool HasChangedState
+    ChildRecord? Record
 );
 
 /// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>

@@ -40,7 +40,6 @@ from divco._child.training.loop.runner import Runner
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.positions import Positions
 from divco._child.training.seeds import Generators
-from divco._child.training.state.carried import Carried
 from divco._child.training.state.state import State
 from divco._child.training.step import Step
 from divco._child.training.validation import Validation, validates
@@ -305,7 +304,7 @@ class Worker(messages.Child):
         training = self._create_training(opened, Positions(step, count_epochs), steps_per_epoch or opened.epoch_steps)
         seeded = list(training.generators.by_path.values())
         state = State(step, opened.optimizers, seeded)
-        rehearsals = Rehearsals(training, Carried(state))
+        rehearsals = Rehearsals(training, state)
         self._training = Trainer(training, self.dataset, self.device)
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._length_calls)
         self._state = StateFiles(self._training, state, self.device)

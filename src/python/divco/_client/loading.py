@@ -10,7 +10,6 @@ from torch import nn
 from divco._bundle import bundle
 from divco._child.patches.without_fsdp import keeping_whole
 from divco._child.training.optimizers import AVERAGE
-from divco._child.training.state import found_state
 from divco._child.training.state.state import StoredFile, read_found, read_tree
 from divco._child.training.step import Step
 from divco._client import comparison
@@ -22,7 +21,7 @@ from divco._lightning.step import LightningStep
 from divco._program import Json
 from divco._script.loop import Loop, loaded_loops
 from divco._state.declared import DeclaredState
-from divco._state.found import ROOT, StoredValues
+from divco._state.found import ROOT, StoredValues, load_found
 
 _LIGHTNING_ADVICE = "If a value comes from the data, a clock or an unseeded generator, keep it in a buffer"
 _LOOP_ADVICE = "load() has run your setup again, so a time or the folder of a log may differ without harm"
@@ -96,9 +95,7 @@ class _Loader(LocalWorker):
 
     def _load_found(self, trial: str, stored: StoredValues) -> list[str]:
         """A value that doesn't fit is no error: it may only belong to an object that only exists with the data."""
-        values, left_out = found_state.find_values(self.step, stored, self._device)
-        if not values.try_install(stored.nodes, stored.read):
-            left_out = list(stored.nodes)
+        left_out = load_found(self.step.module, stored, self._device)
         by_path = {name.removeprefix(f"{ROOT}."): name for name in left_out}
         missed = [by_path[path] for path in self._select_returned(by_path)]
         return comparison.explain_left_out(trial, self.step.module, missed)

@@ -25,7 +25,7 @@ from divco._script.loop import Loop
 from divco._script.variables import OWNER
 from divco._state.captured import MOST_JSON_BYTES, parse_tree, refusing_damage
 from divco._state.declared import DeclaredState
-from divco._state.found import ROOT, FoundValues, StoredValues
+from divco._state.found import ROOT, StoredValues, load_found
 
 FACTS = "module.json"
 
@@ -205,9 +205,7 @@ class Export:
         """Loads the undeclared state that lies in a module, but never the variables of the user's code."""
         stored = StoredValues.parse(self._state, self._state.__getitem__)
         scope = join(ROOT, place)
-        homes, left_out = stored.list_homes({scope: unwrap(module)})
-        if not FoundValues(module, homes, device, inside=place).try_install(stored.nodes, stored.read, undo):
-            left_out = list(stored.nodes)
+        left_out = load_found(unwrap(module), stored, device, place, undo)
         own = [name for name in left_out if place == _WHOLE or name.startswith(f"{scope}.")]
         return comparison.explain_left_out(self._trial, module, own)
 

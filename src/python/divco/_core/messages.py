@@ -136,7 +136,6 @@ class AuditResult(TypedDict):
     failure: str | None
     carried: CarriedState | None
     record: ChildRecord | None
-    has_changed_state: bool
 
 
 FaultKind = Literal["undefined", "overflow", "half_overflow", "data", "state", "initial"]

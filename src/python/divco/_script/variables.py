@@ -1,12 +1,10 @@
 """Finds the variables that some inner functions use, and the networks in those."""
 
-import collections
 import dataclasses
 import functools
 import inspect
 import itertools
 import re
-import sys
 import types
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
@@ -19,16 +17,13 @@ from torch.utils.data.dataloader import _BaseDataLoaderIter
 from divco._bundle.sources import is_own
 from divco._core import split
 from divco._core.compiled import unwrap
-from divco._state import objects
+from divco._state import object_graph, objects
 
-_CLOSED_PACKAGES = sys.stdlib_module_names - {"argparse", "collections", "types"}
-_CLOSED_CLASSES = (type, Tensor, DataLoader, Dataset)
+_CLOSED_CLASSES = (type, types.ModuleType, Tensor, DataLoader, Dataset)
 """A network in the data, such as a transform, belongs to the loaders."""
 
-_MOST_ITEMS = 10_000
-"""A larger container holds data."""
-
-_TABLES = ("_modules", "_parameters")
+_IMPLICIT_NAMES = ("forward", "backward", "optimizer_step", "__call__", "__getitem__", "__iter__", "__next__")
+"""Python, PyTorch or Lightning call these methods, although the user's code doesn't name them."""
 
 OWNER = "self"
 """The name of the object whose method is one of the loop's functions."""
@@ -59,7 +54,7 @@ def find_variables(functions: Iterable[Callable[..., Any]]) -> Variables:
     inner = {id(part) for _, layer in layers for part in layer.children()}
     named = [(name, objects.read_cell(cell)) for name, cell in search.cells.values()]
     networks = [(name, value) for name, value in named if issubclass(type(value), nn.Module)]
-    inner.update(id(network) for _, network in networks)
+    inner.update(id(unwrap(network)) for _, network in networks)
     networks += [(name, layer) for name, layer in layers if id(layer) not in inner]
     networks.sort(key=lambda pair: _rank(*pair))
     networks = _list_children(networks) + networks
@@ -88,9 +83,43 @@ def select_own_data(validated: Iterable[object], trained: Iterable[object]) -> l
     return list(own.values())
 
 
-def find_iterators(function: Callable[..., Any]) -> list[str]:
-    """Returns the names of the variables in a function's code that hold an iterator whose position can't be saved."""
-    return [name for name, value in _CodeSearch([function]).run() if _hides_position(type(value))]
+def find_iterators(root: object, start: str = OWNER) -> list[str]:
+    """Returns the paths of the iterators that a function uses, and whose position can't be saved.
+
+    Args:
+        root: The function, or an object that reaches it.
+        start: The name of the function in that object.
+    """
+    reached = list(object_graph.walk({OWNER: root}))
+    iterators = [path for path, value in reached if _hides_position(type(value))]
+    if not iterators:
+        return []
+    data = tuple(f"{path}." for path, value in reached if issubclass(type(value), (DataLoader, Dataset)))
+    tables = {id(table) for _, value in reached for table in object_graph.list_tables(value)}
+    containers = {path for path, value in reached if issubclass(type(value), objects.CONTAINERS)}
+    containers -= {path for path, value in reached if id(value) in tables}
+    used = _list_used_names(reached, start)
+    return [path for path in iterators if not path.startswith(data) and _name_variable(path, containers) in used]
+
+
+def _list_used_names(reached: list[tuple[str, Any]], start: str) -> set[str]:
+    """Returns the variables and attributes that a function names, and those of the user's functions that it names."""
+    functions = [(path.rpartition(".")[2], one) for path, one in reached if type(one) is types.FunctionType]
+    waiting = [(key, one) for key, one in functions if object_graph.is_own_file(one.__code__.co_filename)]
+    hooks = [key for key, _ in waiting if key.startswith("on_") and "valid" not in key and "test" not in key]
+    used = {start, "defaults", "keywords", *_IMPLICIT_NAMES, *hooks}
+    while called := [(key, one) for key, one in waiting if key in used or one.__name__ in used]:
+        waiting = [pair for pair in waiting if pair not in called]
+        for _, function in called:
+            code = function.__code__
+            used.update(object_graph.list_names(code), code.co_freevars, code.co_varnames[1 : code.co_argcount])
+    return used
+
+
+def _name_variable(path: str, containers: set[str]) -> str:
+    """Returns the name of the variable or the attribute that holds an object, perhaps inside containers."""
+    holder, _, key = path.rpartition(".")
+    return _name_variable(holder, containers) if holder in containers and holder != OWNER else key
 
 
 def _hides_position(kind: type) -> bool:
@@ -109,7 +138,7 @@ def _list_with_parts(values: Iterable[Any]) -> Iterator[object]:
 
 
 class _Search:
-    """A search that gives each object its shortest name. `cells` has the variables by their ids."""
+    """A walk that enters no class, no module and no data, and that notes the variables in `cells` by their ids."""
 
     def __init__(self, functions: Iterable[Callable[..., Any]]):
         self.cells: dict[int, tuple[str, types.CellType]] = {}
@@ -119,19 +148,14 @@ class _Search:
         self._is_own = functools.cache(lambda file: file in files or is_own(file))
 
     def run(self) -> list[tuple[str, Any]]:
-        reached: dict[int, tuple[str, Any]] = {}
-        waiting = collections.deque[tuple[str, Any]]((OWNER, function) for function in self._functions)
-        while waiting:
-            name, value = waiting.popleft()
-            if type(value) not in objects.ATOMS and id(value) not in reached:
-                reached[id(value)] = (name, value)
-                waiting.extend(self._list_parts(name, value))
-        return list(reached.values())
+        """Returns each object with a name that can be an attribute of the loop."""
+        reached = object_graph.walk({OWNER: self._functions}, is_complete=True, enter=self._list_parts)
+        return [(_name_attribute(path), value) for path, value in reached]
 
     def _list_parts(self, name: str, value: Any) -> list[tuple[str, Any]]:
         kind = type(value)
-        if split.is_internal(kind):
-            return []
+        if value is self._functions:
+            return [(name, function) for function in value]
         if kind is types.FunctionType:
             return [(name, vars(value).get("__wrapped__")), *self._list_used(value)]
         if kind is types.MethodType:
@@ -140,14 +164,7 @@ class _Search:
             return [(name, value.__self__), (name, value.__func__)]
         if kind is functools.partial:
             return [(name, value.func), *_name_arguments(name, value), *value.keywords.items()]
-
-        parts: list[tuple[object, Any]] = []
-        if issubclass(kind, objects.CONTAINERS) and objects.find_container(kind).__len__(value) <= _MOST_ITEMS:
-            keys, items = objects.read_items(value)
-            parts += zip(objects.label_items(keys), items)
-        if not issubclass(kind, _CLOSED_CLASSES) and str(kind.__module__).partition(".")[0] not in _CLOSED_PACKAGES:
-            parts += objects.read_attributes(value).items()
-        return [(_join(name, key), part) for key, part in parts if type(part) not in objects.ATOMS]
+        return [] if issubclass(kind, _CLOSED_CLASSES) else object_graph.list_parts(name, value)
 
     def _list_used(self, function: types.FunctionType) -> list[tuple[str, Any]]:
         """Notes the cells of one of the user's functions. Returns their values, its defaults, and its globals."""
@@ -161,21 +178,7 @@ class _Search:
                 used.append((name, objects.read_cell(cell)))
         used += zip(reversed(code.co_varnames[: code.co_argcount]), reversed(function.__defaults__ or ()))
         used += (function.__kwdefaults__ or {}).items()
-        return used + [(name, function.__globals__.get(name)) for name in _list_names(code)]
-
-
-class _CodeSearch(_Search):
-    """A search that only enters functions and containers, and the attributes that a method names."""
-
-    def _list_parts(self, name: str, value: Any) -> list[tuple[str, Any]]:
-        kind = type(value)
-        if kind is types.MethodType:
-            code = getattr(inspect.unwrap(value.__func__), "__code__", None)
-            named = set(_list_names(code)) if code else set()
-            attributes = objects.read_attributes(value.__self__).items()
-            return [(name, value.__func__), *((f"{OWNER}.{key}", part) for key, part in attributes if key in named)]
-        is_entered = issubclass(kind, (types.FunctionType, functools.partial, *objects.CONTAINERS))
-        return super()._list_parts(name, value) if is_entered else []
+        return used + [(name, function.__globals__.get(name)) for name in object_graph.list_names(code)]
 
 
 def _name_arguments(name: str, partial: functools.partial[Any]) -> list[tuple[str, Any]]:
@@ -186,19 +189,10 @@ def _name_arguments(name: str, partial: functools.partial[Any]) -> list[tuple[st
         return [(name, partial.args)]
 
 
-def _list_names(code: types.CodeType) -> Iterator[str]:
-    yield from code.co_names
-    for constant in code.co_consts:
-        if isinstance(constant, types.CodeType):
-            yield from _list_names(constant)
-
-
-def _join(name: str, key: object) -> str:
+def _name_attribute(path: str) -> str:
     """The attributes of a trainer whose method is the loop keep their own names."""
-    if key in _TABLES:
-        return name
-    word = re.sub(r"\W", "_", str(key))
-    return word if name == OWNER and word.isidentifier() else f"{name}_{word}"
+    word = re.sub(r"\W", "_", path.removeprefix(f"{OWNER}."))
+    return word if word.isidentifier() else f"{OWNER}_{word}"
 
 
 def _list_children(networks: list[tuple[str, nn.Module]]) -> list[tuple[str, nn.Module]]:

@@ -1,7 +1,7 @@
 """The objects that every new copy of a step has, and the rule for what a state may hold.
 
 A state holds data: numbers, strings, tensors, arrays and plain containers. It can refer to the objects and functions
-that the constructor has created, and change their data. It can't create any other.
+that the constructor has created, and change their data. It only creates plain objects of the classes in its links.
 """
 
 import collections
@@ -19,7 +19,7 @@ from divco._state.places import PER_SHARD
 
 LAYER_INTERNALS = frozenset({*vars(nn.Module()), *MARKS})
 
-_HOOKS = LAYER_INTERNALS - {"training", "_parameters", "_buffers", "_modules"}
+HOOKS = LAYER_INTERNALS - {"training", "_parameters", "_buffers", "_modules"}
 
 
 class Names:
@@ -66,12 +66,6 @@ class Catalog:
                 if split.is_split(tensor):
                     self.splits.setdefault(split.describe_split(tensor), self.links.by_id[id(tensor)])
 
-    def unlink(self, buffer: object) -> None:
-        """Lets a state hold the content of a buffer that the checkpoint's weights leave out."""
-        if isinstance(buffer, Tensor) and id(buffer) in self.links.by_id:
-            del self.links.objects[self.links.by_id.pop(id(buffer))]
-            self._memories.discard(_identify_memory(buffer))
-
     def hide(self, holder: object, keys: frozenset[str]) -> None:
         self.hidden[id(holder)] = self.get_hidden(holder) | keys
 
@@ -87,7 +81,7 @@ class Catalog:
     def enter(self, path: str, value: Any) -> list[tuple[str, Any]]:
         """Notes the attributes and items of an object, and returns them with their paths."""
         if isinstance(value, nn.Module):
-            self.hide(value, _HOOKS | {PER_SHARD, *filter(split.is_key, vars(value))})
+            self.hide(value, HOOKS | {PER_SHARD, *filter(split.is_key, vars(value))})
         attributes = objects.read_attributes(value, self.get_hidden(value))
         parts: list[tuple[object, Any]] = list(attributes.items())
         if isinstance(value, objects.CONTAINERS):

@@ -17,11 +17,11 @@ from divco._state.encoding import Encoder, UnstorableError
 from divco._state.places import ABSENT, Place, read_declarations
 
 EXTRA_STATE = "get_extra_state"
-_ABSENT_NODE = {"absent": True}
+ABSENT_NODE = {"absent": True}
 
 
 @dataclasses.dataclass
-class StoredAttribute:
+class _Attribute:
     place: Place
 
     def list_values(self, path: str, catalog: Catalog) -> dict[str, Any]:
@@ -33,11 +33,11 @@ class StoredAttribute:
 
     def encode(self, encoder: Encoder, path: str) -> Any:
         value = self.place.read()
-        return _ABSENT_NODE if value is ABSENT else encoder.encode(value, path)
+        return ABSENT_NODE if value is ABSENT else encoder.encode(value, path)
 
     def decode(self, decoder: Decoder, node: Any) -> None:
         if not decoder.is_kept(node):
-            self.place.write(ABSENT if node == _ABSENT_NODE else decoder.decode(node))
+            self.place.write(ABSENT if node == ABSENT_NODE else decoder.decode(node))
 
 
 @dataclasses.dataclass
@@ -109,7 +109,7 @@ class DeclaredState:
     ):
         own = read_declarations(module) if paths is None else sorted(paths)
         self.paths = [join(inside, path) for path in own]
-        self._sources: dict[str, StoredAttribute | _Layer | _ExtraState] = {}
+        self._sources: dict[str, _Attribute | _Layer | _ExtraState] = {}
         for path, layer in name_layers(module).items():
             if type(layer).get_extra_state is not nn.Module.get_extra_state:
                 self._sources[join(inside, path, EXTRA_STATE)] = _ExtraState(layer)
@@ -187,8 +187,8 @@ class DeclaredState:
                 self._sources[join(path, name)] = _Layer(layer)
         elif id(value) not in saved or isinstance(value, objects.CODE):
             if default := place.find_default():
-                self._sources[f"{path}.default"] = StoredAttribute(default)
-            self._sources[path] = StoredAttribute(place)
+                self._sources[f"{path}.default"] = _Attribute(default)
+            self._sources[path] = _Attribute(place)
             self._catalog.hide(place.holder, frozenset(place.keys[-1:]))
             self._link_holders(path, place)
 

@@ -12,7 +12,7 @@ from divco._core.compiled import respell
 from divco._state import objects
 from divco._state.captured import is_same_form
 from divco._state.catalog import Catalog, Names
-from divco._state.encoding import Node
+from divco._state.encoding import Node, can_create
 from divco._state.values import CONVERTERS, NUMBERS
 
 _PARSERS: dict[str, Any] = {kind.__name__: parse for kind, (_, parse) in CONVERTERS.items()} | NUMBERS
@@ -76,7 +76,10 @@ class Decoder:
 
     def _decode_object(self, node: Node, value: Any) -> Any:
         kind: Any = type(value)
-        if value is None or objects.name_class(kind) != node["class"]:
+        if "new" in node:
+            value = self._create(node)
+            kind = type(value)
+        elif value is None or objects.name_class(kind) != node["class"]:
             kind = _find_data_class(node["class"])
             if issubclass(kind, (tuple, frozenset)):
                 return kind(self._decode_items(node["items"]))
@@ -85,10 +88,24 @@ class Decoder:
         self._remember(node, value)
         if objects.find_container(kind):
             keys = respell(self._decode_items(node["keys"]), dict.keys(value)) if issubclass(kind, dict) else None
-            items = self._decode_items(node["items"])
             if not issubclass(kind, (tuple, frozenset)):
-                objects.write_items(value, keys, items)
+                objects.write_items(value, keys, self._decode_items(node["items"]))
+            elif "new" not in node:
+                self._decode_items(node["items"])  # restores what it holds
         self.decode_attributes(node, value)
+        return value
+
+    def _create(self, node: Node) -> Any:
+        """Calls none of the class's code."""
+        kind = self._catalog.links.objects[node["new"]]
+        if not issubclass(type(kind), type) or not can_create(kind):
+            raise ValueError(f"it creates an object of {node['new']!r:.100}")
+        base = objects.find_container(kind) or object
+        if base in (tuple, frozenset):
+            return base.__new__(kind, self._decode_items(node["items"]))
+        value = base.__new__(kind)
+        if base is collections.deque:
+            base.__init__(value, (), node["maxlen"])
         return value
 
     def _decode_items(self, items: Any) -> list[Any]:

@@ -8,6 +8,7 @@ None, numbers and strings stand for themselves. Any other value is a node with s
     tensor            the name of the tensor with the values of a tensor or an array
     split             for a DTensor, the link of a weight that's split like it
     class             the name of an object's class. The node has its `keys`, its `items`, and each `.attribute`
+    new               for an object that the training has created, the link of its class
     is_unwrapped      marks the original of a module that the state otherwise holds in torch.compile's wrapper
     value             the name of an immutable type, with its `content`
 
@@ -29,6 +30,7 @@ from divco._core.compiled import unwrap
 from divco._core.errors import StepError
 from divco._state import objects
 from divco._state.catalog import Catalog, Names
+from divco._state.object_graph import is_opaque
 from divco._state.values import CONVERTERS, NUMBERS
 
 Node = dict[str, Any]
@@ -41,7 +43,10 @@ _read_form = operator.attrgetter("shape", "dtype", "device", "layout")
 
 
 class UnstorableError(StepError):
-    def __init__(self, path: str, found: str):
+    """`value` is the object that isn't data."""
+
+    def __init__(self, path: str, found: str, value: object = None):
+        self.value = value
         super().__init__(
             f"{path} is {found}, which divco can't store. A checkpoint holds data: numbers, strings, tensors, arrays, "
             "lists, tuples, sets and dictionaries. Create other objects before the training, and change only their "
@@ -133,12 +138,13 @@ class Encoder:
     def _encode_object(self, value: Any, path: str) -> Node:
         kind: type = type(value)
         name = objects.name_class(kind)
-        if kind not in objects.DATA_CLASSES and id(value) not in self._originals.by_id:
-            raise UnstorableError(path, f"a {name} that wasn't there before the training")
-        if not objects.is_plain(kind):
-            raise UnstorableError(path, f"a {name}")
-
         node: Node = {"class": name}
+        if kind not in objects.DATA_CLASSES and id(value) not in self._originals.by_id:
+            if id(kind) not in self._catalog.links.by_id or not can_create(kind):
+                raise UnstorableError(path, f"a {name} that wasn't there before the training", value)
+            node["new"] = self._catalog.links.by_id[id(kind)]
+        if not objects.is_plain(kind):
+            raise UnstorableError(path, f"a {name}", value)
         if isinstance(value, collections.deque):
             node["maxlen"] = value.maxlen
         if isinstance(value, objects.CONTAINERS):
@@ -209,12 +215,20 @@ class Encoder:
 
     def _encode_array(self, array: Any, path: str) -> Node:
         if array.dtype.kind not in "biufc":
-            raise UnstorableError(path, f"an array of {array.dtype}")
+            raise UnstorableError(path, f"an array of {array.dtype}", array)
         return {"tensor": self._keep(torch.from_numpy(array.copy()), path), "is_array": True}
 
     def _keep(self, tensor: Tensor, path: str) -> str:
         tensors.describe(path, tensor)  # refuses what a file can't hold
         return tensors.add_named(self._tensors, PREFIX + path, tensor)
+
+
+def can_create(kind: type) -> bool:
+    """Returns True if a checkpoint may create an object of a class, such as a meter, from its items and attributes."""
+    is_pytorchs = any(str(base.__module__).startswith("torch.") for base in kind.__mro__)
+    return (
+        objects.is_plain(kind) and not is_pytorchs and not objects.is_standard(kind.__module__) and not is_opaque(kind)
+    )
 
 
 def _are_records(items: list[Any]) -> bool:

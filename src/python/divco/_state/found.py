@@ -1,30 +1,31 @@
-"""The state that no module declares, but that a training has changed: its names, its places, and its form in a file.
+"""The changes that a training has made to the objects of its setup, and their form in a file.
 
-A checkpoint names these attributes itself. A name is only followed through the attributes that objects have, without
-calling their code, because a property may compute a new value or change another one.
+Each object of the setup has the name that the walk gives it, so a new process finds it again. A checkpoint holds the
+values that have changed, and links to all the others. Installing them calls none of the user's code.
 """
 
+import collections
 import contextlib
 import dataclasses
-import functools
-import sys
+import json
 import types
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
 from divco._core import tensors
-from divco._core.compiled import unwrap
+from divco._core.compiled import join, strip_key
 from divco._core.errors import ChangedError, StepError
 from divco._state import objects
-from divco._state.captured import Captured, format_tree, parse_tree, refusing_damage
-from divco._state.catalog import LAYER_INTERNALS
-from divco._state.declared import StoredAttribute, create_catalog
+from divco._state.captured import format_tree, parse_tree, refusing_damage
+from divco._state.catalog import HOOKS, Names
+from divco._state.declared import ABSENT_NODE, create_catalog
 from divco._state.decoding import Decoder
-from divco._state.encoding import PREFIX, Encoder
-from divco._state.places import PER_SHARD, Place
+from divco._state.encoding import PREFIX, Encoder, UnstorableError
+from divco._state.object_graph import Change, Snapshot
+from divco._state.places import ABSENT
 
 ROOT = "self"
 """The name of the user's module in all paths."""
@@ -32,177 +33,7 @@ ROOT = "self"
 FOUND = "+found"
 """The name of the JSON text in the optimizer's file. It also begins the names of its tensors, as no attribute can."""
 
-CACHE_NAMES = "_non_persistent_buffers_set"
-
-Scopes = Mapping[str, object]
-"""The objects at which names begin: the step, and perhaps the variables of modules, classes and closures."""
-
-_CLOSED = LAYER_INTERNALS - {"training", CACHE_NAMES} | {PER_SHARD, objects.CELLS}
-
-
-@dataclasses.dataclass
-class Home:
-    """The place of an attribute or a variable.
-
-    Attributes:
-        owners: The objects on the way there, by their names. The last one has the place.
-    """
-
-    name: str
-    place: Place
-    owners: dict[str, Any]
-
-    @property
-    def owner(self) -> Any:
-        return next(reversed(self.owners.values()))
-
-    @property
-    def key(self) -> str:
-        return self.place.keys[0]
-
-    def is_in(self, table: str) -> bool:
-        """Returns True if a module has registered the value in a table such as _buffers."""
-        return issubclass(type(self.owner), nn.Module) and self.place.root is vars(self.owner).get(table)
-
-
-def locate(scopes: Scopes, name: str, is_buffer: bool = False) -> Home | None:
-    """Follows a name to its end, or to the first container. None if a checkpoint can't have a value there.
-
-    Args:
-        is_buffer: True if an attribute that's missing will be a buffer.
-    """
-    keys = name.split(".")
-    count = next((count for count in range(len(keys), 0, -1) if ".".join(keys[:count]) in scopes), 0)
-    if not count:
-        return None
-    path = ".".join(keys[:count])
-    scope = scopes[path]
-    home = None
-    if type(scope) is types.CellType:
-        home = Home(path, _find_content(scope), {f"the cell of {path}": scope})
-
-    for key in keys[count:]:
-        owner = unwrap(home.place.read()) if home else scope
-        if home and issubclass(type(owner), objects.CONTAINERS):
-            break
-        is_variable = home is None and (type(scope) is dict or issubclass(type(scope), type))
-        if (cell := objects.find_cells(owner).get(key)) is not None:
-            place = _find_content(cell)
-        else:
-            table = _find_variables(owner, key) if is_variable else _find_table(owner, key, is_buffer)
-            place = Place(table, [key])
-        if place.root is None or key.startswith("__"):
-            return None
-        owners = (home.owners if home else {}) | {path: owner}
-        path = f"{path}.{key}"
-        home = Home(path, place, owners)
-    return None if home is None or home.is_in("_modules") else home
-
-
-def _find_content(cell: types.CellType) -> Place:
-    return Place(cell, ["cell_contents"])
-
-
-def _find_variables(scope: Any, key: str) -> object:
-    return None if type(scope) is not dict and _is_computed(scope, key) else scope
-
-
-def _is_computed(kind: type, key: str) -> bool:
-    """Returns True if a class has a method or a property of this name."""
-    member = objects.find_member(kind, key)
-    return callable(member) or (hasattr(type(member), "__get__") and type(member) is not functools.cached_property)
-
-
-def _find_table(owner: Any, key: str, is_buffer: bool) -> object:
-    """Returns the dictionary that has an attribute, or the owner itself for a slot. None if it's no state."""
-    kind: type = type(owner)
-    is_pythons = str(kind.__module__).partition(".")[0] in sys.stdlib_module_names and kind not in objects.DATA_CLASSES
-    is_module = issubclass(kind, nn.Module)
-    if is_pythons or not (objects.is_plain(kind) or issubclass(kind, Tensor)) or (is_module and key in _CLOSED):
-        return None
-    if (registry := objects.find_registry(owner, key)) is not None:
-        return registry
-    if type(objects.find_member(kind, key)) is types.MemberDescriptorType:
-        return owner
-    if not kind.__dictoffset__:
-        return None
-    own = object.__getattribute__(owner, "__dict__")
-    if key in own:
-        return own
-    if _is_computed(kind, key):
-        return None
-    return own["_buffers"] if is_module and is_buffer else own
-
-
-class FoundValues:
-    """The values in some places. Create it while all objects are as the constructor has left them.
-
-    Args:
-        optimizers, inside: As for `DeclaredState`.
-    """
-
-    def __init__(
-        self,
-        module: nn.Module,
-        homes: Sequence[Home],
-        device: str,
-        optimizers: Sequence[object] | None = None,
-        inside: str = "",
-    ):
-        self._catalog = catalog = create_catalog(module, device, optimizers, inside, has_state=bool(homes))
-        self._attributes = {home.name: StoredAttribute(home.place) for home in homes}
-        for home in homes:
-            for path, owner in home.owners.items():
-                catalog.links.add(path, owner)
-            if home.is_in("_buffers") and home.key in vars(home.owner).get(CACHE_NAMES, ()):
-                catalog.unlink(home.place.read())
-
-        roots: dict[str, Any] = {}
-        for name, attribute in self._attributes.items():
-            roots |= attribute.list_values(name, catalog)
-        unlinked = {name: value for name, value in roots.items() if id(value) not in catalog.links.by_id}
-        self._originals = catalog.survey(unlinked)
-
-    def encode(self) -> tuple[Captured, list[Any]]:
-        """Returns a node for each value that's data, and the objects whose content these hold.
-
-        If a name gets no node, the others may be incomplete.
-        """
-        values = Captured({}, {})
-        encoder = Encoder(self._catalog, self._originals, values.tensors)
-        for name, attribute in self._attributes.items():
-            with contextlib.suppress(StepError, RecursionError):
-                values.tree[name] = attribute.encode(encoder, name)
-        return values, encoder.list_objects()
-
-    def install(self, nodes: Mapping[str, Any], read: Callable[[str], Tensor]) -> None:
-        """Reverses `encode`. Raises ChangedError if the nodes are damaged, or belong to other objects."""
-        decoder = Decoder(self._catalog, self._originals, read)
-        with refusing_damage():
-            for name, attribute in self._attributes.items():
-                attribute.decode(decoder, nodes[name])
-
-    def try_install(
-        self, nodes: Mapping[str, Any], read: Callable[[str], Tensor], undo: contextlib.ExitStack | None = None
-    ) -> bool:
-        """Like `install`, but changes nothing and returns False if the nodes don't fit.
-
-        Args:
-            undo: Gets a callback that restores the present values.
-        """
-        present, _ = self.encode()
-        if len(present.tree) < len(self._attributes):
-            return False
-        before = {name: tensor.detach().to("cpu", copy=True) for name, tensor in present.tensors.items()}
-        restore = functools.partial(self.install, present.tree, before.__getitem__)
-        try:
-            self.install(nodes, read)
-        except ChangedError:
-            restore()
-            return False
-        if undo:
-            undo.callback(restore)
-        return True
+_HOOK_TABLES = [name for name in HOOKS if name.endswith("hooks")]
 
 
 @dataclasses.dataclass
@@ -210,42 +41,192 @@ class StoredValues:
     """The found state as a checkpoint has it.
 
     Attributes:
-        nodes: The values by their names.
+        nodes: For each changed place, the link of its holder, its key there, and its value. The key is None if the
+            value is the holder itself, such as a list or a tensor that has changed.
         read: Returns a tensor by the name that a node gives it.
-        buffers: The names that are buffers.
-        added, dropped: The names that audits have chosen to save, and not to save.
     """
 
     nodes: dict[str, Any]
     read: Callable[[str], Tensor]
-    buffers: list[str]
-    added: list[str]
-    dropped: list[str]
 
     @staticmethod
     def parse(names: Container[str], read: Callable[[str], Tensor]) -> "StoredValues":
-        """Reverses `list_tensors`, given the names of a file's tensors. Raises ChangedError if the file is damaged."""
+        """Reverses `Saved.list_file_tensors`, given a file's names. Raises ChangedError if the file is damaged."""
         if FOUND not in names:
-            return StoredValues({}, read, [], [], [])
+            return StoredValues({}, read)
         with refusing_damage():
             tree = parse_tree(tensors.to_bytes(read(FOUND)))
-            lists = [list(map(str, tree[key])) for key in ("buffers", "added", "dropped")]
-            return StoredValues(dict(tree["values"].items()), lambda name: read(name_in_file(name)), *lists)
+            nodes = {name: [str(holder), key, value] for name, (holder, key, value) in tree["places"].items()}
+            return StoredValues(nodes, lambda name: read(name_in_file(name)))
 
-    def list_tensors(self, names: Sequence[str]) -> dict[str, Tensor]:
-        """Returns what the optimizer's file gets, given the names of the nodes' tensors. Nothing if all is empty."""
-        tree = {"values": self.nodes, "buffers": self.buffers, "added": self.added, "dropped": self.dropped}
-        if not any(tree.values()):
+
+@dataclasses.dataclass
+class Saved:
+    """The found state at one moment.
+
+    Attributes:
+        tensors: The tensors of the nodes. Most are live.
+        live: The objects whose content it holds.
+        unsaved: For each changed place that it lacks, the object there that isn't data.
+    """
+
+    nodes: dict[str, Any]
+    tensors: dict[str, Tensor]
+    live: list[Any]
+    unsaved: dict[str, object]
+
+    def list_file_tensors(self) -> dict[str, Tensor]:
+        """Returns what the optimizer's file gets."""
+        if not self.nodes:
             return {}
-        text = torch.frombuffer(bytearray(format_tree(tree)), dtype=torch.uint8)
-        return {name_in_file(name): self.read(name) for name in names} | {FOUND: text}
+        text = torch.frombuffer(bytearray(format_tree({"places": self.nodes})), dtype=torch.uint8)
+        return {name_in_file(name): tensor for name, tensor in self.tensors.items()} | {FOUND: text}
 
-    def list_homes(self, scopes: Scopes) -> tuple[list[Home], list[str]]:
-        """Returns the places of the values, and the names for which these objects have none."""
-        homes = {name: locate(scopes, name, name in self.buffers) for name in self.nodes}
-        found = [home for name, home in homes.items() if home and home.name == name]
-        return found, [name for name, home in homes.items() if not home or home.name != name]
+
+class FoundValues:
+    """The objects of a setup by their names.
+
+    Args:
+        first: A snapshot of them as the setup has left them.
+        is_training: False for a module outside a training, which may lack some objects.
+        inside: For a module that gets an export, its path in the step. It then only has the objects below that path.
+    """
+
+    def __init__(self, module: nn.Module, first: Snapshot, device: str, is_training: bool, inside: str | None = None):
+        self._first = first
+        self._catalog = create_catalog(module, device, () if is_training else None, inside or "", has_state=True)
+        self._writable: set[int] = set()
+        scope = "" if inside is None else join(ROOT, inside) + "."
+        for path, value in first.reached:
+            if issubclass(type(value), type):
+                self._catalog.links.add(f"class {objects.name_class(value)}", value)
+                self._writable.update([] if scope else [id(value)])
+            elif f"{path}.".startswith(scope):
+                self._catalog.links.add(f"{_strip(path)} {objects.name_class(type(value))}", value)
+                self._catalog.add_members(value)
+                self._writable.add(id(value))
+
+        # The keys of hooks count up in each process.
+        layers = [value for _, value in first.reached if issubclass(type(value), nn.Module)]
+        self._writable -= {id(vars(layer).get(name)) for layer in layers for name in _HOOK_TABLES}
+
+    def encode(self, changes: Iterable[Change], secrets: Sequence[str]) -> Saved:
+        """Leaves out each place with a value that isn't data, or that has a secret."""
+        places = self._list_places(changes)
+        unsaved = {name: one.holder for name, one in places.items() if id(one.holder) not in self._writable}
+        left_out = set(unsaved)
+
+        # Nodes refer to earlier ones, so it begins again without those that have failed.
+        while True:
+            saved = self._encode({name: one for name, one in places.items() if name not in left_out})
+            failed = [*saved.unsaved, *(name for name, node in saved.nodes.items() if _holds_any(node, secrets))]
+            unsaved |= saved.unsaved
+            left_out.update(failed)
+            if not failed:
+                return dataclasses.replace(saved, unsaved=unsaved)
+
+    def list_missing(self, stored: StoredValues) -> list[str]:
+        """Returns the places that these objects lack."""
+        holders = self._catalog.links.objects
+        return [name for name, (link, _, _) in stored.nodes.items() if id(holders.get(link)) not in self._writable]
+
+    def install(self, stored: StoredValues) -> None:
+        """Reverses `encode`, except for `list_missing`. Raises ChangedError if the nodes don't fit."""
+        links = self._catalog.links
+        writable = Names()
+        writable.objects = {name: value for name, value in links.objects.items() if id(value) in self._writable}
+        decoder = Decoder(self._catalog, writable, stored.read)
+        with refusing_damage():
+            for link, key, node in stored.nodes.values():
+                if link in writable.objects and not decoder.is_kept(node):
+                    value = ABSENT if node == ABSENT_NODE else decoder.decode(node)
+                    if key is not None:
+                        self._first.write(writable.objects[link], key, value)
+
+    def try_install(self, stored: StoredValues, undo: contextlib.ExitStack | None = None) -> list[str]:
+        """Like `install`, but changes nothing if the nodes don't fit. Returns the places that got no value.
+
+        Args:
+            undo: Gets a callback that restores the present values.
+        """
+        try:
+            self.install(stored)
+        except ChangedError:
+            self._first.restore()
+            return list(stored.nodes)
+        if undo:
+            undo.callback(self._first.restore)
+        return self.list_missing(stored)
+
+    def _list_places(self, changes: Iterable[Change]) -> dict[str, Change]:
+        """Returns a change for each variable and attribute, and one without a key for each other changed holder."""
+        by_holder = collections.defaultdict(list)
+        for change in changes:
+            by_holder[id(change.holder)].append(change)
+        paths = {id(value): path for path, value in self._first.reached}
+
+        places: dict[str, Change] = {}
+        for holder, own in by_holder.items():
+            if not _has_names(own, self._first.owners):
+                own = [dataclasses.replace(own[0], name=paths[holder], key=None, new=own[0].holder)]
+            for change in own:
+                name = _strip(change.name)
+                while name in places:
+                    name += "'"
+                places[name] = change
+        return places
+
+    def _encode(self, places: Mapping[str, Change]) -> Saved:
+        links = self._catalog.links.by_id
+        originals = Names()
+        for change in places.values():
+            if change.key is None:
+                originals.add(links[id(change.holder)], change.holder)
+
+        saved = Saved({}, {}, [], {})
+        encoder = Encoder(self._catalog, originals, saved.tensors)
+        for name, change in places.items():
+            try:
+                node = ABSENT_NODE if change.new is ABSENT else encoder.encode(change.new, name)
+            except (StepError, RecursionError) as error:
+                saved.unsaved[name] = error.value if isinstance(error, UnstorableError) else change.new
+            else:
+                saved.nodes[name] = [links[id(change.holder)], change.key, node]
+        saved.live = encoder.list_objects()
+        return saved
+
+
+def load_found(
+    module: nn.Module,
+    stored: StoredValues,
+    device: str,
+    inside: str | None = None,
+    undo: contextlib.ExitStack | None = None,
+) -> list[str]:
+    """Gives a module outside a training the found state. Returns the places that got no value. See `FoundValues`."""
+    if not stored.nodes:
+        return []
+    first = Snapshot({join(ROOT, inside or ""): module}, ignored=module.parameters())
+    return FoundValues(module, first, device, is_training=False, inside=inside).try_install(stored, undo)
 
 
 def name_in_file(tensor: str) -> str:
     return f"{FOUND}.{tensor.removeprefix(PREFIX)}"
+
+
+def _has_names(changes: Sequence[Change], owners: Collection[int]) -> bool:
+    """Returns True if some changes of one holder are those of variables, attributes, or items that are like those."""
+    holder = changes[0].holder
+    if type(holder) is types.CellType or id(holder) in owners:
+        return True
+    return all(type(change.key) is str and change.key.isidentifier() for change in changes)
+
+
+def _strip(path: str) -> str:
+    """A name is the same with torch.compile and without."""
+    return str(strip_key(path))
+
+
+def _holds_any(node: object, texts: Sequence[str]) -> bool:
+    encoded = json.dumps(node) if texts else ""
+    return any(text in encoded for text in texts)

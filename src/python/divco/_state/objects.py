@@ -35,7 +35,6 @@ CONSTANTS = (
     logging.Logger,
     numpy.dtype,
     pathlib.PurePath,
-    range,
     re.Pattern,
     slice,
     torch.layout,
@@ -178,7 +177,7 @@ def label_keys() -> Iterable[str]:
 def read_attributes(value: object, hidden: Collection[str] = ()) -> dict[str, Any]:
     kind: type = type(value)
     found = dict(_get_dictionary(value))
-    for name, slot in _list_slots(kind).items():
+    for name, slot in list_slots(kind).items():
         with contextlib.suppress(AttributeError):
             found[name] = slot.__get__(value)
     return {name: part for name, part in found.items() if name not in hidden}
@@ -187,7 +186,7 @@ def read_attributes(value: object, hidden: Collection[str] = ()) -> dict[str, An
 def write_attributes(value: object, attributes: dict[str, Any], hidden: Collection[str]) -> None:
     """Replaces all attributes but the hidden ones."""
     kind: type = type(value)
-    slots = _list_slots(kind)
+    slots = list_slots(kind)
     dictionary = _get_dictionary(value)
     for name in read_attributes(value, hidden):
         if name in slots:
@@ -207,7 +206,7 @@ def _get_dictionary(value: object) -> dict[str, Any]:
 
 
 @functools.cache
-def _list_slots(kind: type) -> dict[str, types.MemberDescriptorType]:
+def list_slots(kind: type) -> dict[str, types.MemberDescriptorType]:
     owners = [owner for owner in kind.__mro__ if "__slots__" in vars(owner) or owner is collections.defaultdict]
     members = [member for owner in owners for member in vars(owner).items()]
     return {name: member for name, member in members if type(member) is types.MemberDescriptorType}

@@ -13,9 +13,9 @@ from torch import Tensor
 from divco._child.checks.rehearsals import Rehearsals, muting
 from divco._child.process.device import Device
 from divco._child.training.optimizers import Entry
-from divco._child.training.state import object_graph
 from divco._core import tensors
 from divco._core.errors import StepError, format_names
+from divco._state import object_graph
 
 _16_BITS = (torch.bfloat16, torch.float16)
 _ENOUGH_VALUES = 256
@@ -48,7 +48,7 @@ class MadeUpSteps:
         """Raises StepError if a checkpoint can't hold the state that an optimizer has after its first step."""
         with self._undoing():
             self._step(entry, set(self._list_weights(entry)), seed=0)
-            self.rehearsals.carried.state.capture()
+            self.rehearsals.state.capture()
 
     def check_rounding(self) -> list[str]:
         """Returns a warning if trained bf16 weights lose their small updates. Raises StepError if fp16 ones do."""

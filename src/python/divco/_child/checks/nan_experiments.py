@@ -35,7 +35,7 @@ def examine_step(
         next_step: The number that the loop's body gets.
         seconds: The time limit for finding the origin. None to leave that out, and to use the training's own kernels.
     """
-    tracer = None if seconds is None else _create_tracer(training, rehearsals.carried.state, seconds)
+    tracer = None if seconds is None else _create_tracer(training, rehearsals.state, seconds)
     if tracer:
         tracer.name_batch(rows)
     with rehearsals.experiment():

@@ -17,12 +17,11 @@ from torch import Tensor
 from divco._child.data.rows import checksum_batch
 from divco._child.training.loop.runner import Runner
 from divco._child.training.results import Record
-from divco._child.training.state.carried import Carried
-from divco._child.training.state.object_graph import TensorCopy, is_writable
 from divco._child.training.state.savepoint import Savepoint
-from divco._child.training.state.state import StoredFile
+from divco._child.training.state.state import State, StoredFile
 from divco._core import messages, tensors
 from divco._core.errors import StepError
+from divco._state.object_graph import TensorCopy, is_writable
 
 _MOST_HELD_WRITES = 100_000
 _WRITES_BEFORE_ERROR = 200
@@ -35,12 +34,10 @@ class Plan:
     Attributes:
         step: The number of completed steps.
         read_rows: Returns new tensors with the shard's batch.
-        calls: How often the loop's body runs. Each call gets the same rows and random numbers, but the next step.
     """
 
     step: int
     read_rows: Callable[[], Mapping[str, Any]]
-    calls: int = 1
 
 
 Observe = Callable[[Record], None]
@@ -49,10 +46,9 @@ Observe = Callable[[Record], None]
 class Rehearsals:
     """Runs the step's code without a trace in the training."""
 
-    def __init__(self, training: Runner, carried: Carried):
+    def __init__(self, training: Runner, state: State):
         self.training = training
-        self.carried = carried
-        self._state = carried.state
+        self.state = state
         self._originals: dict[str, TensorCopy] = {}
         """Host copies of the untrained weights that the step may change, but hasn't, such as the base of a LoRA."""
 
@@ -72,8 +68,8 @@ class Rehearsals:
         """Returns checksums of the rows, and of the state after the step.
 
         Args:
-            observe: Runs after each call of the loop's body.
-            prepare: Runs before the first call, when its rows have been read.
+            observe: Runs after the step.
+            prepare: Runs before the step, when its rows have been read.
         """
         with muting():
             savepoint = self.save()
@@ -89,41 +85,39 @@ class Rehearsals:
 
     def save(self) -> Savepoint:
         """Returns a savepoint with all that a step may change."""
-        state = self._state
+        state = self.state
         self._keep_originals()
         changing = {name: tensor for name, tensor in state.mutable.items() if name not in self._originals}
         written = [*changing.values(), *state.capture().tensors.values()]
         originals = [(copy, state.initial[name]) for name, copy in self._originals.items()]
-        return Savepoint(self.training.step, self.carried.take_snapshot, written, originals, state.lent.copy)
+        return Savepoint(self.training.step, state.found.take_snapshot, written, originals, state.lent.copy)
 
     def list_originals(self) -> dict[str, Tensor]:
         """Returns the untrained weights that the step may change, but hasn't."""
         step = self.training.step
-        mutable = self._state.mutable
-        unchanged = self._state.list_unchanged([name for name in step.frozen if is_writable(mutable[name])])
+        mutable = self.state.mutable
+        unchanged = self.state.list_unchanged([name for name in step.frozen if is_writable(mutable[name])])
         return {name: mutable[name] for name in unchanged}
 
     def borrow_originals(self, file: StoredFile) -> None:
         """Uses a file with some of `list_originals` instead of own copies. The file must stay open."""
-        self._originals |= {name: TensorCopy(self._state.mutable[name], file.locate(name)) for name in file.entries}
+        self._originals |= {name: TensorCopy(self.state.mutable[name], file.locate(name)) for name in file.entries}
 
     def run(self, plan: Plan, observe: Observe, prepare: Callable[[], None]) -> tuple[messages.StateProof, Record]:
-        """Like `rehearse`, but undoes nothing, so that it's a real step. Also returns the last call's record."""
+        """Like `rehearse`, but undoes nothing, so that it's a real step. Also returns its record."""
         training = self.training
         checksum = checksum_batch(plan.read_rows())
-        for step in range(plan.step, plan.step + plan.calls):
-            rows = plan.read_rows()
-            if step == plan.step:
-                prepare()
-            training.draw_for(plan.step, training.collectives.shard)
-            record = training.run(step, rows)
-            observe(record)
+        rows = plan.read_rows()
+        prepare()
+        training.draw_for(plan.step, training.collectives.shard)
+        record = training.run(plan.step, rows)
+        observe(record)
         return {"rows": checksum, "state": self._checksum_state()}, record
 
     def _checksum_state(self) -> str:
-        now = tensors.checksum_each(self._state.mutable)
-        weights = [checksum for name, checksum in now.items() if checksum != self._state.initial.get(name)]
-        return tensors.combine([*weights, self._state.capture().checksum()])
+        now = tensors.checksum_each(self.state.mutable)
+        weights = [checksum for name, checksum in now.items() if checksum != self.state.initial.get(name)]
+        return tensors.combine([*weights, self.state.capture().checksum()])
 
     def _keep_originals(self) -> None:
         """Copies each of `_originals` only for the first rehearsal, and drops those that the training has changed."""

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 import torch
 from torch import Tensor
 
-from divco._child.training.state import object_graph
 from divco._core import switches
 from divco._core.placement import Redirection
+from divco._state import object_graph
 
 
 class HostCopies:

@@ -4,7 +4,7 @@
 them, the training would see examples of the validation.
 """
 
-from divco._child.training.state import object_graph
+from divco._state import object_graph
 
 _SUBSETS = ("SkipExamplesIterable", "TakeExamplesIterable")
 

@@ -29,7 +29,6 @@ from divco._child.data.loaders import Loaders, note_row
 from divco._child.process import forks
 from divco._child.process.device import Device
 from divco._child.training.seeds import Generators
-from divco._child.training.state import object_graph
 from divco._core import tensors
 from divco._core.batch import name_values
 from divco._core.errors import (
@@ -45,6 +44,7 @@ from divco._core.errors import (
     summarize,
 )
 from divco._core.row_names import describe_row, find_batch_names, find_listed_name
+from divco._state import object_graph
 from divco._state.found import ROOT
 from divco.data import Data
 

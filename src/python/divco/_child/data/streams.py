@@ -23,9 +23,9 @@ from divco._child.data import epochs, hugging_face, rank_samplers, web_datasets
 from divco._child.data.batch_parts import copy_row
 from divco._child.process import forks
 from divco._child.training.seeds import Generators
-from divco._child.training.state import object_graph
 from divco._core import torchrun
 from divco._core.errors import MissingRowError, RowError, StepError, explain_lack, format_traceback, summarize
+from divco._state import object_graph
 
 _MOST_COPIED_BYTES = 64 << 20
 _END = object()
@@ -218,7 +218,7 @@ def list_rank_holders(loader: DataLoader[Any]) -> list[tuple[object, str, str]]:
     """Returns each object that has noted one of several ranks, with its attributes for their number and the rank."""
     holders: list[tuple[object, str, str]] = []
     for _, value in object_graph.walk({"stream": loader}):
-        is_instance = not issubclass(type(value), (type, types.ModuleType)) and object_graph.read_attributes(value)
+        is_instance = not issubclass(type(value), (type, types.ModuleType)) and object_graph.has_attributes(value)
         names = rank_samplers.find_rank_attributes(value) if is_instance and hasattr(value, "__dict__") else None
         if names and vars(value)[names[0]] > 1:
             holders.append((value, *names))

@@ -21,10 +21,10 @@ from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import Entry
 from divco._child.training.results import Record
 from divco._child.training.state import whole_files
-from divco._child.training.state.object_graph import find_view
 from divco._child.training.state.state import State, StoredFile
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, StepError, require, summarize
+from divco._state.object_graph import find_view
 
 
 @dataclasses.dataclass
@@ -82,7 +82,7 @@ class Checks(messages.ChecksRole):
 
         def prepare() -> None:
             nonlocal is_new_child
-            is_new_child = self.state.changes.is_as_constructed()
+            is_new_child = self.state.found.is_as_constructed()
 
         def observe(record: Record) -> None:
             curves[:] = record.curves
@@ -119,6 +119,7 @@ class Checks(messages.ChecksRole):
             made_up.check_state(entry)
 
     def prove(self, *, step: int, batch: messages.DatasetBatch) -> messages.StateProof:
+        self.state.found.check_sources()
         with self.device.checking(), sparing_files():
             return self.rehearsals.rehearse(self._plan(step, batch))
 
@@ -142,14 +143,7 @@ class Checks(messages.ChecksRole):
                 # Its subclasses are faults of a row or of this machine.
                 if type(error) is not StepError or not transcript.is_complete:
                     raise
-                carried = self.rehearsals.carried.describe()
-                return {
-                    "proof": None,
-                    "failure": str(error),
-                    "carried": carried,
-                    "record": None,
-                    "has_changed_state": True,
-                }
+                return {"proof": None, "failure": str(error), "carried": None, "record": None}
 
     def validate(self, *, step: int) -> dict[str, float]:
         savepoint = self.rehearsals.save()

@@ -102,7 +102,7 @@ class StateFiles(messages.StateRole):
 
     def load(self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> None:
         self._trainer.unread.clear()
-        self.live.changes.first.restore()
+        self.live.found.first.restore()
         files = StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"])
         weights, optimizer = StoredFile.select_shard(*files, self._collectives.shard)
         step = self.live.step

@@ -16,7 +16,6 @@ from divco._child.training import distributions
 from divco._child.training.exchange import process_group
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.seeds import Generators, seed_construction, seed_data
-from divco._child.training.state import object_graph
 from divco._core import messages
 from divco._core.compiled import unwrap
 from divco._core.errors import (
@@ -31,7 +30,7 @@ from divco._lightning.step import Length, LightningStep, adapt
 from divco._script.calls import read_field
 from divco._script.loop import VALIDATION_LOADERS_ERROR
 from divco._script.variables import select_own_data
-from divco._state import objects
+from divco._state import object_graph, objects
 from divco.data import Data
 
 

@@ -9,9 +9,9 @@ from torch.amp import GradScaler
 from torch.optim import Optimizer
 from torch.optim.lr_scheduler import LRScheduler
 
-from divco._child.training.state import object_graph
 from divco._child.training.step import Step, is_inside
 from divco._core.errors import StepError
+from divco._state import object_graph
 from divco._state.found import ROOT
 
 _T = TypeVar("_T")

@@ -7,11 +7,11 @@ import sys
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
+import numpy
 import torch
 
-from divco._child.training.state import object_graph
-from divco._child.training.state.object_graph import numpy
 from divco._core.placement import get_own_gpu
+from divco._state import object_graph
 
 _UNSEEDED_PACKAGES = sys.stdlib_module_names | {"networkx", "sympy", "torch"}
 """PyTorch has only its default generators. Reading all its variables would copy 30 MB of the fork server's memory."""
@@ -31,9 +31,7 @@ class Generators:
         fixed: Collection[object] = (),
     ):
         """All shards get the same numbers from the generators in `equal`. `fixed` ones are left out."""
-        found = [("random", random._inst), ("torch", torch.default_generator)]
-        if numpy is not None:
-            found.append(("numpy", numpy.random.mtrand._rand))
+        found = [("random", random._inst), ("torch", torch.default_generator), ("numpy", numpy.random.mtrand._rand)]
         if device == "cuda":
             torch.cuda.init()
             found.append(("cuda", torch.cuda.default_generators[get_own_gpu()]))

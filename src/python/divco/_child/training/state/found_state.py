@@ -1,176 +1,177 @@
-"""Saves the state that a step doesn't declare: each attribute that differs from its constructor's, if it's data.
+"""The state that a step doesn't declare: all data that it reaches, and that differ from what its setup has left.
 
-That needs no audit, so a checkpoint also has what has only just begun to change, and what only `validate` reads.
-Audits correct the choice in two ways, and checkpoints carry their corrections:
-
-* They add what usually belongs to the process, once they see it carry state: variables, and PyTorch's own attributes.
-* They drop what a new child shouldn't get: times, and the saved half of a cache. A history keeps its times.
+That depends on no audit. Caches and times are data like any other.
 """
 
-import dataclasses
-import functools
+import collections
 import json
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 
 from torch import Tensor, nn
+from torch.amp import GradScaler
+from torch.optim import Optimizer
+from torch.utils.data import DataLoader
 
 from divco._bundle import environment
-from divco._child.training.state import object_graph
-from divco._child.training.state.attributes import Attribute
-from divco._child.training.state.changes import VARIABLE, Changes, list_variables
 from divco._child.training.step import Step, is_inside
 from divco._core import split
-from divco._state.found import ROOT, FoundValues, Home, StoredValues, locate
+from divco._core.errors import StepError, format_names
+from divco._lightning.step import LightningStep
+from divco._script.variables import find_iterators
+from divco._state import object_graph, objects
+from divco._state.catalog import HOOKS
+from divco._state.found import ROOT, FoundValues, Saved, StoredValues
+from divco._state.object_graph import Change, Snapshot
 
-_KEPT_CATALOGS = 8
+_OPTIMIZER_INTERNALS = ("state", "param_groups", "defaults", "_opt_called", "_warned_capturable_if_run_uncaptured")
+_PROCESS_MODULES = ("torch.nn.parallel.", "torch.distributed.", DataLoader.__module__)
+"""The attributes of their classes describe this process: its buckets, its workers and so on."""
 
-
-@dataclasses.dataclass
-class Saved:
-    """The found state at one moment.
-
-    Attributes:
-        tensors: The tensors of the nodes. Most are live.
-        live: The objects whose content it holds.
-    """
-
-    attributes: list[Attribute]
-    values: StoredValues
-    tensors: dict[str, Tensor]
-    live: list[Any]
-
-    def list_file_tensors(self) -> dict[str, Tensor]:
-        return self.values.list_tensors(list(self.tensors))
+_TABLES = (list, dict, collections.defaultdict)
+_TWO_SOURCES = 'give the loop one Dataset whose examples have both parts; see "Two sources" in docs/datasets.md'
 
 
 class FoundState:
-    """The undeclared state of a training."""
+    """Create it before the first call of the step's methods.
 
-    def __init__(self, step: Step, changes: Changes):
+    Args:
+        seeded: The generators that get a new seed before each use.
+        list_saved: Returns the tensors of the optimizers and of the declared state.
+
+    Attributes:
+        first: The objects as the setup has left them.
+    """
+
+    def __init__(self, step: Step, seeded: Collection[object], list_saved: Callable[[], Mapping[str, Tensor]]):
         self._step = step
-        self._changes = changes
-        self._added: set[str] = set()
-        self._dropped: set[str] = set()
-        self._create_values = functools.lru_cache(_KEPT_CATALOGS)(self._create_values_anew)
+        self._seeded = seeded
+        self._list_saved = list_saved
+        self.first = Snapshot({ROOT: step.module}, step.tensors.values(), seeded)
+        self._values = FoundValues(step.module, self.first, step.device, is_training=True)
+        self._sampled = self.first.list_sampled()
+        self._held = _find_held(step)
 
         # Nothing could undo the first rehearsal that changes a huge average, so such tensors count from the start.
         shapes = {split.get_part(weight).shape for weight in step.trained.values()}
-        self._averages = changes.list_uncopied(lambda _, one: isinstance(one, Tensor) and one.shape in shapes)
+        huge = [(path, one) for path, one in self.first.uncopied if isinstance(one, Tensor)]
+        self._averages = [(path, one) for path, one in huge if one.shape in shapes]
 
-    def capture(self, without: Collection[Attribute] = ()) -> Saved:
+    def capture(self) -> Saved:
         """Returns what a checkpoint would hold now."""
-        homes = {one: home for one, home in self._list_homes().items() if self._is_chosen(one, home)}
-        homes = {one: home for one, home in homes.items() if not any(other.covers(one.name) for other in without)}
-        return self._encode(homes)
+        changes = self._list_changes()
+        secrets = [json.dumps(secret)[1:-1] for secret in environment.list_secrets()] if changes else []
+        return self._values.encode(changes, secrets)
 
-    def load(self, stored: StoredValues) -> None:
-        """Takes the found state of a checkpoint. All objects must be as the constructor has left them."""
-        install(self._step, stored)
-        self._added = set(stored.added)
-        self._dropped = set(stored.dropped)
+    def install(self, stored: StoredValues) -> None:
+        """Raises ChangedError if the values don't fit. All objects must be as the setup has left them."""
+        if stored.nodes:
+            self._values.install(stored)
 
-    def add(self, carried: Collection[Attribute]) -> bool:
-        """Saves those of some attributes from now on that a checkpoint can hold. Returns False if that adds none."""
-        if not carried:
-            return False
-        homes = {one: home for one, home in self._list_homes().items() if one in carried}
-        unsaved = {one: home for one, home in homes.items() if not self._is_chosen(one, home)}
-        storable = self._encode(unsaved).values.nodes
-        self._added.update(storable)
-        return bool(storable)
+    def renew(self) -> None:
+        """Gives the objects what a new child would have after it has loaded their present values."""
+        saved = self.capture()
+        changes = _leave_out(self.first.list_changes(), [*saved.tensors.values(), *self._list_saved().values()])
+        for change in changes:
+            change.undo()
+        self.install(StoredValues(saved.nodes, saved.tensors.__getitem__))
 
-    def drop(self, saved: Iterable[Attribute]) -> bool:
-        """Never saves some attributes again. Returns False if that changes nothing."""
-        names = set(map(_name_in_checkpoint, saved)) - self._dropped
-        self._dropped |= names
-        return bool(names)
+    def take_snapshot(self, ignored: list[Tensor]) -> Snapshot:
+        """Returns a snapshot that can also undo `renew`. It has all of the found state, however large that is."""
+        skipped = [*ignored, *self._list_saved().values()]
+        roots = {ROOT: self._step.module}
+        return Snapshot(roots, skipped, self._seeded, lambda: [*self.first.list_arrays(), *self.capture().live])
 
-    def is_dropped(self, attribute: Attribute) -> bool:
-        return _name_in_checkpoint(attribute) in self._dropped
+    def is_as_constructed(self) -> bool:
+        return not self._list_changes() and not self.list_memos()
 
-    def _list_homes(self) -> dict[Attribute, Home]:
-        """Returns the changed attributes that no other part of the state has, unless a checkpoint mustn't."""
-        step = self._step
-        declared = [f"{ROOT}.{path}" for path in step.declared.paths]
-        changes = [
-            change
-            for change in [*self._changes.list_all(), *self._averages]
-            if not object_graph.is_memo(change.holder)
-            and not any(is_inside(change.name, path) for path in [*declared, *self._changes.optimizers])
-        ]
-        if changes and declared:
-            held = {id(part) for one in step.declared.list_objects() for part in (one, getattr(one, "__dict__", one))}
-            changes = [change for change in changes if id(change.holder) not in held]
+    def list_memos(self) -> list[str]:
+        """Returns the functions with a functools.cache that the training has filled. Nothing can read those."""
+        return [change.name for change in self.first.list_changes() if object_graph.is_memo(change.holder)]
 
-        changed = {_name_in_checkpoint(one): one for one in self._changes.find_attributes(changes)}
-        homes = {}
-        for name, attribute in sorted(changed.items()):
-            if name not in self._dropped and changed.keys().isdisjoint(_list_owners(name)):
-                homes[attribute] = self._locate(name)
-        return {attribute: home for attribute, home in homes.items() if home}
+    def check_sources(self) -> None:
+        """Raises StepError if the step reads an iterator, or has replaced its loader."""
+        module = self._step.module
+        body = self._step.body
+        if iterators := find_iterators(module, body):
+            raise StepError(
+                f"{body} uses the iterator {self.format(iterators)}, whose position no checkpoint holds, so a resumed "
+                f"trial would get other values. For a second loader, {_TWO_SOURCES}. "
+                "Compute other values from the parameter step"
+            )
+        loaders = set(map(id, vars(module).get(objects.LOADERS, ())[:1]))
+        if replaced := [change.name for change in self.first.list_changes() if id(change.old) in loaders]:
+            raise StepError(
+                f"the loop replaces its loader {self.format(replaced)}, but divco only reads the one that divco.Loop "
+                "has got. Let its Dataset change in set_epoch, or give each stage its own divco.run with start_from"
+            )
 
-    def _is_chosen(self, attribute: Attribute, home: Home) -> bool:
-        if home.name in self._added:
-            return True
-        if not issubclass(type(home.owner), nn.Module) or home.is_in("_parameters") or home.is_in("_buffers"):
-            return attribute.path is not None
-        is_pytorchs = split.find_own_class(type(home.owner)).__module__.startswith("torch.") or home.key == "training"
-        return attribute.path is not None and (not is_pytorchs or type(home.place.read()) in (int, float))
+    def format(self, paths: Iterable[str]) -> str:
+        """Returns some paths as the user's code spells them."""
+        return format_names(self.spell(paths))
 
-    def _locate(self, name: str, is_buffer: bool = False) -> Home | None:
-        scopes = self._changes.variables if name.startswith(VARIABLE) else {ROOT: self._step.module}
-        home = locate(scopes, name, is_buffer)
-        return home if home and home.name == name else None
+    def spell(self, paths: Iterable[str]) -> list[str]:
+        if isinstance(self._step.module, LightningStep):
+            return [path.replace(f"{ROOT}.module.", f"{ROOT}.", 1) for path in paths]
+        return [path.removeprefix(f"{ROOT}.") for path in paths]
 
-    def _encode(self, homes: dict[Attribute, Home]) -> Saved:
-        """Leaves out secrets, and what isn't data. The names of other objects depend on that, so it begins again."""
-        secrets = [json.dumps(secret)[1:-1] for secret in environment.list_secrets()] if homes else []
-        while True:
-            names = tuple(home.name for home in homes.values())
-            buffers = tuple(home.name for home in homes.values() if home.is_in("_buffers"))
-            encoded, live = self._create_values(names, buffers).encode()
-            nodes = {name: node for name, node in encoded.tree.items() if not _holds_any(node, secrets)}
-            if len(nodes) == len(homes):
-                found = encoded.tensors
-                values = StoredValues(nodes, found.__getitem__, [*buffers], sorted(self._added), sorted(self._dropped))
-                return Saved(list(homes), values, found, live)
-            homes = {one: home for one, home in homes.items() if home.name in nodes}
+    def _list_changes(self) -> list[Change]:
+        """Returns the changes that no other part of the state has."""
+        changes = [change for change in self.first.list_changes() if not self._is_held(change)]
+        wholes = [(path, one) for path, one in self._sampled if any(is_inside(own.name, path) for own in changes)]
+        wholes += [*self._averages, *self.first.list_irreversible()]
+        changes += [Change(path, one, undo=lambda: None) for path, one in wholes]
+        if changes and self._step.declared:
+            declared = self._step.declared
+            held = {id(part) for one in declared.list_objects() for part in (one, object_graph.get_attributes(one))}
+            paths = [f"{ROOT}.{path}" for path in declared.paths]
+            changes = [one for one in changes if id(one.holder) not in held]
+            changes = [one for one in changes if not any(is_inside(one.name, path) for path in paths)]
+        has_tensors = any(isinstance(change.holder, Tensor) for change in changes)
+        return _leave_out(changes, self._list_saved().values()) if has_tensors else changes
 
-    def _create_values_anew(self, names: tuple[str, ...], buffers: tuple[str, ...]) -> FoundValues:
-        step = self._step
-        with self._changes.first.visiting():
-            homes = [home for name in names if (home := self._locate(name, name in buffers))]
-            return FoundValues(step.module, homes, step.device, step.steppers)
+    def _is_held(self, change: Change) -> bool:
+        keys = self._held.get(id(change.holder), ())
+        return keys is None or change.key in keys or object_graph.is_memo(change.holder)
 
 
-def find_values(step: Step, stored: StoredValues, device: str | None = None) -> tuple[FoundValues, list[str]]:
-    """Returns the places of a checkpoint's found state in a step as it was constructed, and the names without one.
+def _find_held(step: Step) -> dict[int, Collection[object] | None]:
+    """Returns the keys that are no found state, by the ids of their holders. None stands for all keys."""
+    held: dict[int, Collection[object] | None] = {}
+    wholes: list[object] = []
+    layers = set(map(id, step.module.modules()))
+    for _, value in object_graph.walk({ROOT: step.module}):
+        kind = type(value)
+        if str(kind.__module__).startswith(_PROCESS_MODULES) and (own := object_graph.get_attributes(value)):
+            wholes.append(own)
+        elif issubclass(kind, nn.Module):
+            held[id(vars(value))] = HOOKS | {"training"} if id(value) in layers else HOOKS
 
-    Args:
-        device: That of a step which is loaded outside a training.
-    """
-    has_variables = any(name.startswith(VARIABLE) for name in stored.nodes)
-    homes, left_out = stored.list_homes({ROOT: step.module, **(list_variables(step) if has_variables else {})})
-    return FoundValues(step.module, homes, device or step.device, None if device else step.steppers), left_out
+    for stepper in step.steppers:
+        if isinstance(stepper, Optimizer):
+            held[id(vars(stepper))] = _OPTIMIZER_INTERNALS
+            held[id(getattr(stepper, "defaults", None))] = ("differentiable",)  # load_state_dict adds it
+            wholes += [getattr(stepper, "state", None), stepper.param_groups]
+        elif isinstance(stepper, GradScaler):
+            wholes.append(vars(stepper))
+        else:
+            scheduler: Any = stepper
+            state = scheduler.state_dict()
+            held[id(vars(stepper))] = list(state)
+            wholes += [part for key, part in vars(stepper).items() if key in state]
+    parts = [part for _, part in object_graph.walk({"": wholes}, enter=_list_items)]
+    return held | {id(part): None for part in parts if type(part) in _TABLES}
 
 
-def install(step: Step, stored: StoredValues) -> None:
-    """Gives a step as it was constructed the found state of a checkpoint. Raises ChangedError if that doesn't fit."""
-    if stored.nodes:
-        values, _ = find_values(step, stored)
-        values.install(stored.nodes, stored.read)
+def _list_items(path: str, value: object) -> object_graph.Parts:
+    return object_graph.list_parts(path, value) if type(value) in _TABLES else []
 
 
-def _holds_any(node: object, texts: list[str]) -> bool:
-    encoded = json.dumps(node) if texts else ""
-    return any(text in encoded for text in texts)
+def _leave_out(changes: Iterable[Change], saved: Iterable[Tensor]) -> list[Change]:
+    """Returns the changes without those of some tensors' memory."""
+    storages = object_graph.list_storages(saved)
 
+    def is_saved(holder: object) -> bool:
+        return isinstance(holder, Tensor) and object_graph.list_storages([holder]) <= storages
 
-def _name_in_checkpoint(attribute: Attribute) -> str:
-    return VARIABLE + attribute.name if attribute.path is None else attribute.name
-
-
-def _list_owners(name: str) -> list[str]:
-    keys = name.split(".")
-    return [".".join(keys[:count]) for count in range(1, len(keys))]
+    return [change for change in changes if not is_saved(change.holder)]

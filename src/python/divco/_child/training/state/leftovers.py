@@ -8,9 +8,9 @@ from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 
 from divco._child.patches.fsdp import Units
-from divco._child.training.state import object_graph
 from divco._core import split
 from divco._core.compiled import name_layers
+from divco._state import object_graph
 
 GRADIENTS = "gradients"
 """The start of the names of pending gradients in checkpoints."""

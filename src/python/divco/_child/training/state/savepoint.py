@@ -4,10 +4,11 @@ from collections.abc import Callable, Collection, Iterable
 
 from torch import Tensor
 
-from divco._child.training.state.object_graph import Snapshot, TensorCopy, is_writable
 from divco._child.training.step import Step
 from divco._core import oom, tensors
-from divco._core.errors import LostStateError
+from divco._core.errors import LostStateError, StepError, format_names
+from divco._state.found import ROOT
+from divco._state.object_graph import ARRAYS, Snapshot, TensorCopy, is_writable
 
 
 class Savepoint:
@@ -57,6 +58,11 @@ class Savepoint:
         for layer, mode in self._modes:
             if layer.training != mode:
                 layer.training = mode
+        if huge := [path for path, value in self.objects.list_irreversible() if isinstance(value, ARRAYS)]:
+            raise StepError(
+                f"the loop changes {format_names(path.removeprefix(f'{ROOT}.') for path in huge)}, which is too large "
+                "for divco to undo a test run of a step; keep it in a buffer of an nn.Module"
+            )
 
     def _checksum_borrowed(self) -> dict[TensorCopy, str]:
         return tensors.checksum_each({copy: copy.tensor for copy in self._copies.values() if copy.place})

@@ -5,10 +5,10 @@ import dataclasses
 from collections.abc import Callable, Mapping
 from typing import Any
 
+import numpy
 import torch
 from torch import Tensor
 
-from divco._child.training.state.object_graph import numpy
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError
 from divco._state import objects
@@ -90,7 +90,7 @@ class Encoder:
             return {"wrapper": [self._wrappers.add(value, path), self.encode(parts, path)]}
         if isinstance(value, Tensor):
             return {"tensor": self._encode_tensor(value, path)}
-        if numpy is not None and isinstance(value, (numpy.ndarray, numpy.generic)):
+        if isinstance(value, (numpy.ndarray, numpy.generic)):
             stored = tensors.add_named(self.tensors, path, torch.from_numpy(numpy.array(value)))
             return {"array": [stored, isinstance(value, numpy.generic)]}
         if _MAPPINGS.get(name) is kind:

@@ -18,10 +18,8 @@ from divco._child.process import host_memory
 from divco._child.training import finite
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.state import serialization, shard_parts
-from divco._child.training.state.changes import Changes
 from divco._child.training.state.found_state import FoundState
 from divco._child.training.state.leftovers import GRADIENTS
-from divco._child.training.state.object_graph import TensorCopy, find_view
 from divco._child.training.step import Step
 from divco._core import messages, split, tensors
 from divco._core.compiled import join
@@ -31,6 +29,7 @@ from divco._script.variables import OWNER
 from divco._state import descriptions
 from divco._state.captured import Captured, format_tree, parse_tree
 from divco._state.found import FOUND, StoredValues
+from divco._state.object_graph import TensorCopy, find_view
 
 TREE = "state.json"
 SPLIT = "+split.json"
@@ -137,7 +136,7 @@ class State:
     Attributes:
         initial: The checksum of each of the module's untrained tensors, as the step was created.
         mutable: The module's tensors. A loop may change any of them.
-        found: The undeclared state. Files have it, but proofs don't: it may have a time that no audit has seen yet.
+        found: The undeclared state. Files have it, but proofs don't, because it may have times.
     """
 
     def __init__(self, step: Step, optimizers: Optimizers, seeded: list[object]):
@@ -151,8 +150,7 @@ class State:
         self._attributes = descriptions.describe(step.module)
         self.mutable = step.tensors
         self._first_grades = finite.read_grades(self.mutable | self.capture().tensors)
-        self.changes = Changes(step, optimizers, seeded, lambda: self.capture().tensors)
-        self.found = FoundState(step, self.changes)
+        self.found = FoundState(step, seeded, lambda: self.capture().tensors)
 
     @property
     def step(self) -> Step:
@@ -234,6 +232,19 @@ class State:
         declared = self._step.declared
         declared.install(declared.select(tree["declared"]), read)
 
+    def renew(self) -> None:
+        """Gives Python's objects what a new child would have after it has loaded the present state."""
+        captured = self.capture()
+        self.found.renew()
+        self.install(captured.tree, captured.tensors.get)
+
+    def checksum_each(self) -> dict[str, str]:
+        """Returns a checksum for each tensor, optimizer and declaration of a proof, by its name."""
+        captured = self.capture()
+        parts = {f"the optimizer of {name}": node for name, node in captured.tree["optimizers"].items()}
+        texts = {name: repr(node) for name, node in (captured.tree["declared"] | parts).items()}
+        return tensors.checksum_each(self.mutable | captured.tensors) | texts
+
     def list_files(self) -> tuple[dict[str, Tensor], dict[str, Tensor], dict[str, str]]:
         """Returns the tensors of the weights' file, those of the optimizer's file, and `list_frozen`."""
         frozen = self.list_frozen()
@@ -270,7 +281,7 @@ class State:
         for name, tensor in self._step.tensors.items():
             if name in weights:
                 self._overwrite(name, tensor, weights.read(name))
-        self.found.load(read_found(optimizer))
+        self.found.install(read_found(optimizer))
         self.install(tree, optimizer.read)
 
     def _read_averages(self, stored: Mapping[str, Tensor]) -> dict[str, Tensor]:

@@ -1,7 +1,6 @@
-"""A walk over the Python objects that a step can reach. It finds their generators, and can rewind their attributes."""
+"""The one walk over the Python objects that a step reaches, and a snapshot that finds and undoes their changes."""
 
 import collections
-import contextlib
 import dataclasses
 import functools
 import itertools
@@ -11,34 +10,24 @@ import random
 import sys
 import types
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any
 
+import numpy
 import torch
 from torch import Tensor, nn
 
-from divco._bundle.bundle import is_own
+from divco._bundle.sources import is_own
 from divco._core import split, tensors
 from divco._core.compiled import unwrap
 from divco._state import objects
+from divco._state.objects import GENERATORS
+from divco._state.places import ABSENT
 
-if TYPE_CHECKING:
-    import numpy as numpy
-else:
-    try:
-        import numpy
-    except ImportError:
-        numpy = None
-
-GENERATORS: tuple[type, ...] = (random.Random, torch.Generator)
-ARRAYS: tuple[type, ...] = (Tensor,)
-if numpy is not None:
-    GENERATORS += (numpy.random.Generator, numpy.random.RandomState)
-    ARRAYS += (numpy.ndarray,)
+ARRAYS = (Tensor, numpy.ndarray)
 
 _ATOMS = frozenset({bool, int, float, complex, str, bytes, type(None)})
 _SEQUENCES = (list, collections.deque, set, bytearray)
 _MEMO = type(functools.cache(len))
-ABSENT = object()
 
 _OPAQUE_PACKAGES = sys.stdlib_module_names - {"argparse", "collections", "types"} | {
     "IPython",
@@ -69,22 +58,26 @@ _MOST_COPIED_BYTES = 256 << 20
 """A snapshot copies loose tensors and arrays up to this size in all, the smallest first."""
 
 _MOST_READ_BYTES = 1 << 30
-"""A larger array may be a file with all the data, so `stamp_each` only reads `_SAMPLED` values of it."""
+"""A larger array may be a file with all the data, so `_stamp_each` only reads `_SAMPLED` values of it."""
 
 _SAMPLED = 1024
-_ITERATORS: tuple[type, ...] = (itertools.count, type(iter([])), type(iter(())), type(iter(range(0))))
 _QUEUES: tuple[type, ...] = (queue.Queue, queue.LifoQueue, queue.PriorityQueue)
 """Another thread may use these, so they are never rewound."""
 
-_Key = TypeVar("_Key")
+Parts = list[tuple[str, Any]]
 
 
-def walk(roots: Mapping[str, object], is_complete: bool = False) -> Iterator[tuple[str, Any]]:
-    """Yields each reachable object once, with its shortest path, such as step.G.cache.
+def walk(
+    roots: Mapping[str, object], is_complete: bool = False, enter: Callable[[str, Any], Parts] | None = None
+) -> Iterator[tuple[str, Any]]:
+    """Yields each reachable object once, with its shortest path, such as self.G.cache.
 
-    It enters the instances of libraries, but only the user's own functions, classes and modules.
-    It leaves out the loaders of a `divco.Loop`.
-    Unless `is_complete`, the first item stands for a long list in a huge graph.
+    It enters the instances of libraries, but only the user's own functions, classes and modules. A function reaches
+    the global variables that its code names. It leaves out the loaders of a `divco.Loop`.
+
+    Args:
+        is_complete: False to let the first item stand for a long list in a huge graph.
+        enter: Replaces `list_parts`.
     """
     seen: dict[int, object] = {}
     waiting: collections.deque[tuple[str, Any]] = collections.deque(roots.items())
@@ -97,25 +90,11 @@ def walk(roots: Mapping[str, object], is_complete: bool = False) -> Iterator[tup
                 seen.update((id(loader), loader) for loader in objects.list_data(value))
             yield path, value
             is_data = type(value) is list and len(value) > _LONG_LIST and len(seen) + len(waiting) > _MANY_OBJECTS
-            waiting.extend(_list_parts(path, value[:1] if is_data and not is_complete else value))
+            waiting.extend((enter or list_parts)(path, value[:1] if is_data and not is_complete else value))
 
 
-def list_scopes(roots: Mapping[str, object]) -> dict[str, object]:
-    """Returns the variables of the user's modules, their classes and their closures' cells, by their names in `walk`.
-
-    It leaves out a name that several of them share.
-    """
-    scopes: dict[str, list[object]] = {}
-    for path, value in walk(roots):
-        kind = type(value)
-        if (kind is dict and "__builtins__" in value) or (kind is types.CellType and _read_cell(value)):
-            scopes.setdefault(path, []).append(value)
-        elif issubclass(kind, type) and _is_own_class(value):
-            scopes.setdefault(value.__name__, []).append(value)
-    return {name: found[0] for name, found in scopes.items() if len(found) == 1}
-
-
-def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
+def list_parts(path: str, value: Any) -> Parts:
+    """Returns the objects that one holds, with their paths. The table of its attributes has its own path."""
     kind = type(value)
     if issubclass(kind, nn.Parameter):  # some averages, masks and scales are kept on the weights themselves
         return [] if split.is_flat(value) else [(path, vars(value))]
@@ -124,11 +103,15 @@ def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
     if issubclass(kind, (*GENERATORS, *ARRAYS)):
         return [(path, vars(value))] if tensors.is_wrapper(value) and not value.is_nested else []
     if issubclass(kind, dict):
-        return _name_parts(path, dict.items(value)) if dict.__len__(value) else []
+        if dict.__contains__(value, "__builtins__"):
+            return []  # its function or its module has chosen among these variables
+        own = [] if kind in objects.DATA_CLASSES else [(path, get_attributes(value)), (path, kind)]
+        return _name_parts(path, dict.items(value)) + own if dict.__len__(value) else own
     if issubclass(kind, (list, tuple, collections.deque)):
         return _name_parts(path, enumerate(value))
     if issubclass(kind, types.ModuleType):
-        return [(value.__name__, vars(value))] if is_own_file(vars(value).get("__file__")) else []
+        variables = vars(value) if is_own_file(vars(value).get("__file__")) else {}
+        return [(value.__name__, variables), *_name_parts(value.__name__, variables.items())] if variables else []
     if issubclass(kind, type):
         members = _name_parts(value.__name__, vars(value).items()) if _is_own_class(value) else []
         return members + [(path, base) for base in value.__bases__]
@@ -142,26 +125,41 @@ def _list_parts(path: str, value: Any) -> list[tuple[str, object]]:
         return [(path, value.func), (path, value.args), (path, value.keywords)]
     if kind in (_MEMO, staticmethod, classmethod):
         return [(path, value.__wrapped__)]
+    if kind is property:
+        return [(path, value.fget), (path, value.fset)]
+    if kind is functools.cached_property:
+        return [(path, value.func)]
     return _list_instance_parts(path, value)
 
 
-def _list_function_parts(path: str, function: types.FunctionType) -> list[tuple[str, object]]:
-    wrapped = [(path, vars(function).get("__wrapped__"))]
-    if not is_own_file(function.__code__.co_filename):
-        return wrapped
+def _list_function_parts(path: str, function: types.FunctionType) -> Parts:
     name = function.__name__
-    cells = zip(function.__code__.co_freevars, function.__closure__ or ())
+    wrapped = vars(function).get("__wrapped__")
+    if not is_own_file(function.__code__.co_filename):
+        return [(path, wrapped), (name, vars(function))] if wrapped else []
+    module = function.__module__ or name
+    variables = function.__globals__
+    named = set(list_names(function.__code__))
     return [
-        *wrapped,
-        *cells,
-        (function.__module__ or name, function.__globals__),
+        (path, wrapped),
+        *zip(function.__code__.co_freevars, function.__closure__ or ()),
+        (module, variables),
+        *_name_parts(module, ((key, variables[key]) for key in sorted(named & variables.keys()))),
         (name, vars(function)),
         (f"{name}.defaults", function.__defaults__),
         (f"{name}.keywords", function.__kwdefaults__),
     ]
 
 
-def _list_instance_parts(path: str, value: Any) -> list[tuple[str, object]]:
+def list_names(code: types.CodeType) -> Iterator[str]:
+    """Yields the global variables and the attributes that some code names, also in its inner functions."""
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, types.CodeType):
+            yield from list_names(constant)
+
+
+def _list_instance_parts(path: str, value: Any) -> Parts:
     kind = type(value)
     if issubclass(kind, nn.Module):
         children = _name_parts(path, value._modules.items())
@@ -169,18 +167,18 @@ def _list_instance_parts(path: str, value: Any) -> list[tuple[str, object]]:
         registered = [(path, value._modules), (path, value._parameters), (path, value._buffers)]
         is_scripted = kind.__module__.startswith(_OPAQUE_MODULES)
         return children if is_scripted else [*children, *registered, (path, vars(value)), (path, kind)]
-    if _is_opaque(kind):
+    if is_opaque(kind):
         return []
     slots = _name_parts(path, _read_slots(value).items())
-    return [*slots, (path, _get_attributes(value)), (path, kind)]
+    return [*slots, (path, get_attributes(value)), (path, kind)]
 
 
-def _name_parts(path: str, parts: Iterable[tuple[object, object]]) -> list[tuple[str, object]]:
+def _name_parts(path: str, parts: Iterable[tuple[object, object]]) -> Parts:
     items = list(itertools.islice(parts, _MOST_ITEMS + 1))
     return [
         (f"{path}.{name_key(key)}", part)
         for key, part in (items if len(items) <= _MOST_ITEMS else items[:_SAMPLED_ITEMS])
-        if type(part) not in _ATOMS and not _is_special(key)
+        if type(part) not in _ATOMS and (type(part) is types.FunctionType or not _is_special(key))
     ]
 
 
@@ -191,10 +189,10 @@ def name_key(key: object) -> str:
 
 def _is_special(key: object) -> bool:
     """Python and torch.compile keep their own data under such names."""
-    return type(key) is str and key.startswith(("__", "_dynamo")) and key != "__call__"
+    return type(key) is str and key.startswith(("__", "_dynamo"))
 
 
-def _is_opaque(kind: type) -> bool:
+def is_opaque(kind: type) -> bool:
     module = str(kind.__module__)
     return module.partition(".")[0] in _OPAQUE_PACKAGES or module.startswith(_OPAQUE_MODULES) or split.is_internal(kind)
 
@@ -210,40 +208,21 @@ def _is_own_class(kind: type) -> bool:
     return kind.__module__ == "__main__" or any(map(is_own_file, files))
 
 
-def read_attributes(value: object) -> dict[str, object]:
-    """Returns an instance's attributes, with a module's layers and tensors. Empty if `walk` doesn't enter it."""
-    own = _get_attributes(value)
-    found = dict(own) if type(own) is dict else {}
-    if issubclass(type(value), nn.Module):
-        for table in ("_modules", "_parameters", "_buffers"):
-            found.update(found.pop(table, {}).items())
-        found.pop(objects.CELLS, None)
-        return found | objects.read_variables(value)
-    return {} if _is_opaque(type(value)) else _read_slots(value) | found
+def has_attributes(value: object) -> bool:
+    """Returns True for an instance with attributes, unless `walk` doesn't enter it."""
+    return not is_opaque(type(value)) and bool(objects.read_attributes(value))
 
 
-def _get_attributes(value: object) -> object:
+def get_attributes(value: object) -> object:
     try:
         return object.__getattribute__(value, "__dict__")
     except AttributeError:
         return None
 
 
-def _list_slots(value: object) -> dict[str, types.MemberDescriptorType]:
-    kind: type = type(value)
-    return _list_class_slots(kind)
-
-
-@functools.cache
-def _list_class_slots(kind: type) -> dict[str, types.MemberDescriptorType]:
-    owners = [owner for owner in kind.__mro__ if "__slots__" in vars(owner)]
-    members = [member for owner in owners for member in vars(owner).items()]
-    return {name: member for name, member in members if type(member) is types.MemberDescriptorType}
-
-
 def _read_slots(value: object) -> dict[str, object]:
     found = {}
-    for name, slot in _list_slots(value).items():
+    for name, slot in objects.list_slots(type(value)).items():
         try:
             found[name] = slot.__get__(value)
         except AttributeError:
@@ -260,12 +239,20 @@ def _read_cell(cell: types.CellType) -> dict[str, object]:
 
 @dataclasses.dataclass(frozen=True)
 class Change:
-    """A value that differs from a snapshot. `read` returns the present one, and `undo` writes the old one back."""
+    """A value that differs from a snapshot.
+
+    Attributes:
+        holder: The object that has changed: a container, a table of attributes, a class, a cell, a tensor and so on.
+        key: That of the value in the holder. Empty for the value of a cell, and if the holder has changed as a whole.
+        old, new: The values. ABSENT for a missing one.
+    """
 
     name: str
     holder: object
-    read: Callable[[], object]
     undo: Callable[[], None]
+    key: object = ""
+    old: object = ABSENT
+    new: object = ABSENT
 
 
 class Snapshot:
@@ -277,7 +264,9 @@ class Snapshot:
         list_needed: Returns the tensors and arrays that get a copy, whatever their size.
 
     Attributes:
-        uncopied: The iterators and queues, and the tensors and arrays for which there was no room, by their paths.
+        reached: The result of `walk`.
+        owners: The object to which each table of attributes belongs, by the table's id.
+        uncopied: The queues, and the tensors and arrays for which there was no room, with their paths.
     """
 
     def __init__(
@@ -289,21 +278,19 @@ class Snapshot:
     ):
         taken = list_storages(ignored)
         skipped = set(map(id, seeded))
-        self.uncopied: dict[str, Any] = {}
-        self._copies: list[_Copy] = []
-        paths = set()
+        self.reached = list(walk(roots))
+        self.owners = {id(table): value for _, value in self.reached for table in list_tables(value)}
+        self.uncopied: Parts = []
+        self._copies: dict[int, _Copy] = {}
         arrays = []
-        for path, value in walk(roots):
+        for path, value in self.reached:
             if issubclass(type(value), ARRAYS):
                 arrays += [(path, value)] if _can_rewind(value, taken) else []
-            elif type(value) in _ITERATORS + _QUEUES:
-                self.uncopied[path] = value
+            elif type(value) in _QUEUES:
+                self.uncopied.append((path, value))
             elif id(value) not in skipped and (copy := _find_copy(value)):
-                # The dictionary with an object's attributes has that object's path.
-                is_container = copy is _DictionaryCopy and path not in paths and "__builtins__" not in dict.keys(value)
-                self._copies.append(_OrderedCopy(path, value) if is_container else copy(path, value))
-            if type(value) is not types.CellType:  # its content has the same path
-                paths.add(path)
+                is_container = copy is _DictionaryCopy and id(value) not in self.owners
+                self._copies[id(value)] = _OrderedCopy(path, value) if is_container else copy(path, value)
 
         room = _MOST_COPIED_BYTES
         needed = set(map(id, list_needed())) if sum(array.nbytes for _, array in arrays) > room else set()
@@ -313,40 +300,54 @@ class Snapshot:
             if room >= 0 or id(array) in needed:
                 self._arrays.append(_copy_array(path, array))
             else:
-                self.uncopied[path] = array
-        self._stamps = self._stamp_arrays()
+                self.uncopied.append((path, array))
+        self._stamps = _stamp_each(self.list_arrays())
+        self._uncopied_stamps = _stamp_each([value for _, value in self.uncopied])
 
     def list_changes(self) -> list[Change]:
-        arrays = [change for change, old, new in zip(self._arrays, self._stamps, self._stamp_arrays()) if old != new]
-        return [change for copy in self._copies if copy.may_differ() for change in copy.compare()] + arrays
+        stamps = zip(self._arrays, self._stamps, _stamp_each(self.list_arrays()))
+        arrays = [change for change, old, new in stamps if old != new]
+        return [change for copy in self._copies.values() if copy.may_differ() for change in copy.compare()] + arrays
+
+    def list_irreversible(self) -> Parts:
+        """Returns those of `uncopied` that have changed."""
+        stamps = zip(self.uncopied, self._uncopied_stamps, _stamp_each([value for _, value in self.uncopied]))
+        return [named for named, old, new in stamps if old != new]
 
     def restore(self) -> None:
         """Undoes all changes. It writes to nothing else, so frozen dictionaries and the like stay unharmed."""
         for change in self.list_changes():
             change.undo()
 
+    def write(self, holder: object, key: str, value: object) -> None:
+        """Sets the value that a `Change` with this holder and key has, without calling the user's code."""
+        copy = self._copies[id(holder)]
+        if value is not ABSENT or key in copy.read():
+            copy.write(key, value)
+
     def list_arrays(self) -> list[object]:
         """Returns the tensors and arrays of which it has a copy."""
         return [change.holder for change in self._arrays]
 
-    @contextlib.contextmanager
-    def visiting(self) -> Iterator[None]:
-        """Gives all containers their old content during a block. Tensors, generators and memos stay as they are."""
-        changed = [one for one in self._copies if not isinstance(one, (_GeneratorCopy, _MemoCopy)) and one.may_differ()]
-        present = [type(copy)(copy.path, copy.holder) for copy in changed]
-        _rewind(changed)
-        try:
-            yield
-        finally:
-            _rewind(present)
-
-    def _stamp_arrays(self) -> list[str]:
-        return list(stamp_each(dict(enumerate(self.list_arrays()))).values())
+    def list_sampled(self) -> Parts:
+        """Returns the long containers of which the walk has only entered the first items."""
+        long = [(path, one) for path, one in self.reached if type(one) in (dict, list) and len(one) > _LONG_LIST]
+        known = {id(value) for _, value in self.reached} if long else set()
+        lasts = [next(reversed(one.values() if type(one) is dict else one)) for _, one in long]
+        return [named for named, last in zip(long, lasts) if type(last) not in _ATOMS and id(last) not in known]
 
 
-def _rewind(copies: Iterable["_Copy"]) -> None:
-    for change in [change for copy in copies for change in copy.compare()]:
-        change.undo()
+def list_tables(value: Any) -> list[object]:
+    """Returns the dictionaries with an object's attributes, or with the global variables of a function or a module."""
+    kind = type(value)
+    if kind in objects.DATA_CLASSES and issubclass(kind, objects.CONTAINERS):
+        return []
+    if kind is types.FunctionType:
+        return [vars(value), value.__globals__]
+    own = get_attributes(value)
+    if type(own) is not dict:
+        return []
+    return [own, own.get("_modules"), own.get("_buffers")] if issubclass(kind, nn.Module) else [own]
 
 
 class TensorCopy:
@@ -382,22 +383,20 @@ def find_view(tensor: Tensor) -> Hashable | None:
 def _copy_array(path: str, array: Any) -> Change:
     """Returns the change that a tensor or an array may get later."""
     if isinstance(array, Tensor):
-        return Change(path, array, lambda: array, TensorCopy(array).restore)
-    return Change(path, array, lambda: array, functools.partial(numpy.copyto, array, array.copy()))
+        return Change(path, array, TensorCopy(array).restore)
+    return Change(path, array, functools.partial(numpy.copyto, array, array.copy()))
 
 
-def stamp_each(values: Mapping[_Key, Any]) -> dict[_Key, str]:
-    """Returns a text for each tensor, array or iterator, which changes with its content. A GPU waits only once."""
-    contents = {key: _choose_content(split.get_part(value)) for key, value in values.items()}
+def _stamp_each(values: list[Any]) -> list[str]:
+    """Returns a text for each tensor, array or queue, which changes with its content. A GPU waits only once."""
+    contents = dict(enumerate(_choose_content(split.get_part(value)) for value in values))
     checksums = tensors.checksum_each({key: one for key, one in contents.items() if isinstance(one, Tensor)})
-    return {key: one if isinstance(one, str) else checksums[key] for key, one in contents.items()}
+    return [one if isinstance(one, str) else checksums[key] for key, one in contents.items()]
 
 
 def _choose_content(value: Any) -> Tensor | str:
     if type(value) in _QUEUES:
         return repr(list(map(id, value.queue)))
-    if type(value) in _ITERATORS:
-        return f"{value!r} {operator.length_hint(value)}"
     if isinstance(value, Tensor):
         if not _is_plain(value):
             return "a special tensor"
@@ -408,10 +407,6 @@ def _choose_content(value: Any) -> Tensor | str:
         return f"an array {value.shape}"
     chosen = value if value.nbytes <= _MOST_READ_BYTES else value.flat[:: max(1, value.size // _SAMPLED)]
     return torch.from_numpy(numpy.require(chosen, requirements=["C", "W", "E"]).reshape(-1).view(numpy.uint8))
-
-
-def is_numpy_scalar(value: object) -> bool:
-    return numpy is not None and issubclass(type(value), numpy.generic)
 
 
 def list_storages(owners: Iterable[Tensor]) -> set[int]:
@@ -451,7 +446,7 @@ def _find_copy(value: Any) -> "type[_Copy] | None":
     if kind is _MEMO:
         code = getattr(value.__wrapped__, "__code__", None)
         return _MemoCopy if code and is_own_file(code.co_filename) else None
-    return _SlotsCopy if not _is_opaque(kind) and _list_slots(value) else None
+    return _SlotsCopy if not is_opaque(kind) and objects.list_slots(type(value)) else None
 
 
 def _is_same(old: object, new: object) -> bool:
@@ -495,11 +490,7 @@ class _Copy:
             # An import can't be undone, so a package must keep the submodules that it has got since.
             if not self.is_same(old, new) and not _is_special(key) and type(new) is not types.ModuleType:
                 name = f"{self.path}.{name_key(key)}".rstrip(".")
-                read = functools.partial(self._read_one, key)
-                yield Change(name, self.holder, read, functools.partial(self.write, key, old))
-
-    def _read_one(self, key: object) -> object:
-        return self.read().get(key, ABSENT)
+                yield Change(name, self.holder, functools.partial(self.write, key, old), key, old, new)
 
 
 class _DictionaryCopy(_Copy):
@@ -525,7 +516,7 @@ class _OrderedCopy(_DictionaryCopy):
     def compare(self) -> Iterator[Change]:
         yield from super().compare()
         if len(self.old) > 1 and list(map(hash, self.read()))[: len(self.old)] != list(map(hash, self.old)):
-            yield Change(self.path, self.holder, self.read, self._restore_order)
+            yield Change(self.path, self.holder, self._restore_order)
 
     def _restore_order(self) -> None:
         now = self.read()
@@ -543,9 +534,9 @@ class _ClassCopy(_Copy):
 
     def write(self, key: str, value: object) -> None:
         if value is ABSENT:
-            delattr(self.holder, key)
+            type.__delattr__(self.holder, key)
         else:
-            setattr(self.holder, key, value)
+            type.__setattr__(self.holder, key, value)
 
 
 class _SlotsCopy(_Copy):
@@ -553,7 +544,7 @@ class _SlotsCopy(_Copy):
         return _read_slots(self.holder)
 
     def write(self, key: str, value: object) -> None:
-        slot = _list_slots(self.holder)[key]
+        slot = objects.list_slots(type(self.holder))[key]
         if value is ABSENT:
             slot.__delete__(self.holder)
         else:
@@ -603,7 +594,7 @@ def is_memo(holder: object) -> bool:
     return type(holder) is _MEMO
 
 
-def read_generator(generator: Any) -> object:
+def _read_generator(generator: Any) -> object:
     """Returns the state of one of the `GENERATORS`."""
     if isinstance(generator, random.Random):
         return None if isinstance(generator, random.SystemRandom) else generator.getstate()
@@ -616,7 +607,7 @@ def read_generator(generator: Any) -> object:
 
 class _GeneratorCopy(_Copy):
     def read(self) -> dict[str, object]:
-        return {"": read_generator(self.holder)}
+        return {"": _read_generator(self.holder)}
 
     def is_same(self, old: object, new: object) -> bool:
         return repr(old) == repr(new)
