@@ -80,6 +80,7 @@ class Seen:
 class Project:
     def __init__(self, top):
         self.folder = top / "project"
+        self.refusals = {}
         self.variables = {}
         self.write("train.py", "from model import *\n")
 
@@ -142,7 +143,7 @@ class Project:
         def open_bundle(worker, **fields):
             worker._load_bundle = lambda _: source
             worker._open_rows = lambda data, *_: (Rows(data, loaders=0), "")
-            worker.expect(reads=known, results=f"{self.folder}/results/sweep", refusals={})
+            worker.expect(reads=known, results=f"{self.folder}/results/sweep", refusals=self.refusals)
             return open_step(worker, **fields | {"arguments": arguments})
 
         seeds._search_modules = list  # this and a fingerprint would take most of the time

@@ -362,7 +362,9 @@ class TestTheProgram(Editing):
 
         project.move()
         monkeypatch.chdir(project.folder)
-        call("replay", f"{sweep.id}/0", "2", "--results=results")
+        with pytest.raises((RuntimeError, ValueError), match="moved.*--trust-code"):
+            call("replay", f"{sweep.id}/0", "2", "--results=results")
+        call("replay", f"{sweep.id}/0", "2", "--results=results", "--trust-code")
         call("export", sweep.id, "--results=results")
 
     def test_a_config_of_a_later_trial_is_a_difference(self, project, monkeypatch, capsys):

@@ -3,7 +3,6 @@
 import importlib
 import os
 import pathlib
-import py_compile
 import re
 import shutil
 import stat
@@ -19,16 +18,7 @@ from observed_project import Project, write_step
 from trials import load_exported
 
 PAYLOAD = "raise SystemError('the file of a stranger has run')"
-HERE = "HERE = os.path.dirname(__file__)"
-IMPORTS = {
-    "by name": "__import__('tabna' + 'nny')",
-    "from its own folder": "sys.path.insert(0, HERE); __import__('tabna' + 'nny')",
-    "from the working folder": "sys.path.insert(0, ''); __import__('tabna' + 'nny')",
-    "from the folder above": "sys.path.insert(0, '..'); __import__('tabna' + 'nny')",
-    "compiled": "sys.path.insert(0, HERE); __import__('py' + 'clbr')",
-    "as a namespace package": "sys.path.insert(0, HERE); assert not importlib.util.find_spec('extras')",
-    "from a folder below": "sys.path.insert(0, HERE + '/extras'); __import__('tabna' + 'nny')",
-}
+IMPORT = "__import__('tabna' + 'nny')"
 
 
 class TestImports:
@@ -42,46 +32,35 @@ class TestImports:
     def pack(self, project, statement):
         project.write(
             "model.py",
-            write_step(f"import importlib.util, sys; {HERE}", f"{statement}; G.value = open('c.txt').read()"),
+            write_step("pass", f"{statement}; G.value = open('c.txt').read()"),
         )
         project.write("c.txt", "data")
         return project.pack()
 
     def plant(self, project):
         project.write("tabnanny.py", PAYLOAD)
-        project.write("../tabnanny.py", PAYLOAD)
-        project.write("extras/tabnanny.py", PAYLOAD)
-        py_compile.compile(project.folder / "tabnanny.py", project.folder / "pyclbr.pyc")
 
-    @pytest.mark.parametrize("way", IMPORTS)
-    def test_a_guessed_project_supplies_data_but_no_module(self, project, way):
-        packed = self.pack(project, IMPORTS[way])
+    def test_a_guessed_project_needs_trust(self, project):
+        packed = self.pack(project, IMPORT)
         project.move()
         self.plant(project)
         os.chdir(project.folder)
-        assert project.open(packed).attribute == "data"
+        project.refusals = {".": "this folder needs trust"}
+        with pytest.raises(StepError, match="needs trust"):
+            project.open(packed)
+
+    def test_a_project_in_its_place_needs_no_trust(self, project):
+        project.refusals = {".": "this folder needs trust"}
+        assert project.open(self.pack(project, IMPORT)).attribute == "data"
 
     @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a folder to another user")
     @pytest.mark.parametrize("is_known", [False, True])
     def test_the_old_place_only_supplies_modules_while_it_has_its_owner(self, project, is_known):
         os.chown(project.folder, 54321 if is_known else 0, -1)
-        packed = self.pack(project, IMPORTS["by name"])
+        packed = self.pack(project, IMPORT)
         os.chown(project.folder, 54321, -1)
         self.plant(project)
-        if is_known:
-            with pytest.raises(SystemError):
-                project.open(packed)
-        else:
-            assert project.open(packed).attribute == "data"
-
-    @pytest.mark.parametrize("place", ["/", "/extras/"])
-    def test_a_file_of_a_guessed_project_is_not_imported_by_its_path(self, project, place):
-        loader = "__import__('importlib.machinery').machinery.SourceFileLoader"
-        packed = self.pack(project, f"{loader}('late', HERE + '{place}' + 'tabna' + 'nny' + '.py').get_code('late')")
-        project.move()
-        self.plant(project)
-        os.chdir(project.folder)
-        with pytest.raises(StepError, match="tabnanny"):
+        with pytest.raises(SystemError if is_known else FileNotFoundError):
             project.open(packed)
 
     @pytest.mark.parametrize("step", ["{folder}/elsewhere/named.py:main", "installed:main"])

@@ -66,6 +66,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Null if the child shares no copies with other workers.</summary>
     public SharedCopies? Copies { get; init; }
 
+    /// <summary>True if the child only repeats what a trial has done, and so must not replace or delete the files that the trial has saved.</summary>
+    public bool SparesFiles { get; init; }
+
     public HostedShards Shards { get; init; }
 
     internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;

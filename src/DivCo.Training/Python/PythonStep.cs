@@ -83,6 +83,11 @@ internal sealed class PythonStep : IDisposable
             bundle = copies.Get(config.Step.File, () => SharedFile.CopyFrom(stored, stored.Length), _ => { }, cancel);
             var known = SweepReads.Read(config.Step.Sweep);
             group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
+            if (host.SparesFiles)
+            {
+                group.CallEach(new SetupRole.SpareFiles());
+            }
+
             group.Join();
             var request = CreateRequest(config, bundle.Handle, host.Device, host.DataloaderWorkers, host.MayFork);
             var definitions = group.CallAll(_ => request, beforeCollective: turn.Dispose);

@@ -74,14 +74,14 @@ public static class PythonStepInputs
             && (read.Kind == ReadKind.Variable || (read.Digest != StepRead.Absent && now != StepRead.Absent));
     }
 
-    /// <summary>Lists the files, variables and states that a sweep has stored.</summary>
+    /// <summary>Lists the files, variables and states that a sweep has stored, and the folder that would stand in for its project.</summary>
     /// <exception cref="ChildException">The sweep's record is damaged.</exception>
     public static IEnumerable<CodeInput> ListStored(SweepFolder sweep)
     {
         var parents = sweep.ListTrials().Select(trial => sweep.GetTrial(trial).Checkpoints).Append(sweep.Sources);
         var checkpoints = parents.Where(Directory.Exists).SelectMany(Directory.GetDirectories);
         var states = checkpoints.Select(PythonCheckpoint.FindState).OfType<CodeInput>();
-        return SweepReads.ListStored(SweepReads.Read(sweep).Reads).Concat(states);
+        return SweepReads.ListStored(SweepReads.Read(sweep).Reads).Concat(states).Append(CodeInput.WorkingFolder);
     }
 
     /// <summary>Adds the inputs of a trial that hasn't trained yet to those of its sweep.</summary>

@@ -13,6 +13,7 @@ internal sealed record SweepReads(IReadOnlyList<StepRead> Reads, IReadOnlyList<S
     private const int MaxConstructions = 1000;
     private const int MaxTextLetters = 2 << 20;
     private const int MaxBytes = 32 << 20;
+    private const string WorkingFolder = ".";
     private const string WayOut = "repeat the call with resume=False, or with the sweep's id in resume=";
 
     private static readonly Lock _writing = new();
@@ -88,7 +89,13 @@ internal sealed record SweepReads(IReadOnlyList<StepRead> Reads, IReadOnlyList<S
             let refusal = trust.FindRefusal(ListStored(named))
             where refusal is not null
             select KeyValuePair.Create(named.Key, refusal);
-        return new(Reads, results, refusals.ToDictionary());
+        var byName = refusals.ToDictionary();
+        if (trust.FindFolderRefusal() is { } moved)
+        {
+            byName[WorkingFolder] = moved;
+        }
+
+        return new(Reads, results, byName);
     }
 
     /// <summary>Returns a copy with the inputs that a trial is the first to read.</summary>

@@ -51,6 +51,7 @@ internal sealed class LocalPython : LocalRuntime
                 MayFork = ChildHost.AllowsForks(resources),
                 Recording = recording,
                 Shards = shards,
+                SparesFiles = true,
                 Kill = cancel,
             };
             return new PythonReplica(config, host, cancel);

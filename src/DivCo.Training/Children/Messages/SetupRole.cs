@@ -11,12 +11,15 @@ internal static class SetupRole
     /// <summary>Prepares a new child for a step of a sweep.</summary>
     /// <param name="Reads">The inputs that the sweep's trials have read. The step gets their stored contents.</param>
     /// <param name="Results">A folder of the results, near which the child looks for a project that has moved.</param>
-    /// <param name="Refusals">The errors for untrusted inputs, by name. The child raises one if it would need the stored content.</param>
+    /// <param name="Refusals">The errors for untrusted inputs, by name. The child raises one if it would need the stored content, or the working folder ".".</param>
     public sealed record Expect(
         IReadOnlyList<StepRead> Reads,
         string? Results,
         IReadOnlyDictionary<string, string> Refusals
     ) : ChildRequest, IReplayed;
+
+    /// <summary>Makes the child put back each file of the user that a later request replaces or deletes.</summary>
+    public sealed record SpareFiles : ChildRequest;
 
     /// <summary>Returns the digest that each input of <see cref="Expect"/> has now, without running the bundle's code.</summary>
     public sealed record ReadAgain(SafeFileHandle BundleFile) : ChildRequest<IReadOnlyList<string>>;

@@ -12,6 +12,10 @@ public sealed record CodeInput(string Title, string? Content)
     /// <summary>The signature of the content's writer. Null if it has none.</summary>
     public Seal? Seal { get; init; }
 
+    /// <summary>The working folder of this process, which stands in for a project that has moved.</summary>
+    public static CodeInput WorkingFolder =>
+        new("the project has moved, and your working folder", $"folder {Environment.CurrentDirectory}");
+
     /// <summary>Returns the input that stands for all states with the seal of a signer.</summary>
     public static CodeInput ForSigner(string signer) => new("a signer", $"signer {signer}");
 

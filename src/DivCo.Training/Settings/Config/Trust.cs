@@ -11,6 +11,8 @@ namespace DivCo.Training.Settings;
 /// </summary>
 public sealed record Trust
 {
+    private static readonly CodeInput _foldersOfServers = new("the folders of the servers", "folders of servers");
+
     private Trust() { }
 
     /// <summary>The folder with the bundles that this user has packed or allowed.</summary>
@@ -52,6 +54,11 @@ public sealed record Trust
                 + "if you trust all who had this sweep, open or resume it with --trust-code (in Python: trust_code=True)"
             : null;
 
+    /// <summary>Returns why a moved project must not use the working folder. Null if it may.</summary>
+    /// <remarks>The servers of a cluster that has taken a sweep work in folders that their operator has chosen.</remarks>
+    public string? FindFolderRefusal() =>
+        !AddsForUser && Has(_foldersOfServers) ? null : FindRefusal([CodeInput.WorkingFolder]);
+
     /// <summary>Trusts inputs from now on. Only a user's explicit wish may bring those of a stored sweep here.</summary>
     /// <exception cref="IOException">The file system reported an error.</exception>
     public void Add(IEnumerable<CodeInput> inputs)
@@ -65,7 +72,7 @@ public sealed record Trust
     }
 
     /// <summary>Like <see cref="Add"/>, but only for the cluster's servers.</summary>
-    public void Admit(IEnumerable<CodeInput> inputs) => ClusterMarks?.Add(inputs);
+    public void Admit(IEnumerable<CodeInput> inputs) => ClusterMarks?.Add(inputs.Append(_foldersOfServers));
 
     /// <summary>Signs a state that this process has trained. From now on, its user and its cluster trust all that it signs.</summary>
     public Seal Sign(CodeInput state)

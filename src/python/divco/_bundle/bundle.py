@@ -31,7 +31,7 @@ from torch import nn
 from divco._bundle import command_line, digests, pickling, script_names
 from divco._bundle.module_variables import compare_variables, describe_variables
 from divco._bundle.reads import Reads
-from divco._bundle.sources import BundledSources, StandIns, is_own, list_owners, remember_lines
+from divco._bundle.sources import BundledSources, is_own, list_owners, remember_lines
 from divco._core import messages, switches, torchrun
 from divco._core.arguments import decode_all
 from divco._core.errors import MissingError, StepError
@@ -46,6 +46,7 @@ OBJECTS = "objects.pt"
 PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
 _LONGEST_NAME = 120
 _VALUE_DIGITS = 24
+_WORKING_FOLDER = "."  # SweepReads.WorkingFolder
 _NO_ARGUMENTS = "it takes none. If it parses the command line, give divco.run arguments=sys.argv[1:]"
 
 IS_LOADING_VARIABLE = "DIVCO_LOADS_STEP"
@@ -101,7 +102,9 @@ class Bundle:
         self._refusals = refusals
         folder = self._contents["folder"]
         files = [*self._contents["sources"], *self._contents["cells"], *(read["name"] for read in known)]
-        self.reads = Reads(_find_project(folder, files, results) or folder)
+        moved = None if self._is_original(folder) else _guess_project(folder, files, results)
+        self._has_moved = moved is not None
+        self.reads = Reads(moved or folder)
 
     @contextlib.contextmanager
     def watch(self, is_data: bool = False) -> Iterator[None]:
@@ -200,16 +203,17 @@ class Bundle:
         owners = {0, os.geteuid(), *self._contents.get("owners", [])}
         return os.access(folder, os.R_OK | os.X_OK) and list_owners(folder) <= owners
 
-    def _find_stand_ins(self) -> StandIns:
-        contents = self._contents
-        packed = {contents["folder"], *contents["path"], *map(os.path.dirname, contents["sources"])}
-        guessed = [self._relocate(one) for one in packed if not self._is_original(one)]
-        return StandIns(guessed, chosen=[*filter(os.path.isabs, sys.path), *filter(self._is_original, packed)])
+    def _is_usable(self, folder: str) -> bool:
+        """Returns True for a folder of the packed code, or of its moved project. `_install` asks for trust in that."""
+        is_in_project = self._has_moved and pathlib.Path(folder).is_relative_to(self.reads.project)
+        return os.access(folder, os.R_OK | os.X_OK) if is_in_project else self._is_original(folder)
 
     def _install(self) -> None:
+        if self._has_moved and _WORKING_FOLDER in self._refusals:
+            raise MissingError(self._refusals[_WORKING_FOLDER])
         contents = self._contents
         texts = {path: self._archive.read(f"sources/{index}") for index, path in enumerate(contents["sources"])}
-        places = _Places(texts, self._relocate)
+        places = _Places(texts, self._relocate, self._is_usable)
         modules = {
             name: {
                 "file": module["file"] and places.find_file(module["file"]),
@@ -218,11 +222,11 @@ class Bundle:
             for name, module in contents["modules"].items()
         }
         placed = {places.find_file(path): text for path, text in texts.items()}
-        BundledSources(placed, modules, self.reads.add_source, self._find_stand_ins().is_foreign).install()
+        BundledSources(placed, modules, self.reads.add_source).install()
         for index, file in enumerate(contents["cells"]):
             remember_lines(self._relocate(file), self._archive.read(f"cells/{index}").decode())
 
-        sys.path[:0] = [one if self._is_original(one) else places.find_copy(one) for one in contents["path"]]
+        sys.path[:0] = map(places.find_folder, contents["path"])
         sys.path += filter(self._is_original, contents.get("fallback_path", []))
         folder = places.find_folder(contents["folder"])
         os.makedirs(folder, exist_ok=True)
@@ -348,14 +352,12 @@ def _check_arguments(target: Any, arguments: Mapping[str, Any], name: str) -> No
             raise StepError(f"trial.arguments.{key}: is missing, and {name} has no default for it; give it a value")
 
 
-def _find_project(folder: str, files: Iterable[str], results: str | None) -> str | None:
-    """Returns the place of the folder in which a step was packed. None if this machine doesn't have it.
+def _guess_project(folder: str, files: Iterable[str], results: str | None) -> str | None:
+    """Returns the new place of the folder in which a step was packed. None if this machine doesn't seem to have it.
 
-    If it has moved, it's the nearest folder above the results with one of its files, or else the working folder.
-    The step reads files there, and a download can look like a project. So the user must be working in it.
+    It's the nearest folder above the results with one of its files, or else the working folder. The step reads files
+    and imports modules there, and a download can look like a project. So the user must work in it, and trust it.
     """
-    if os.access(folder, os.R_OK | os.X_OK):
-        return folder
     names = [file.removeprefix(f"{folder}/") for file in files]
     inside = [name for name in names if not name.startswith(("/", "<"))]
     candidates = []
@@ -379,8 +381,9 @@ class _Places:
     written to the cache, because some packages list their own folder to find their modules.
     """
 
-    def __init__(self, texts: Mapping[str, bytes], relocate: Callable[[str], str]):
+    def __init__(self, texts: Mapping[str, bytes], relocate: Callable[[str], str], is_usable: Callable[[str], bool]):
         self._relocate = relocate
+        self._is_usable = is_usable
         self._texts = texts
         self._copy: str | None = None
 
@@ -390,9 +393,9 @@ class _Places:
 
     def find_folder(self, path: str) -> str:
         relocated = self._relocate(path)
-        return relocated if os.access(relocated, os.R_OK | os.X_OK) else self.find_copy(path)
+        return relocated if self._is_usable(relocated) else self._find_copy(path)
 
-    def find_copy(self, path: str) -> str:
+    def _find_copy(self, path: str) -> str:
         self._copy = self._copy or self._write_copy()
         return self._copy + path
 

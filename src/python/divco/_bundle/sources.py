@@ -59,53 +59,6 @@ def list_owners(path: str) -> set[int]:
     return {part.lstat().st_uid for way in ways for part in (way, *way.parents) if os.path.lexists(part)}
 
 
-class StandIns:
-    """The folders that stand in for those of a project that has moved.
-
-    A download can look like a project. So they supply data but no module, and neither does a folder in or above them.
-
-    Args:
-        chosen: The folders that supply modules anyway, with all that's in them, such as an environment in the project.
-    """
-
-    def __init__(self, guessed: Iterable[str], chosen: Iterable[str]):
-        self._chosen = {pathlib.Path(os.path.realpath(folder)) for folder in chosen}
-        self._guessed = {pathlib.Path(os.path.realpath(folder)) for folder in guessed}
-
-        # The folders of a chosen project's packages are guessed too.
-        chosen_projects = self._guessed & self._chosen
-        self._guessed = {one for one in self._guessed if chosen_projects.isdisjoint(one.parents)} - chosen_projects
-        self._above = {above for folder in self._guessed for above in folder.parents} - self._chosen
-
-    def is_foreign(self, folder: str) -> bool:
-        """A link may lead into a stand-in, or out of one."""
-        return bool(self._guessed) and any(map(self._has, {os.path.abspath(folder), os.path.realpath(folder)}))
-
-    def _has(self, folder: str) -> bool:
-        path = pathlib.Path(folder)
-        nearest = next((one for one in (path, *path.parents) if one in self._guessed or one in self._chosen), None)
-        return path in self._above or nearest in self._guessed
-
-
-class _EmptyFinder(importlib.machinery.FileFinder):
-    """pkgutil still lists the folder of a FileFinder, which a package needs to find its own bundled modules."""
-
-    def find_spec(self, fullname: str, target: object = None) -> None:
-        return None
-
-
-def hide_modules(is_foreign: Callable[[str], bool]) -> None:
-    """Makes Python find no module and no package in some folders, even if a step's code puts them on sys.path."""
-
-    def create_finder(folder: str) -> _EmptyFinder:
-        if not is_foreign(folder):
-            raise ImportError  # Python then asks its next hook
-        return _EmptyFinder(folder)
-
-    sys.path_hooks.insert(0, create_finder)
-    sys.path_importer_cache.clear()
-
-
 class Caller(enum.Enum):
     """The code for which Python's own modules do something."""
 
@@ -161,7 +114,6 @@ class BundledSources:
         texts: The content of each source file, by its path.
         modules: For each module's name, its "file", and for a package its "folders". A namespace package has no file.
         admit: Returns True if another file of the user may be imported, because its changes will be noticed.
-        is_foreign: Returns True for a folder that may be a stranger's.
     """
 
     def __init__(
@@ -169,16 +121,13 @@ class BundledSources:
         texts: Mapping[str, bytes],
         modules: Mapping[str, Mapping[str, Any]],
         admit: Callable[[str], bool],
-        is_foreign: Callable[[str], bool],
     ):
         self._admit = admit
-        self._is_foreign = is_foreign
         self._texts = {os.path.realpath(path): text for path, text in texts.items()}
         self._modules = modules
         self._installed_at = time.time()
 
     def install(self) -> None:
-        hide_modules(self._is_foreign)
         sys.meta_path.insert(0, self)
         replace_texts(self._read)
 
@@ -195,11 +144,6 @@ class BundledSources:
 
     def _read(self, path: str) -> bytes | None:
         text = self._texts.get(os.path.realpath(path))
-        if text is None and self._is_foreign(os.path.dirname(path)):
-            raise StepError(
-                f"your code imports {path}, which wasn't packed with it. Its project has moved, so this file may be "
-                "somebody else's; if it's yours, put the project's folder on PYTHONPATH"
-            )
         if text is None and is_own(path) and not self._is_generated(path):
             if self._admit(path):
                 return pathlib.Path(path).read_bytes()

@@ -5,6 +5,9 @@ After an error, the server ends the child.
 """
 
 import contextlib
+import functools
+from collections.abc import Callable
+from divco._child.checks.spared_files import sparing_files
 import dataclasses
 import math
 import sys
@@ -97,6 +100,8 @@ class Worker(messages.Child):
         self._announce = announce
         self._link: Link | None = None
         self.device = Device("cpu")
+        self.answering: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
+        """Surrounds the answer to each request."""
         self._opened: _Opened | None = None
         self._length_calls = LengthCalls()
         self._known_reads: list[messages.StepRead] = []
@@ -145,6 +150,9 @@ class Worker(messages.Child):
         self._known_reads = reads
         self._refusals = refusals
         self._results = results
+
+    def spare_files(self) -> None:
+        self.answering = functools.partial(sparing_files, set())
 
     def read_again(self, *, bundle_file: int) -> list[str]:
         source = self._load_bundle(bundle_file)

@@ -17,6 +17,7 @@ import torch
 import torch._dynamo
 
 from divco._bundle import bundle, stored_files
+from divco._child.checks.spared_files import sparing_files
 from divco._child.process.device import Device
 from divco._child.training.exchange import process_group
 from divco._child.training.seeds import Generators, seed_construction
@@ -59,6 +60,7 @@ class LocalWorker(Worker):
         self.cleanup = contextlib.ExitStack()
 
     def _create_device(self, name: messages.ChildDevice) -> Device:
+        self.cleanup.enter_context(sparing_files())
         self.cleanup.enter_context(preserve_process(name))
         self.cleanup.enter_context(_imitate_child(name))
         device = Device(name)

@@ -4,6 +4,7 @@ import json
 import os
 import socket
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
 from divco._child.process import user_warnings
@@ -31,12 +32,13 @@ def call(child: messages.Child, name: messages.Name, fields: dict[str, Any], fil
     return method(**fields | files)
 
 
-def serve(connection: socket.socket, child: messages.Child, explain: Callable[[BaseException], StepError]) -> None:
-    """Answers each request, until the server closes the socket."""
+def serve(connection: socket.socket, child: messages.Child, explain: Callable[[BaseException], StepError], answering: Callable[[], AbstractContextManager[None]] = nullcontext) -> None:
+    """Answers each request, until the server closes the socket. `answering` surrounds each call."""
     while received := _receive(connection):
         request, files = received
         try:
-            result = call(child, request["name"], request["fields"], dict(zip(request["files"], files)))
+            with answering():
+                result = call(child, request["name"], request["fields"], dict(zip(request["files"], files)))
             answer: messages.Reply = {**_EMPTY, "result": result, "warnings": user_warnings.take()}
         except BaseException as error:  # a step may call sys.exit
             answer = _describe(explain(error))
