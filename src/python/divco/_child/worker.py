@@ -5,18 +5,18 @@ After an error, the server ends the child.
 """
 
 import contextlib
-import functools
-from collections.abc import Callable
-from divco._child.checks.spared_files import sparing_files
 import dataclasses
+import functools
 import math
 import sys
+from collections.abc import Callable
 from typing import Any
 
 import torch
 
 from divco._bundle import bundle
 from divco._child.checks.rehearsals import Rehearsals
+from divco._child.checks.spared_files import sparing_files
 from divco._child.data import data_loader, rank_samplers, stream_layout, streams
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.loader_length import LengthCalls

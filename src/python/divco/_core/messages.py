@@ -41,6 +41,7 @@ Name = Literal[
     "open_features",
     "open_metric",
     "read_again",
+    "spare_files",
     "test_gpu",
     "compare_state",
     "gather_shards",
@@ -384,6 +385,8 @@ class SetupRole(Protocol):
 
     def read_again(self, *, bundle_file: File) -> list[str]: ...
 
+    def spare_files(self) -> None: ...
+
     def test_gpu(self) -> None: ...
 
 
@@ -528,6 +531,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "open_features": lambda child: child.open_features,
     "open_metric": lambda child: child.open_metric,
     "read_again": lambda child: child.read_again,
+    "spare_files": lambda child: child.spare_files,
     "test_gpu": lambda child: child.test_gpu,
     "compare_state": lambda child: child.state.compare_state,
     "gather_shards": lambda child: child.state.gather_shards,

@@ -186,7 +186,9 @@ def _put_back(folder: str, replaces: bool) -> None:
     if not is_complete:
         visible = f"{parent.removesuffix(f'/{_FOLDER}')}/divco-kept-{name}"
         os.rename(root, visible)
-        user_warnings.alert(f"couldn't put back some files that a check had replaced; the earlier ones are in {visible}")
+        user_warnings.alert(
+            f"couldn't put back some files that a check had replaced; the earlier ones are in {visible}"
+        )
     shutil.rmtree(folder, ignore_errors=True)
     if parent.endswith(_FOLDER):
         with contextlib.suppress(OSError):  # another block still uses it

@@ -32,7 +32,12 @@ def call(child: messages.Child, name: messages.Name, fields: dict[str, Any], fil
     return method(**fields | files)
 
 
-def serve(connection: socket.socket, child: messages.Child, explain: Callable[[BaseException], StepError], answering: Callable[[], AbstractContextManager[None]] = nullcontext) -> None:
+def serve(
+    connection: socket.socket,
+    child: messages.Child,
+    explain: Callable[[BaseException], StepError],
+    answering: Callable[[], AbstractContextManager[None]] = nullcontext,
+) -> None:
     """Answers each request, until the server closes the socket. `answering` surrounds each call."""
     while received := _receive(connection):
         request, files = received
