@@ -105,9 +105,9 @@ class Project:
     def move(self):
         self.folder = self.folder.rename(self.folder.with_name("moved"))
 
-    def pack(self, has_arguments=False):
+    def pack(self, **request):
         """Runs train.py, and packs its variables main and rows."""
-        return self._fork(self._pack, has_arguments)
+        return self._fork(self._pack, request)
 
     def open(self, packed, known=None, **arguments):
         """Opens and rehearses a bundle, as a trial does after one that has seen `known`."""
@@ -128,13 +128,13 @@ class Project:
         os.environ.update(self.variables)
         sys.dont_write_bytecode = True
 
-    def _pack(self, has_arguments):
+    def _pack(self, request):
         os.chdir(self.folder)
         sys.path[:0] = [str(self.folder), os.path.abspath("../site-packages"), os.path.abspath("../src")]
         script = sys.modules["__main__"] = types.ModuleType("__main__")
         script.__file__ = os.path.abspath("train.py")
         exec(compile(pathlib.Path("train.py").read_text(), script.__file__, "exec"), vars(script))
-        return packing.pack(packing.Request(script.main, vars(script).get("rows"), has_arguments=has_arguments))
+        return packing.pack(packing.Request(script.main, vars(script).get("rows"), **request))
 
     def _open(self, packed, known, arguments):
         source = bundle.load(io.BytesIO(read_bundle(packed)))

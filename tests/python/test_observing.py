@@ -312,6 +312,11 @@ def test_a_module_that_would_miss_the_scripts_arguments_stops(project, reading):
     project.open(project.pack(has_arguments=True))
 
 
+def test_an_import_gets_the_command_line_of_the_arguments(project):
+    project.write("model.py", write_step("import sys; LOGGED = sys.argv[1:]", "G.value = LOGGED"))
+    assert project.open(project.pack(has_arguments=True, command_line=["--lr", "2"])).attribute == ["--lr", "2"]
+
+
 def test_a_memory_map_and_its_views_travel_without_their_values(project):
     top = """
         import numpy

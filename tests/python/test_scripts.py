@@ -467,12 +467,6 @@ def parse():
 
 
 class TestArguments:
-    def test_a_search_replaces_fields_in_a_copy_of_the_config(self):
-        config = Config(0.1, {"depth": 2, "width": 8})
-        call = bind(lambda args: args, config)
-        assert call(lr=0.5, **{"model.depth": 3}) == Config(0.5, {"depth": 3, "width": 8})
-        assert config == Config(0.1, {"depth": 2, "width": 8})
-
     def test_only_searched_fields_have_bare_names(self):
         searched = ["lr", "seed", "arguments.model.depth"]
         assert bundle.list_arguments(bind(repr, Config(0.1, {}), searched)) == ["lr"]

@@ -167,7 +167,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         view.Parameters.Add(trial.Parameters.Fields);
         var inexactness = FindInexactness(state.Spec!, trial);
         view.Inexact = inexactness is not null;
-        view.Warning = string.Join("; ", ListWarnings(state.Spec!, trial, inexactness).OfType<string>());
+        view.Warning = string.Join("; ", ListWarnings(state, trial, inexactness).OfType<string>());
         if (trial.Repeats is { } repeated)
         {
             view.Repeats = repeated;
@@ -206,8 +206,9 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             : trial.Report.Metrics;
 
     /// <summary>Lists what users should know about a trial, whatever its state. Entries that don't apply are null.</summary>
-    private IEnumerable<string?> ListWarnings(SweepSpec spec, TrialRecord trial, string? inexactness)
+    private IEnumerable<string?> ListWarnings(CoordinatorState state, TrialRecord trial, string? inexactness)
     {
+        var spec = state.Spec!;
         var way = TrainingWay.Of(spec);
         yield return trial.IsDeleted ? ResultsReader.DeletedWarning : trial.Report.Warning;
         if (trial is { Changes.Count: > 0, Former: null })
@@ -232,6 +233,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         }
 
         yield return MissingGoal.WarnOfEarlierValue(spec, trial);
+        yield return EqualTrials.Warn(state, trial);
 
         // Commands print a warning whenever it changes, so those with numbers wait for the trial's end.
         foreach (var metric in trial.Phase.HasEnded() ? spec.Goal : [])

@@ -109,7 +109,8 @@ class Bundle:
     @contextlib.contextmanager
     def watch(self, is_data: bool = False) -> Iterator[None]:
         """Surrounds each part of the step's construction: see `Reads.watch`."""
-        with command_line.guard(self._contents["has_arguments"]), self.reads.watch(is_data):
+        given = self._contents.get("command_line")
+        with command_line.guard(self._contents["has_arguments"], given), self.reads.watch(is_data):
             yield
 
     def create(

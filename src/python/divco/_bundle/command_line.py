@@ -1,4 +1,4 @@
-"""Stops code that reads the command line in a worker, where it would silently get its defaults."""
+"""Sets a worker's command line, or stops code that reads it, and would silently get its defaults."""
 
 from __future__ import annotations
 
@@ -39,10 +39,14 @@ class _MissingArguments(list[str]):
 
 
 @contextlib.contextmanager
-def guard(has_arguments: bool) -> Iterator[None]:
-    """Raises StepError if the user's code reads sys.argv, and the caller of divco.run had arguments."""
+def guard(has_arguments: bool, given: list[str] | None) -> Iterator[None]:
+    """Gives the user's code the command line from `arguments=`.
+
+    Without one, it raises StepError if that code reads sys.argv, and the caller of divco.run had arguments.
+    """
     before = sys.argv
-    sys.argv = _MissingArguments(before[:1]) if has_arguments else before[:1]
+    is_missing = has_arguments and given is None
+    sys.argv = _MissingArguments(before[:1]) if is_missing else [*before[:1], *(given or [])]
     try:
         yield
     finally:

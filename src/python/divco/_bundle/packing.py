@@ -70,6 +70,7 @@ class Request:
         fit: What a LightningModule gets beside that, without the step.
         is_step: False for a metric or a network for features, which is packed in the same way.
         has_arguments: True if the caller of divco.run has arguments on its command line.
+        command_line: The one that the step and its imports get. None unless `arguments` is a list.
         switches: The switches of the caller of divco.run, as JSON. None for those of this process.
     """
 
@@ -78,6 +79,7 @@ class Request:
     fit: Fit | None = None
     is_step: bool = True
     has_arguments: bool = False
+    command_line: list[str] | None = None
     switches: str | None = None
 
 
@@ -104,7 +106,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             elif request.is_step:
                 stack.enter_context(placement.Redirection("cpu").applying())
             launch = torchrun.being_only_rank() if request.is_step else contextlib.nullcontext()
-            with command_line.guard(request.has_arguments), launch:
+            with command_line.guard(request.has_arguments, request.command_line), launch:
                 target = bundle.import_target(module, attribute, name)
             identity.add("step", f"{module}:{attribute}")
             identity.modules.add(module)
@@ -143,6 +145,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "modules": own.modules,
         "libraries": libraries,
         "has_arguments": request.has_arguments,
+        "command_line": request.command_line,
         "switches": values if request.is_step else {},
         "names_other_gpu": any(map(_OTHER_GPU.fullmatch, identity.texts)),
     }

@@ -135,6 +135,8 @@ def create_pickler_class() -> Any:
                 return type(value), (str(value),)  # one string, which `load` can relocate
             if mapped := locate_mapped(value):
                 return _restore_mapped, mapped
+            if isinstance(value, dict) and type(value).__dictoffset__ and vars(value) is value:
+                return _create_attribute_dictionary, (type(value),), None, None, iter(value.items())
             if not isinstance(value, (type, types.FunctionType)) and type(value) not in self.dispatch_table:
                 return _reduce_instance(value)
             reduced = super().reducer_override(value)
@@ -164,6 +166,13 @@ def locate_mapped(array: Any) -> tuple[str, bool, dict[str, Any]] | None:
     offset = whole.offset + array.ctypes.data - whole.ctypes.data
     layout = {"shape": array.shape, "dtype": array.dtype, "offset": offset, "strides": array.strides}
     return os.fspath(whole.filename), array.flags.writeable, layout
+
+
+def _create_attribute_dictionary(kind: type[dict[Any, Any]]) -> object:
+    """Repeats `self.__dict__ = self`. Otherwise, its items and its attributes would no longer be the same."""
+    created = kind.__new__(kind)
+    object.__setattr__(created, "__dict__", created)
+    return created
 
 
 def _restore_mapped(path: str, is_writable: bool, layout: Mapping[str, Any]) -> Any:

@@ -28,11 +28,13 @@ def pack_step(step: Any, data: Any, trainer: Mapping[str, Any] | None = None) ->
 
     from divco._bundle.packing import Request
     from divco._lightning.fit import Fit, find_package
+    from divco._script.calls import read_command_line
 
     datamodule = data if find_package(data, "LightningDataModule") else None
     fit = None if datamodule is None and not trainer else Fit(None, datamodule, trainer or {})
     rows = data if datamodule is None else None
-    return _pack(Request(_locate_step(step), rows, fit, has_arguments=has_arguments()))
+    given = read_command_line(step)
+    return _pack(Request(_locate_step(step), rows, fit, has_arguments=has_arguments(), command_line=given))
 
 
 def _locate_step(step: Any) -> Any:

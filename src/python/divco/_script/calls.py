@@ -1,21 +1,22 @@
 """Calls a `main` that has no keywords for its hyperparameters, because it reads a config or the command line."""
 
 import argparse
-import copy
+import contextlib
 import difflib
 import keyword
 import sys
 import types
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from inspect import Parameter, Signature, signature
 from typing import Any
 from unittest import mock
 
 from torch import nn
 
-from divco._core.errors import StepError, format_names
+from divco._core.errors import StepError, format_names, summarize
 
 _COMPUTED = (property, types.FunctionType, types.MethodType)
+_PLAIN = (bool, int, float, str)
 
 
 class _Call:
@@ -44,11 +45,11 @@ class _Call:
 
 class _ConfigCall(_Call):
     def __call__(self, /, **fields: Any) -> Any:
-        config = copy.deepcopy(self.arguments)
+        """Each worker has its own copy of the config."""
+        self.given = self.arguments
         for path, value in fields.items():
-            _replace_field(config, path, value)
-        self.given = config
-        return self.main(config)
+            self.given = _replace_field(self.given, path, value)
+        return self.main(self.given)
 
 
 class _CommandLineCall(_Call):
@@ -109,31 +110,79 @@ def read_field(step: object, name: str) -> object:
     """Returns a field of the arguments that the result of `bind` has given `main`. None if there is no such field."""
     if not isinstance(step, _Call) or name not in _list_fields(step.given):
         return None
-    return step.given[name] if isinstance(step.given, Mapping) else getattr(step.given, name)
+    return _read(step.given, name)
 
 
-def _replace_field(config: Any, path: str, value: Any) -> None:
-    """Raises StepError if the config lacks the field, because nothing would read a misspelled one."""
-    holder = config
-    *owners, last = path.split(".")
-    for key in owners:
-        if key not in _list_fields(holder):
-            holder = None
-        else:
-            holder = holder[key] if isinstance(holder, Mapping) else getattr(holder, key)
-    if last not in _list_fields(holder):
-        known = [".".join([*owners, name]) for name in _list_fields(holder)] or _list_fields(config)
-        raise _refuse(path, f"the {type(config).__name__} in arguments=", known)
-    if isinstance(holder, Mapping):
-        changed: Any = holder
-        changed[last] = value
+def read_command_line(step: object) -> list[str] | None:
+    """Returns the command line that the result of `bind` gives `main`. None if it has none."""
+    return step.arguments if isinstance(step, _CommandLineCall) else None
+
+
+def _replace_field(config: Any, path: str, value: Any) -> Any:
+    """Returns the config with a new value. Raises StepError if the script wouldn't read that, as if it's misspelled."""
+    place = f"the {type(config).__name__} in arguments="
+    keys = path.split(".")
+    holders = [config]
+    for depth, key in enumerate(keys):
+        if key not in (fields := _list_fields(holders[-1])):
+            known = [".".join([*keys[:depth], name]) for name in fields] or _list_fields(config)
+            raise _refuse(path, place, known)
+        if depth + 1 < len(keys):
+            holders.append(_read(holders[-1], key))
+
+    try:
+        for holder, key in zip(reversed(holders), reversed(keys)):
+            if not issubclass(type(holder), tuple):
+                _write(holder, key, value)
+                return config
+            value = holder._replace(**{key: value})  # its own holder then needs the new named tuple
+    except Exception as error:
+        raise StepError(
+            f"trial.arguments.{path}: {place} doesn't take the value ({summarize(error)}); give a config that can change"
+        ) from error
+    return value
+
+
+def _write(holder: Any, key: str, value: Any) -> None:
+    """Sets a field as an item and as an attribute, as far as it is one. A script may read either."""
+    readers: list[Callable[[Any, str], Any]] = [_read, getattr]
+    before = [_try_read(read, holder, key) for read in readers]
+    if _has_items(holder):
+        holder[key] = value
+        attributes = vars(holder) if type(holder).__dictoffset__ else {}
+        if key in attributes:
+            attributes[key] = holder[key]
     else:
-        object.__setattr__(holder, last, value)  # a dataclass may be frozen
+        try:
+            setattr(holder, key, value)
+        except (AttributeError, TypeError, ValueError):  # it's frozen
+            object.__setattr__(holder, key, value)
+
+    for read, old in zip(readers, before):
+        if type(old) in _PLAIN and old != value and _try_read(read, holder, key) == old:
+            raise ValueError(f"it still gives {old!r}")
+
+
+def _read(holder: Any, key: str) -> Any:
+    return holder[key] if _has_items(holder) else getattr(holder, key)
+
+
+def _try_read(read: Callable[[Any, str], Any], holder: Any, key: str) -> Any:
+    with contextlib.suppress(Exception):  # it may be no attribute, or a mandatory value that is still missing
+        return read(holder, key)
+    return None
+
+
+def _has_items(holder: Any) -> bool:
+    """Like `dict`, it takes any object with `keys` for a mapping, such as a ConfigDict."""
+    return all(hasattr(type(holder), name) for name in ("keys", "__getitem__"))
 
 
 def _list_fields(holder: Any) -> list[str]:
-    if isinstance(holder, Mapping):
-        return [key for key in holder if isinstance(key, str)]
+    if _has_items(holder):
+        return [key for key in holder.keys() if isinstance(key, str)]  # noqa: SIM118
+    if isinstance(holder, tuple):
+        return list(getattr(holder, "_fields", ()))
     names = [] if type(holder).__module__ == "builtins" else dir(holder)
     public = [name for name in names if not name.startswith("_")]
     return [name for name in public if not isinstance(getattr(type(holder), name, None), _COMPUTED)]
