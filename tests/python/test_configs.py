@@ -77,7 +77,8 @@ def search(create):
 
 
 @pytest.mark.parametrize(
-    "kind", [argparse.Namespace, types.SimpleNamespace, Frozen, Named, OwnAttributes, CopiedAttributes, Dotted, Wrapping]
+    "kind",
+    [argparse.Namespace, types.SimpleNamespace, Frozen, Named, OwnAttributes, CopiedAttributes, Dotted, Wrapping],
 )
 def test_attributes_and_items_get_the_value(kind):
     config = search(kind)

@@ -1,6 +1,7 @@
 """A loop gets the batches of an IterableDataset, wherever it starts. PyTorch's DataLoader is the reference."""
 
 import contextlib
+import copy
 import gc
 import io
 import itertools
@@ -11,6 +12,7 @@ import tarfile
 import threading
 
 import divco
+import numpy as np
 import pytest
 import stand_in
 import torch
@@ -22,12 +24,13 @@ from divco._child.data.streams import Conditions
 from divco._child.handlers.stream_dataset import StreamDataset
 from divco._child.process import user_warnings
 from divco._child.process.device import Device
+from divco._child.training.seeds import noting_unseeded
 from divco._core import progress
 from divco._core.batch import create_batch
 from divco._core.errors import RowError, StepError
 from forked_shards import Shard, run_shards
 from torch import distributed, nn
-from torch.utils.data import DataLoader, IterableDataset, default_collate, get_worker_info
+from torch.utils.data import ChainDataset, DataLoader, IterableDataset, default_collate, get_worker_info
 
 HOST = Device("cpu")
 
@@ -166,6 +169,53 @@ class TestOrder:
         assert_mentions(str(error.value), "len(loader) = 3", *words)
 
 
+def toss(generator):
+    return [row for row in range(40) if generator.random() < 0.5]
+
+
+def toss_with_global_seed(_):
+    random.seed(42)
+    return (row for row in range(40) if random.random() < 0.5)
+
+
+def stride(stream):
+    random.seed(stream.epoch)
+    rows = (row for first in range(0, 24, 6) for row in random.sample(range(first, first + 6), 6))
+    return itertools.islice(rows, stream.rank, None, stream.world_size)
+
+
+class TestSeeds:
+    def test_a_global_seed_in_the_stream_holds_for_all_its_batches(self):
+        expected = toss(random.Random(42))
+        assert read_lists(Generated(toss_with_global_seed), range(len(expected)), seed=1) == [[row] for row in expected]
+
+    def test_ranks_that_seed_alike_share_no_example(self):
+        found = read_lists(Generated(stride, rank=0, world_size=2), range(12), shards=2, batch_rows=2)
+        assert sorted(itertools.chain(*found)) == list(range(24))
+
+    @pytest.mark.parametrize("create", [random.Random, np.random.default_rng, np.random.RandomState])
+    def test_a_generator_keeps_its_seed_whatever_the_training_draws_from_it(self, create):
+        with noting_unseeded():
+            stream = Generated(lambda own: toss(own.generator), generator=copy.deepcopy(create(42)))
+        reference = create(42)
+        expected = toss(reference) + toss(reference)
+        found = []
+        with open_stream(stream, seed=1) as dataset:
+            for number in range(len(expected)):
+                stream.generator.random()
+                found += read(dataset, [number])[0].tolist()
+        assert found == expected
+
+    @pytest.mark.parametrize("create", [random.Random, np.random.default_rng, np.random.RandomState])
+    def test_a_generator_without_a_seed_follows_that_of_the_trial(self, create):
+        def read_anew(seed):
+            with noting_unseeded():
+                stream = Generated(lambda own: toss(own.generator), generator=create())
+            return read_lists(stream, range(8), seed=seed)
+
+        assert read_anew(1) == read_anew(1) != read_anew(2)
+
+
 class TestRestarts:
     def test_a_restart_reads_no_earlier_batch_and_begins_an_epoch(self):
         data = divco.Data(Generated(lambda own: itertools.count(1000 * own.epoch)), restart=2)
@@ -255,6 +305,16 @@ class TestRefusals:
     def test_what_would_train_wrongly_is_refused(self, source, words):
         assert_mentions(refuse(source), *words)
 
+    def test_a_length_that_the_shards_would_share_is_refused_for_lightning(self):
+        class Sized(Generated):
+            def __len__(self):
+                return 8
+
+        assert_mentions(refuse(Sized(lambda _: range(8)), shards=2, reads_length=True), "8", "rank", "__len__")
+        assert read_lists(Generated(lambda _: range(8)), [1], shards=2, reads_length=True) == [[1]]
+        split = Sized(lambda own: range(own.rank, 16, 2), rank=0, world_size=2)
+        assert read_lists(split, [1], shards=2, reads_length=True) == [[1]]
+
     def test_an_audit_finds_later_examples_without_a_seed(self):
         with open_stream(Generated(drift)) as dataset, pytest.raises(StepError, match="batch 64"):
             dataset.audit(dataset.list_batches(first=64, count=1)[0])
@@ -265,6 +325,80 @@ class TestRefusals:
             with pytest.raises(RowError) as failure:
                 read(dataset, [30])
         assert_mentions(str(failure.value), "batch 30", "ZeroDivisionError")
+
+
+LEVELS = {"level": 0, "steps": 0}
+CACHE = {}
+
+
+class Curriculum(nn.Module):
+    """Each of its streams reaches all of it, but reads only one part."""
+
+    def __init__(self):
+        super().__init__()
+        self.model = nn.Linear(1, 1)
+        self.rows = [0.0] * 5
+        self.level = 0
+        self.steps = 0
+
+    def read_level(self, _):
+        return [self.level] * 5
+
+    def collate(self, rows):
+        return torch.tensor(rows) + self.level
+
+    def read_cached(self, _):
+        return [CACHE.setdefault(row, row) for row in range(5)]
+
+
+@torch.no_grad()
+def pseudo_label(stream):
+    return [stream.teacher(torch.ones(1)).item()] * 5
+
+
+FOLLOWERS = {
+    "rows": (lambda own: Generated(lambda it: it.rows, rows=own.rows), lambda own: own.rows.append(1.0)),
+    "Curriculum.level": (lambda own: Generated(own.read_level), lambda own: setattr(own, "level", 1)),
+    "level": (
+        lambda own: DataLoader(Generated(lambda _: range(5)), collate_fn=own.collate),
+        lambda own: setattr(own, "level", 1),
+    ),
+    "LEVELS.level": (lambda _: Generated(lambda _: [LEVELS["level"]] * 5), lambda _: LEVELS.update(level=1)),
+    "teacher.bias": (lambda own: Generated(pseudo_label, teacher=own.model), lambda own: own.model.bias.data.add_(1)),
+    "rows.2": (lambda own: ChainDataset([Generated(lambda _: own.rows)]), lambda own: own.rows.__setitem__(2, 1.0)),
+}
+
+
+class TestChanges:
+    @pytest.fixture(autouse=True)
+    def first_levels(self):
+        yield
+        LEVELS.update(level=0, steps=0)
+        CACHE.clear()
+
+    @pytest.mark.parametrize("name", FOLLOWERS)
+    def test_a_stream_that_reads_what_the_training_changes_is_refused_in_its_next_epoch(self, name):
+        create, change = FOLLOWERS[name]
+        trainer = Curriculum()
+        with open_stream(create(trainer), is_exact=False) as dataset:
+            for number in range(5):
+                trainer.steps += 1
+                LEVELS["steps"] += 1
+                read(dataset, [number])
+            change(trainer)
+            with pytest.raises(StepError) as refusal:
+                read(dataset, [5])
+        assert_mentions(refusal.value, name, "changes", "set_epoch")
+
+    def test_its_own_cache_and_its_epoch_may_change(self):
+        trainer = Curriculum()
+        stream = Generated(lambda own: [own.epoch * 0 + row for row in trainer.read_cached(own)])
+        with open_stream(stream) as dataset:
+            for number in range(9):
+                stream.set_epoch(number)
+                trainer.model.bias.data.add_(1)
+                CACHE[-number] = -number
+                assert read(dataset, [number])[0].item() == number % 5
 
 
 def read_points(stream):

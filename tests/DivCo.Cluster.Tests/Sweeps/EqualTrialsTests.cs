@@ -31,9 +31,18 @@ public sealed class EqualTrialsTests
         [
             WithResult(_second, "other", error: 1, seconds: 1),
             WithResult(_second, "equal", error: 2, seconds: 1),
-            _second with { Phase = TrialPhase.Stopped },
-            _second with { Parameters = _first.Parameters },
-            _second with { Parameters = baseline },
+            _second with
+            {
+                Phase = TrialPhase.Stopped,
+            },
+            _second with
+            {
+                Parameters = _first.Parameters,
+            },
+            _second with
+            {
+                Parameters = baseline,
+            },
         ];
         Assert.All(others, other => Assert.All(Warn(_first, other), Assert.Null));
     }

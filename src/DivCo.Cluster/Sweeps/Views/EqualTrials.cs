@@ -33,7 +33,7 @@ internal static class EqualTrials
             return null;
         }
 
-        var names = CountText.List([.. paths.Select(path => path.Replace($"{ArgumentValue.Group}.", ""))]);
+        var names = CountText.List([.. paths.Select(path => ArgumentValue.ShortenPath(path, own.Keys))]);
         var advice = paths.Exists(IsOwnSeed)
             ? "your own seed only affects your setup, so search divco's seed, which also decides the order and the noise"
             : "check that the training uses those values";
@@ -61,7 +61,10 @@ internal static class EqualTrials
     /// <remarks>It leaves out the other curves of a loop, which may hold a time, or the hyperparameter itself.</remarks>
     private static string? DescribeResult(SweepSpec spec, TrialRecord trial)
     {
-        if (trial is not { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] } || Baseline.Matches(trial.Parameters))
+        if (
+            trial is not { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] }
+            || Baseline.Matches(trial.Parameters)
+        )
         {
             return null;
         }

@@ -42,7 +42,7 @@ from divco._child.training.loop.agreement import find_equal_generators, take_fir
 from divco._child.training.loop.runner import Runner
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.positions import Positions
-from divco._child.training.seeds import Generators
+from divco._child.training.seeds import Generators, noting_unseeded
 from divco._child.training.state.carried import Carried
 from divco._child.training.state.state import State
 from divco._child.training.step import Step
@@ -62,7 +62,7 @@ from divco._core.errors import (
 )
 from divco._core.fixed_data import FixedData
 from divco._core.placement import Redirection
-from divco._lightning.step import Length
+from divco._lightning.step import Length, LightningStep
 from divco._state.found import ROOT
 
 
@@ -201,7 +201,7 @@ class Worker(messages.Child):
             source, arguments, seed, device, switches, redirection, Length(steps, epochs)
         )
         self.collectives = Collectives(shards, self._link)
-        with self.collectives.connected(), self._length_calls.watching():
+        with self.collectives.connected(), self._length_calls.watching(), noting_unseeded():
             module = constructor.create_module(seed, self.collectives)
             if source.names_local_rank():
                 redirection.is_needed |= self.collectives.shard > 0 or not self.device.is_gpu
@@ -221,6 +221,7 @@ class Worker(messages.Child):
                     batch_rows,
                     is_exact,
                     needs_length=epochs is not None,
+                    reads_length=isinstance(module, LightningStep),
                     may_fork=may_fork and self._may_fork_streams,
                     on_host=copies.reading if copies else contextlib.nullcontext,
                 )
@@ -229,7 +230,8 @@ class Worker(messages.Child):
                     dataloader_workers = min(dataloader_workers, 1)  # the stream has the workers of its DataLoader
                 rows, fingerprint = self._open_rows(indexed, dataloader_workers, may_fork, batch_rows, is_exact, copies)
                 rows.hide_epochs_from(module)
-                self._length_calls.trained = rows.data.batch_sampler
+                counted = layout.stream.loader if layout and layout.ranks == 1 else rows.data
+                self._length_calls.trained = counted.batch_sampler
                 rank_samplers.check_ranks(rows.data.batch_sampler, shards)
                 if layout:
                     batches = StreamBatches(layout, seed, self.collectives.shard)

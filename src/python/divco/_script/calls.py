@@ -138,7 +138,7 @@ def _replace_field(config: Any, path: str, value: Any) -> Any:
             value = holder._replace(**{key: value})  # its own holder then needs the new named tuple
     except Exception as error:
         raise StepError(
-            f"trial.arguments.{path}: {place} doesn't take the value ({summarize(error)}); give a config that can change"
+            f"trial.arguments.{path}: {place} doesn't take the value ({summarize(error)}); give one that can change"
         ) from error
     return value
 

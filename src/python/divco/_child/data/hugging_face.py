@@ -9,20 +9,12 @@ from divco._child.training.state import object_graph
 _SUBSETS = ("SkipExamplesIterable", "TakeExamplesIterable")
 
 
-def list_fixed_generators(stream: object) -> list[object]:
-    """Returns the generators that decide which examples `take` and `skip` keep."""
-    below = object_graph.walk({"subsets": _list_subsets(stream)})
-    return [value for _, value in below if issubclass(type(value), object_graph.GENERATORS)]
-
-
 def has_fixed_order(stream: object) -> bool:
     """Returns True if an epoch or a worker's number would change which examples `take` and `skip` keep."""
-    return _is_of_package(stream) and bool(_list_subsets(stream))
-
-
-def _list_subsets(stream: object) -> list[object]:
+    if not _is_of_package(stream):
+        return False
     reached = object_graph.walk({"stream": stream})
-    return [value for _, value in reached if type(value).__name__ in _SUBSETS and _is_of_package(value)]
+    return any(type(value).__name__ in _SUBSETS and _is_of_package(value) for _, value in reached)
 
 
 def _is_of_package(value: object) -> bool:

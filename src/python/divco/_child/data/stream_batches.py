@@ -35,6 +35,7 @@ _RECENT_BYTES = 512 << 20
 """The examination of a NaN asks for recent batches again."""
 
 _IDLE_STEPS = 4
+_STEPS_BETWEEN_CHECKS = 256
 _AUDITED_STEPS = (2, 64)
 """An audit reads all earlier batches again, so only early steps get one."""
 
@@ -196,7 +197,10 @@ class StreamBatches:
 
     def read(self, number: int, device: Device) -> dict[str, Any]:
         """Waits for a batch, and returns a copy on the device. Raises StepError if the user's code has failed."""
-        return self._read(self._locate(number), device)
+        place = self._locate(number)
+        if self._checks_inputs(place):
+            self.layout.stream.inputs.check()
+        return self._read(place, device)
 
     def count_skipped(self, number: int) -> int:
         """Returns the number of other batches that `read` would have to pass."""
@@ -208,6 +212,7 @@ class StreamBatches:
 
     def audit(self, number: int) -> None:
         """Raises StepError if a new start of the stream gives other values for a batch."""
+        self.layout.stream.inputs.check()
         place = self._locate(number)
         if place.position // self.layout.step_batches not in _AUDITED_STEPS:
             return
@@ -237,6 +242,17 @@ class StreamBatches:
     def _locate(self, number: int) -> Place:
         step, rank = divmod(number, self.layout.ranks)
         return Place(rank, step)
+
+    def _checks_inputs(self, place: Place) -> bool:
+        """Returns True for steps 0, 1, 2, 4 and so on, for a step that begins an epoch, and in between now and then."""
+        size = self.layout.step_batches
+        step = place.position // size
+        if step.bit_count() <= 1 or step % _STEPS_BETWEEN_CHECKS == 0:
+            return True
+        start = step * size
+        if self.layout.epoch_batches:
+            return start % self.layout.epoch_batches < size
+        return bisect.bisect_right(self._ends, start) > bisect.bisect_right(self._ends, start - size)
 
     def _learn_ends(self, count: int) -> None:
         """Reads a batch of the step that ends after `count` batches, or a later one that's under way already."""

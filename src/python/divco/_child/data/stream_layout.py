@@ -137,6 +137,7 @@ def take_apart(source: Any, conditions: Conditions) -> tuple[Any, Layout | None]
     layout = _choose_restart(layout, data.restart, first)
     if conditions.needs_length:
         layout = dataclasses.replace(layout, length=layout.epoch_batches or _find_length(layout))
+    stream.inputs.learn_own_changes()
     return dataclasses.replace(data, train=_keep(stream, data.train, first)), layout
 
 
@@ -222,6 +223,12 @@ def _count_ranks(stream: Stream) -> int:
     except RowError as error:
         if not web_datasets.lacks_node_splitter(error):
             raise
+    if stream.conditions.reads_length and (length := Passes(stream, seed=0).find_length()):
+        raise StepError(
+            f"train_dataloader: its length is {length}, but {stream.name} doesn't split its examples by rank, so the "
+            f"{shards} shards take turns at those batches. Lightning would count on {length} steps in an epoch, and "
+            "estimated_stepping_batches would be wrong. Let __iter__ and __len__ split by rank, or remove __len__"
+        )
     user_warnings.add(
         f"deals the batches of {stream.name} out to its {shards} shards, so each worker reads all of them. "
         "A stream that splits its examples by rank avoids that"

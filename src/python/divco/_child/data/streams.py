@@ -21,6 +21,7 @@ from torch.utils.data._utils import worker
 
 from divco._child.data import epochs, hugging_face, rank_samplers, web_datasets
 from divco._child.data.batch_parts import copy_row
+from divco._child.data.stream_inputs import StreamInputs
 from divco._child.process import forks
 from divco._child.training.seeds import Generators
 from divco._child.training.state import object_graph
@@ -40,6 +41,7 @@ class Conditions:
     Attributes:
         batch_rows: The rows of a shard's batch, unless a DataLoader decides.
         needs_length: True if the trial's length is given in epochs.
+        reads_length: True if the training takes `len(loader)` for the steps of an epoch, as Lightning does.
         on_host: Marks a block in which the data's tensors are on the host.
     """
 
@@ -47,6 +49,7 @@ class Conditions:
     batch_rows: int = 1
     is_exact: bool = True
     needs_length: bool = False
+    reads_length: bool = False
     may_fork: bool = True
     on_host: Callable[[], contextlib.AbstractContextManager[Any]] = contextlib.nullcontext
 
@@ -65,6 +68,7 @@ class Stream:
         is_bare: True if divco makes the batches. The stream then runs as the only worker of a DataLoader.
         is_copied: False if each iteration needs a fork of its own, because no copy is possible.
         workers: The number of processes between which the stream may split its examples.
+        generators: All that it may draw from. Its copies share them, so each of `Passes` keeps their states.
     """
 
     def __init__(self, source: Any, collate_fn: Collate | None, conditions: Conditions):
@@ -80,6 +84,9 @@ class Stream:
             self.loader = DataLoader(source, batch_size=None, collate_fn=_keep)
         self.name = type(self.loader.dataset).__name__
         self.workers = max(loader.num_workers for loader in _list_loaders(self.loader))
+        self.inputs = StreamInputs(self.loader)
+        self.generators = Generators({"stream": self.loader})
+        self.first_states = self.generators.get_states()
         self.is_copied = self._can_copy()
 
     @property
@@ -92,7 +99,7 @@ class Stream:
         return self.loader.batch_size is not None and type(self.loader).__iter__ is DataLoader.__iter__
 
     def copy_loader(self) -> DataLoader[Any]:
-        """Returns a copy that shares networks and large arrays, and has no workers yet."""
+        """Returns a copy that shares networks, generators and large arrays, and has no workers yet."""
         kept = {id(value): value for _, value in object_graph.walk({"stream": self.loader}) if _is_shared(value)}
         iterators = {id(loader._iterator): None for loader in _list_loaders(self.loader)}
         with self.conditions.on_host():
@@ -126,10 +133,7 @@ class Passes:
         for loader in _list_loaders(self.loader):
             _prepare(loader)
 
-        fixed = hugging_face.list_fixed_generators([self.loader, stream.loader])
-        self._all = Generators({"stream": self.loader}, fixed=fixed)
-        self._shared = Generators({"stream": stream.loader}, fixed=fixed)
-        self._global = Generators()
+        self._states = stream.first_states
         self._is_worker = stream.is_bare and not hugging_face.has_fixed_order(self.loader.dataset)
         holders = list_rank_holders(self.loader)
         self._rank_holders = [one for one in holders if vars(one[0])[one[1]] == stream.conditions.shards]
@@ -137,25 +141,28 @@ class Passes:
 
     def iterate(self, epoch: int) -> Iterator[Any]:
         """Yields the batches of one pass. Raises RowError if the user's code fails."""
-        address = (self._seed, "stream", epoch)
-        self._all.seed(*address)
+        generators = self._stream.generators
+        generators.set_states(self._states)
+        generators.seed_except_chosen(self._seed, "stream", epoch)
         followers = itertools.filterfalse(hugging_face.has_fixed_order, epochs.find_followers(self.loader))
         with self._imitating_rank():
             epochs.set_epoch(followers, epoch)
 
+        # This seeds the DataLoader's workers. Without those, ranks may shuffle alike, and then split the result.
+        if self._stream.workers > 0 and not self._draws_alike:
+            generators.seed_except_chosen(self._seed, "stream", epoch, self._rank)
+
         batches = itertools.chain.from_iterable([self.loader])  # __iter__ may draw too
         for number in itertools.count():
-            # Other code may draw between two batches. Ranks may shuffle alike at the start, and then split the result.
-            self._shared.seed(*address, number)
-            if not self._draws_alike and (number > 0 or self._stream.workers > 0):
-                self._global.seed(*address, number, self._rank)
             with self._imitating_rank(), self._explaining(f"batch {number} of epoch {epoch}"):
                 batch = next(batches, _END)
+            self._states = generators.get_states()
             if batch is _END:
                 return
 
             # A stream of whole batches may fill the same tensors again.
             yield copy_row(batch) if self.loader.batch_size is None and not self._stream.workers else batch
+            generators.set_states(self._states)  # other code may have drawn meanwhile
 
     def find_length(self) -> int | None:
         """Returns the `len` of the DataLoader. None if it has none."""
@@ -227,7 +234,7 @@ def list_rank_holders(loader: DataLoader[Any]) -> list[tuple[object, str, str]]:
 
 def _is_shared(value: object) -> bool:
     kind = type(value)
-    if issubclass(kind, (nn.Module, np.memmap)):
+    if issubclass(kind, (nn.Module, np.memmap, *object_graph.GENERATORS)):
         return True
     return kind in object_graph.ARRAYS and getattr(value, "nbytes", 0) > _MOST_COPIED_BYTES
 

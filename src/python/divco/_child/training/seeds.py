@@ -1,11 +1,14 @@
 """Random numbers that depend on where they are used, and never on what a process has drawn before."""
 
+import contextlib
 import hashlib
 import pickle
 import random
 import sys
-from collections.abc import Callable, Collection, Mapping
+import weakref
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any
+from unittest import mock
 
 import torch
 
@@ -14,6 +17,9 @@ from divco._child.training.state.object_graph import numpy
 
 _UNSEEDED_PACKAGES = sys.stdlib_module_names | {"networkx", "sympy", "torch"}
 """PyTorch has only its default generators. Reading all its variables would copy 30 MB of the fork server's memory."""
+
+_unseeded: weakref.WeakSet[object] = weakref.WeakSet()
+_entropies: set[int] = set()
 
 
 class Generators:
@@ -27,9 +33,8 @@ class Generators:
         roots: Mapping[str, object] | None = None,
         device: str = "cpu",
         equal: Collection[object] = (),
-        fixed: Collection[object] = (),
     ):
-        """All shards get the same numbers from the generators in `equal`. `fixed` ones are left out."""
+        """All shards get the same numbers from the generators in `equal`."""
         found = [("random", random._inst), ("torch", torch.default_generator)]
         if numpy is not None:
             found.append(("numpy", numpy.random.mtrand._rand))
@@ -37,8 +42,8 @@ class Generators:
             torch.cuda.init()
             found.append(("cuda", torch.cuda.default_generators[0]))
         reached = [(path, value) for path, value in object_graph.walk(roots or {}) if _is_generator(value)]
-        reached = [(path, value) for path, value in reached if not any(value is one for one in fixed)]
         self._own = {id(value) for _, value in reached} - {id(value) for _, value in found}
+        self._chosen = self._own - {id(value) for _, value in reached if _lacks_seed(value)}
         self._equal = set(map(id, equal))
         if roots is not None:
             found += reached + _search_modules()
@@ -57,6 +62,13 @@ class Generators:
         text = repr(address)
         for path, _, seed in self._seeders:
             seed(_derive_seed(path, text))
+
+    def seed_except_chosen(self, *address: object) -> None:
+        """Like `seed`, but leaves out each generator that the roots reach, and whose seed the user has chosen."""
+        text = repr(address)
+        for path, key, seed in self._seeders:
+            if key not in self._chosen:
+                seed(_derive_seed(path, text))
 
     def seed_step(self, seed: int, step: int, shard: int) -> None:
         """Seeds all generators for a shard's part of a step. Any change to these texts changes all trained weights."""
@@ -84,6 +96,44 @@ class Generators:
         """Returns a checksum of the state of each generator that the roots reach, except for the global ones."""
         states = {path: _read_state(one) for path, one in self.by_path.items() if id(one) in self._own}
         return {path: hashlib.sha256(pickle.dumps(state)).hexdigest() for path, state in states.items()}
+
+
+@contextlib.contextmanager
+def noting_unseeded() -> Iterator[None]:
+    """Notes the generators that take their seeds from the operating system, as `random.Random()` does."""
+    seed = random.Random.seed
+    setstate = random.Random.setstate
+
+    def seed_and_note(generator: random.Random, a: Any = None, version: int = 2) -> None:
+        seed(generator, a, version)
+        if a is None:
+            _unseeded.add(generator)
+        else:
+            _unseeded.discard(generator)
+
+    def setstate_and_note(generator: random.Random, state: Any) -> None:
+        """A copy or a pickle first creates a generator without a seed."""
+        setstate(generator, state)
+        _unseeded.discard(generator)
+
+    def draw_entropy(bits: int) -> int:
+        entropy = random.SystemRandom().getrandbits(bits)
+        if sys._getframe(1).f_globals.get("__name__") != "numpy.random._pickle":
+            _entropies.add(entropy)
+        return entropy
+
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(mock.patch.multiple(random.Random, seed=seed_and_note, setstate=setstate_and_note))
+        if numpy is not None:
+            stack.enter_context(mock.patch.object(numpy.random.bit_generator, "randbits", draw_entropy))
+        yield
+
+
+def _lacks_seed(generator: Any) -> bool:
+    if isinstance(generator, (random.Random, torch.Generator)):
+        return generator in _unseeded
+    entropy = getattr(generator._bit_generator._seed_seq, "entropy", None)
+    return type(entropy) is int and entropy in _entropies
 
 
 def seed_construction(seed: int) -> None:
