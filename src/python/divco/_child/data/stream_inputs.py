@@ -137,9 +137,12 @@ class _Reach:
                 with contextlib.suppress(RuntimeError):  # it has no Trainer
                     members[name] = getattr(value, name)
 
-        if issubclass(kind, nn.Module) and path != "self":
-            yield from ((f"{path}.{name}", weight) for name, weight in value.named_parameters())
-        elif not issubclass(kind, nn.Module) and any(map(_runs_in_library, kind.__mro__)):
+        if issubclass(kind, nn.Module):
+            # The code calls a network as a whole, unless it names one of its parts or methods.
+            methods = [name for base in kind.__mro__ if _is_own(base) for name in vars(base)]
+            if path != "self" and self._names.isdisjoint({*members, *methods} - _CALLED):
+                yield from ((f"{path}.{name}", weight) for name, weight in value.named_parameters())
+        elif any(map(_runs_in_library, kind.__mro__)):
             # A library's stream or transform passes its parts on, but notes its own position and choices.
             for name, member in members.items():
                 is_part = callable(member) or isinstance(member, (list, tuple))
