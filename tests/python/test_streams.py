@@ -522,8 +522,8 @@ class TestLibraries:
         data = shuffled.skip(6).shuffle(seed=0, buffer_size=9)
         with open_stream(data, seed=1, batch_rows=18) as dataset:
             first, second = (batch["x"].tolist() for batch in read(dataset, range(2)))
-        assert sorted(first) == sorted(second) == sorted(order[6:])
-        assert first != second
+        assert sorted(first) == sorted(order[6:])
+        assert first == second == [example["x"] for example in data]
 
 
 @pytest.mark.long
