@@ -6,14 +6,17 @@ After an error, the server ends the child.
 
 import contextlib
 import dataclasses
+import functools
 import math
 import sys
+from collections.abc import Callable
 from typing import Any
 
 import torch
 
 from divco._bundle import bundle
 from divco._child.checks.rehearsals import Rehearsals
+from divco._child.checks.spared_files import sparing_files
 from divco._child.data import data_loader, rank_samplers, stream_layout, streams
 from divco._child.data.host_copies import HostCopies
 from divco._child.data.loader_length import LengthCalls
@@ -39,7 +42,7 @@ from divco._child.training.loop.agreement import find_equal_generators, take_fir
 from divco._child.training.loop.runner import Runner
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.positions import Positions
-from divco._child.training.seeds import Generators
+from divco._child.training.seeds import Generators, noting_unseeded
 from divco._child.training.state.state import State
 from divco._child.training.step import Step
 from divco._child.training.validation import Validation, validates
@@ -58,7 +61,7 @@ from divco._core.errors import (
 )
 from divco._core.fixed_data import FixedData
 from divco._core.placement import Redirection, get_own_gpu
-from divco._lightning.step import Length
+from divco._lightning.step import Length, LightningStep
 from divco._state.found import ROOT
 
 
@@ -96,6 +99,8 @@ class Worker(messages.Child):
         self._announce = announce
         self._link: Link | None = None
         self.device = Device("cpu")
+        self.answering: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
+        """Surrounds the answer to each request."""
         self._opened: _Opened | None = None
         self._length_calls = LengthCalls()
         self._known_reads: list[messages.StepRead] = []
@@ -145,6 +150,9 @@ class Worker(messages.Child):
         self._refusals = refusals
         self._results = results
 
+    def spare_files(self) -> None:
+        self.answering = functools.partial(sparing_files, set())
+
     def read_again(self, *, bundle_file: int) -> list[str]:
         source = self._load_bundle(bundle_file)
         source.expect(self._known_reads, self._results, self._refusals)
@@ -192,7 +200,7 @@ class Worker(messages.Child):
             source, arguments, seed, device, switches, redirection, Length(steps, epochs)
         )
         self.collectives = Collectives(shards, self._link)
-        with self.collectives.connected(), self._length_calls.watching():
+        with self.collectives.connected(), self._length_calls.watching(), noting_unseeded():
             module = constructor.create_module(seed, self.collectives)
             if source.names_local_rank():
                 redirection.is_needed |= self.collectives.shard != get_own_gpu() or not self.device.is_gpu
@@ -212,6 +220,7 @@ class Worker(messages.Child):
                     batch_rows,
                     is_exact,
                     needs_length=epochs is not None,
+                    reads_length=isinstance(module, LightningStep),
                     may_fork=may_fork and self._may_fork_streams,
                     on_host=copies.reading if copies else contextlib.nullcontext,
                 )
@@ -220,7 +229,8 @@ class Worker(messages.Child):
                     dataloader_workers = min(dataloader_workers, 1)  # the stream has the workers of its DataLoader
                 rows, fingerprint = self._open_rows(indexed, dataloader_workers, may_fork, batch_rows, is_exact, copies)
                 rows.hide_epochs_from(module)
-                self._length_calls.trained = rows.data.batch_sampler
+                counted = layout.stream.loader if layout and layout.ranks == 1 else rows.data
+                self._length_calls.trained = counted.batch_sampler
                 rank_samplers.check_ranks(rows.data.batch_sampler, shards)
                 if layout:
                     batches = StreamBatches(layout, seed, self.collectives.shard)
