@@ -240,15 +240,21 @@ class Trial:
         )
 
     def run_step(self) -> messages.ChildRecord:
-        trainer = self.worker.training
-        batches = {str(self.shard): self.find_batch(self.shard)}
-        trained = send(trainer.train, step=self.step, batches=batches, later=[])
-        return trained["record"] or send(trainer.read_records)[0]
+        return self.run_span(self.step + 1)[0]
 
-    def find_batch(self, shard: int) -> messages.DatasetBatch:
+    def run_span(self, end: int, span_file: int = -1) -> list[messages.ChildRecord]:
+        """Sends one message that trains until `end` steps are complete. More than one step needs a file."""
+        own = [] if self.rows["has_sampler"] else [self.find_batch(self.shard, step) for step in range(self.step, end)]
+        batches = {str(self.shard): own} if own else None
+        train = self.worker.training.train
+        trained = send(train, step=self.step, end=end, read_end=end, read_ahead=1, batches=batches, span_file=span_file)
+        return trained["records"]
+
+    def find_batch(self, shard: int, step: int | None = None) -> messages.DatasetBatch:
+        step = self.step if step is None else step
         if self.rows["has_sampler"]:
-            return send(self.worker.dataset.list_batches, first=self.step * self.shards + shard, count=1)[0]
-        indexes, epoch = choose_rows(self.rows["count"], self.shards, self.step, shard)
+            return send(self.worker.dataset.list_batches, first=step * self.shards + shard, count=1)[0]
+        indexes, epoch = choose_rows(self.rows["count"], self.shards, step, shard)
         return {"indexes": indexes, "draws": [epoch] * ROWS, "epoch": epoch}
 
 

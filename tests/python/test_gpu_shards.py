@@ -43,8 +43,8 @@ def train_directly(server, kind, **settings):
 
 def count_a_step(server, folder, wrapper):
     """Returns the counters of shard 0's GPU before a step, at the end of its backward pass, and after it."""
-    train_directly(server, Counted, steps=8, arguments={"folder": str(folder), "wrapper": wrapper})
-    return [json.loads((folder / f"{moment}.json").read_text()) for moment in ("start-5", "pass-5", "start-6")]
+    train_directly(server, Counted, steps=9, arguments={"folder": str(folder), "wrapper": wrapper})
+    return [json.loads((folder / f"{moment}.json").read_text()) for moment in ("start-6", "pass-6", "start-7")]
 
 
 class TestOneShard:
@@ -75,8 +75,8 @@ class TestShards:
     def test_gradients_leave_during_the_pass_and_avoid_the_host(self, wrapper, server, shared_folder):
         start, in_pass, end = count_a_step(server, shared_folder, wrapper)
         copies = ("up_pinned", "up_pageable", "down_pinned", "down_pageable")
-        assert sum(end[name] - start[name] for name in copies) < 1024  # the rows and the record
-        assert end["waits"] - start["waits"] == 1
+        assert sum(end[name] - start[name] for name in copies) < 1024  # the rows
+        assert end["waits"] - start["waits"] == 0
         assert round((end["peer_bytes"] - start["peer_bytes"]) / MATRIX_BYTES) == 4
         assert round((in_pass["peer_bytes"] - start["peer_bytes"]) / MATRIX_BYTES) >= 2
 

@@ -58,14 +58,15 @@ internal sealed class PythonChild : IDisposable
         new(host, ForkServer.Fork(host, cancel));
 
     /// <summary>Sends a message, and waits for its result. Only <see cref="Kill"/> ends the wait, because the state is unknown afterwards.</summary>
+    /// <param name="waiting">Called regularly during the wait. If it throws, the child must be killed.</param>
     /// <exception cref="ChildException">This message or an earlier one has failed.</exception>
-    public T Call<T>(ChildRequest<T> request)
+    public T Call<T>(ChildRequest<T> request, Action? waiting = null)
         where T : class =>
-        SendAndReceive<T>(request) ?? throw Reject($"its answer to {request.MessageName} has no result");
+        SendAndReceive<T>(request, waiting) ?? throw Reject($"its answer to {request.MessageName} has no result");
 
     /// <summary>Sends a message without a result, and waits until it's done.</summary>
-    /// <inheritdoc cref="Call{T}"/>
-    public void Call(ChildRequest request) => SendAndReceive<object>(request);
+    /// <inheritdoc cref="Call{T}" path="/exception"/>
+    public void Call(ChildRequest request) => SendAndReceive<object>(request, waiting: null);
 
     /// <summary>Ends the child because an answer is impossible, and returns the exception to throw.</summary>
     public ChildException Reject(string reason, Exception? inner = null)
@@ -190,9 +191,9 @@ internal sealed class PythonChild : IDisposable
         }
     }
 
-    private T? SendAndReceive<T>(ChildRequest request)
+    private T? SendAndReceive<T>(ChildRequest request, Action? waiting)
         where T : class =>
-        Advance<T>(request, waiting: null, progressed: null) is { Collective: null } answer
+        Advance<T>(request, waiting, progressed: null) is { Collective: null } answer
             ? answer.Result
             : throw Reject($"it calls a collective in {request.MessageName}");
 

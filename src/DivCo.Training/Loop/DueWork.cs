@@ -18,4 +18,16 @@ internal readonly record struct DueWork(bool IsLast, bool Checkpoint, bool Repor
         var reading = checkpoint || report || step % SkipLimit.CheckEvery == 0;
         return new(isLast, checkpoint, report, reading, Recovery: wantsRecovery && !checkpoint);
     }
+
+    /// <summary>Returns the first step after <paramref name="step"/> that the settings give any work, or else <paramref name="latest"/>.</summary>
+    public static int FindNext(int step, TrainingConfig config, int latest)
+    {
+        var next = step + 1;
+        while (next < latest && After(next, config, isLast: false, isValidated: false, wantsRecovery: false) == default)
+        {
+            next++;
+        }
+
+        return next;
+    }
 }

@@ -16,4 +16,7 @@ internal interface IStepRunner : IDisposable
     /// <returns>True if rank 0 has asked all ranks to stop.</returns>
     /// <exception cref="PeerLostException">Another rank is lost. The state is that after its last complete update.</exception>
     bool Run(Func<bool> stopRequested, CancellationToken abort);
+
+    /// <summary>Like <see cref="Run"/>, but may go on until <paramref name="end"/> steps are complete. All ranks run equally many.</summary>
+    bool RunUntil(int end, Func<bool> stopRequested, CancellationToken abort) => Run(stopRequested, abort);
 }

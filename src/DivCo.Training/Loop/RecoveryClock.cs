@@ -10,19 +10,21 @@ internal sealed class RecoveryClock(TrainingRun run, PauseExchange exchange)
 {
     private long _began;
     private int _plannedAt = run.Replica.Step;
-    private int _nextPlan = run.Replica.Step + 1;
     private TimeSpan _sincePlan;
+
+    /// <summary>The step after which the ranks decide again.</summary>
+    public int NextPlan { get; private set; } = run.Replica.Step + 1;
 
     public void BeginStep() => _began = Stopwatch.GetTimestamp();
 
-    /// <summary>Returns true if the current state should be saved. All ranks must call it after each step.</summary>
+    /// <summary>Returns true if the current state should be saved. All ranks must call it after the same steps, and at <see cref="NextPlan"/>.</summary>
     public bool EndStep()
     {
         var replica = run.Replica;
         var elapsed = Stopwatch.GetElapsedTime(_began);
         replica.UnsavedTime += elapsed;
         _sincePlan += elapsed;
-        if (replica.Step < _nextPlan)
+        if (replica.Step < NextPlan)
         {
             return false;
         }
@@ -44,7 +46,7 @@ internal sealed class RecoveryClock(TrainingRun run, PauseExchange exchange)
             interval: Read(2).Min()
         );
         _plannedAt = replica.Step;
-        _nextPlan = plan.NextStep;
+        NextPlan = plan.NextStep;
         _sincePlan = TimeSpan.Zero;
         return plan.IsDue;
 

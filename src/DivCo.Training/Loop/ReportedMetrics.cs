@@ -36,15 +36,16 @@ internal sealed class ReportedMetrics(
     /// True if the training waits for the device before the next step anyway, for example to report losses. Only in this case does the measured time
     /// include all work of a GPU, because GPUs compute asynchronously.
     /// </param>
-    /// <returns>The time of the step.</returns>
-    public TimeSpan EndStep(bool isRead)
+    /// <param name="steps">Number of steps since <see cref="BeginStep"/>.</param>
+    /// <returns>The time of these steps.</returns>
+    public TimeSpan EndStep(bool isRead, int steps = 1)
     {
         if (isRead)
         {
             _ = losses();
         }
 
-        _steps++;
+        _steps += steps;
         var ticks = _clock() - _began;
         _elapsed += ticks;
         _pace = (double)batchSize * _steps / Stopwatch.GetElapsedTime(0, _elapsed).TotalSeconds;

@@ -13,7 +13,7 @@ internal sealed class RunSteps(
 
     public bool HaveEnded => _isStopped || run.Replica.Step >= run.LastStep;
 
-    /// <summary>Trains a step, and returns the work that follows it.</summary>
+    /// <summary>Trains at least one step, and at most until any work is due. Returns the work that follows.</summary>
     public DueWork TrainNext()
     {
         // Don't train steps whose results couldn't be saved. The other ranks wait for rank 0.
@@ -25,7 +25,9 @@ internal sealed class RunSteps(
         metrics.BeginStep();
         clock.BeginStep();
         run.StepFlag.BeginStep();
-        _isStopped = runner.Run(run.StopRequested, abort);
+        var first = run.Replica.Step;
+        var end = DueWork.FindNext(first, run.Replica.Config, latest: Math.Min(run.LastStep, clock.NextPlan));
+        _isStopped = runner.RunUntil(end, run.StopRequested, abort);
 
         var wantsRecovery = clock.EndStep();
         var due = DueWork.After(
@@ -35,7 +37,7 @@ internal sealed class RunSteps(
             run.Replica.IsValidated,
             wantsRecovery
         );
-        var elapsed = metrics.EndStep(due.Reading || due.Recovery);
+        metrics.EndStep(due.Reading || due.Recovery, steps: run.Replica.Step - first);
         run.StepFlag.EndStep();
         return due;
     }

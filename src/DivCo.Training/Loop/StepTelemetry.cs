@@ -24,6 +24,7 @@ internal sealed class StepTelemetry : IDisposable
     private readonly Func<TimeSpan> _checkpointWait;
     private readonly KeyValuePair<string, object?> _device;
     private readonly int _first;
+    private int _begunAt;
     private long _began;
     private StepTimes _before;
     private Activity? _span;
@@ -61,12 +62,15 @@ internal sealed class StepTelemetry : IDisposable
             _run.Communicator.IsTraced = _span is not null;
         }
 
+        _begunAt = step;
         _before = Now;
         _began = Stopwatch.GetTimestamp();
     }
 
+    /// <summary>A loop trains several steps at once. Each of them gets their mean times.</summary>
     public void EndStep()
     {
+        var steps = Math.Max(1, _run.Replica.Step - _begunAt);
         var whole = Stopwatch.GetElapsedTime(_began).TotalSeconds;
         var spent = Now - _before;
 
@@ -77,19 +81,23 @@ internal sealed class StepTelemetry : IDisposable
         var exchange = (spent.Exchange - (spent.Hidden - hiddenWait)).TotalSeconds;
         var wait = (spent.Wait - hiddenWait).TotalSeconds;
         var compute = Math.Max(0, whole - data - exchange - wait);
-        TrainingTelemetry.Steps.Record(whole, _device);
-        TrainingTelemetry.Phases.Record(data, _device, _data);
-        TrainingTelemetry.Phases.Record(compute, _device, _compute);
-        TrainingTelemetry.Phases.Record(exchange, _device, _exchange);
-        TrainingTelemetry.Phases.Record(wait, _device, _wait);
+        for (var step = 0; step < steps; step++)
+        {
+            TrainingTelemetry.Steps.Record(whole / steps, _device);
+            TrainingTelemetry.Phases.Record(data / steps, _device, _data);
+            TrainingTelemetry.Phases.Record(compute / steps, _device, _compute);
+            TrainingTelemetry.Phases.Record(exchange / steps, _device, _exchange);
+            TrainingTelemetry.Phases.Record(wait / steps, _device, _wait);
+        }
+
         if (_run.Communicator.Rank == 0)
         {
-            TrainingTelemetry.Samples.Add(_run.Replica.Config.BatchSize, _device);
+            TrainingTelemetry.Samples.Add((long)_run.Replica.Config.BatchSize * steps, _device);
         }
 
         if (_span is { } span)
         {
-            span.SetTag("divco.data_s", data)
+            span.SetTag("divco.steps", steps).SetTag("divco.data_s", data)
                 .SetTag("divco.compute_s", compute)
                 .SetTag("divco.exchange_s", exchange)
                 .SetTag("divco.wait_s", wait)

@@ -44,9 +44,6 @@ internal sealed class PythonState : IDisposable
     /// <summary>True if rank 0 has the files of all shards.</summary>
     private bool _isAssembled;
 
-    /// <summary>Number of the latest steps whose numbers are still on the GPU.</summary>
-    private int _unreadSteps;
-
     /// <summary>That of the latest validation, until <see cref="TakePicture"/>. Only rank 0 has one.</summary>
     private byte[]? _picture;
 
@@ -68,6 +65,7 @@ internal sealed class PythonState : IDisposable
             config = PythonStepLoader.Complete(config, Definition.Rows);
             Config = config;
             Batches = PythonStepBatches.Create(config, Python);
+            TakesOwnBatches = Definition.Rows!.HasSampler && host.Recording is null;
             if (ready is null)
             {
                 Group.CallEach(new SetupRole.Configure(Batches.StepsPerEpoch));
@@ -94,6 +92,9 @@ internal sealed class PythonState : IDisposable
     public PythonStepDefinition Definition => Python.Definition;
 
     public PythonStepBatches Batches { get; }
+
+    /// <summary>True if the children take their batches from their samplers. A replay gets them from its recording instead.</summary>
+    public bool TakesOwnBatches { get; }
 
     public ProbeResult Probe { get; }
 
@@ -135,8 +136,7 @@ internal sealed class PythonState : IDisposable
     public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
 
     /// <summary>True if the schedule has an audit before the next step.</summary>
-    public bool IsAuditDue =>
-        _isAudited && AuditSchedule.IsAudited(Step, Config.Steps, Batches.StepsPerEpoch, Probe.FirstValidation);
+    public bool IsAuditDue => IsAuditedAt(Step);
 
     /// <summary>True if the files have the whole state during an audit, so that a checkpoint doesn't need the child afterwards.</summary>
     public bool CanTrainAhead => _sharesCopies && !IsSharded;
@@ -151,17 +151,12 @@ internal sealed class PythonState : IDisposable
 
     private bool IsLast => Step >= Config.Steps;
 
-    /// <summary>Returns the numbers of all steps so far. May wait for the child.</summary>
-    public TrainingHistory ReadHistory()
-    {
-        if (_unreadSteps > 0)
-        {
-            using var loan = Python.Borrow(CancellationToken.None);
-            ReadPendingRecords();
-        }
+    /// <summary>Returns true if the schedule has an audit after so many steps.</summary>
+    public bool IsAuditedAt(int step) =>
+        _isAudited && AuditSchedule.IsAudited(step, Config.Steps, Batches.StepsPerEpoch, Probe.FirstValidation);
 
-        return _history;
-    }
+    /// <summary>Returns the numbers of all steps so far.</summary>
+    public TrainingHistory ReadHistory() => _history;
 
     public void ReplaceHistory(TrainingHistory history) => _history = history;
 
@@ -258,22 +253,23 @@ internal sealed class PythonState : IDisposable
     /// <exception cref="ChildException">They have drifted apart.</exception>
     public void CompareShards() => Inspect();
 
-    /// <summary>Counts the next step, which the children have trained. The caller has borrowed them.</summary>
-    /// <param name="record">The numbers of all shards. Null if they are still on the only child's GPU.</param>
-    /// <param name="hasValidated">True if the step has ended with a validation.</param>
-    public void Commit(ChildRecord? record, bool hasValidated)
+    /// <summary>Counts the next step, which the children have trained. Its numbers follow with <see cref="AddRecords"/>.</summary>
+    public void CountStep()
     {
         Forget();
         Step++;
-        _unreadSteps++;
-        if (record is not null)
+    }
+
+    /// <summary>Adds the numbers of the latest steps, each for all shards. The caller has borrowed the children.</summary>
+    public void AddRecords(IReadOnlyList<ChildRecord> records)
+    {
+        foreach (var (at, record) in records.Index())
         {
-            AddRecords([record]);
+            _history = AddRecord(_history, step: Step - records.Count + 1 + at, record);
         }
 
-        if (hasValidated)
+        if (IsValidated)
         {
-            ReadPendingRecords();
             ReadPicture();
         }
     }
@@ -286,7 +282,8 @@ internal sealed class PythonState : IDisposable
             return false;
         }
 
-        Commit(record, hasValidated: record.Validation is not null);
+        CountStep();
+        AddRecords([record]);
         return true;
     }
 
@@ -313,7 +310,6 @@ internal sealed class PythonState : IDisposable
         }
 
         using var loan = Python.Borrow(abort);
-        ReadPendingRecords();
         if (IsLast)
         {
             // There is no next step. The last one has had an audit instead.
@@ -589,7 +585,6 @@ internal sealed class PythonState : IDisposable
         }
 
         using var loan = Python.Borrow(CancellationToken.None);
-        ReadPendingRecords();
         var key = _sharesCopies ? FilesKey : null;
         var listed = Python.Child.Call(new StateRole.ListState());
         if (key is not null && _files is not null && HoldsListed(_files))
@@ -629,29 +624,6 @@ internal sealed class PythonState : IDisposable
         return Python.Child.Call(request).IsEqual;
     }
 
-    private void ReadPendingRecords()
-    {
-        if (_unreadSteps > 0)
-        {
-            AddRecords(Python.Child.Call(new TrainingRole.ReadRecords()));
-        }
-    }
-
-    private void AddRecords(List<ChildRecord> records)
-    {
-        if (records.Count != _unreadSteps)
-        {
-            throw Python.Child.Reject($"it has the numbers of {records.Count} steps instead of {_unreadSteps}");
-        }
-
-        foreach (var (at, record) in records.Index())
-        {
-            _history = AddRecord(_history, step: Step - _unreadSteps + 1 + at, record);
-        }
-
-        _unreadSteps = 0;
-    }
-
     private TrainingHistory AddRecord(TrainingHistory history, int step, ChildRecord record)
     {
         var curves = LoopMetrics.SelectCurves(record.Curves, history.Losses.Keys.ToHashSet(), _warn);
@@ -688,7 +660,6 @@ internal sealed class PythonState : IDisposable
     private void TakeFiles(StateFiles files, int step, TrainingHistory history)
     {
         Forget();
-        _unreadSteps = 0;
         _history = history;
         Step = step;
         _files = Copies.Add(files.Sha256(step), files);

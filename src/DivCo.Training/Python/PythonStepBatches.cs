@@ -8,16 +8,11 @@ namespace DivCo.Training.Python;
 internal abstract class PythonStepBatches
 {
     private readonly TrainingConfig _config;
-    private readonly int _loaders;
 
     /// <summary>The batches of the coming steps. Without them, each step at the end of an epoch would shuffle again.</summary>
     private readonly Dictionary<int, List<DatasetBatch>> _chosen = [];
 
-    private PythonStepBatches(TrainingConfig config, int loaders)
-    {
-        _config = config;
-        _loaders = loaders;
-    }
+    private PythonStepBatches(TrainingConfig config) => _config = config;
 
     /// <summary>The number of whole batches in one pass over the rows. Null if a <c>batch_sampler</c> ends the epochs.</summary>
     public int? StepsPerEpoch { get; private init; }
@@ -26,8 +21,7 @@ internal abstract class PythonStepBatches
     public static PythonStepBatches Create(TrainingConfig config, PythonStep step)
     {
         var rows = step.Definition.Rows ?? throw step.Child.Reject("it describes no Dataset");
-        var loaders = step.Definition.DataloaderWorkers;
-        return rows.HasSampler ? new Sampled(config, step, loaders) : new Shuffled(config, rows.Count, loaders);
+        return rows.HasSampler ? new Sampled(config, step) : new Shuffled(config, rows.Count);
     }
 
     public int CountRows(int step, int shard) => Get(step, shard).Indexes.Count;
@@ -42,18 +36,16 @@ internal abstract class PythonStepBatches
         return shards[shard];
     }
 
-    /// <summary>Returns a shard's batches that follow a step, which the child's loaders should read ahead.</summary>
-    public IReadOnlyList<DatasetBatch> Prefetch(int step, int shard)
+    /// <summary>Returns a shard's batches from one step until another.</summary>
+    public IReadOnlyList<DatasetBatch> List(int first, int end, int shard) =>
+        [.. Enumerable.Range(first, end - first).Select(step => Get(step, shard))];
+
+    public void ForgetBefore(int step)
     {
         foreach (var past in _chosen.Keys.Where(other => other < step).ToList())
         {
             _chosen.Remove(past);
         }
-
-        // Like PyTorch, keep two batches ahead for each loader.
-        var depth = 1 + (2 * _loaders);
-        var later = Enumerable.Range(step + 1, Math.Min(depth, _config.Steps - step - 1));
-        return [.. later.Select(other => Get(other, shard))];
     }
 
     /// <summary>Returns a shard's batch in which each row comes from the same position in a step of its own.</summary>
@@ -69,8 +61,8 @@ internal abstract class PythonStepBatches
     {
         private readonly ShardedSampler _sampler;
 
-        public Shuffled(TrainingConfig config, int count, int loaders)
-            : base(config, loaders)
+        public Shuffled(TrainingConfig config, int count)
+            : base(config)
         {
             if (config.BatchSize > count)
             {
@@ -101,14 +93,9 @@ internal abstract class PythonStepBatches
     }
 
     /// <summary>The batches of the user's <c>batch_sampler</c>. Each shard takes the next one, also across the end of an epoch.</summary>
-    private sealed class Sampled(TrainingConfig config, PythonStep python, int loaders)
-        : PythonStepBatches(config, loaders)
+    /// <remarks>Only checks and replays ask for them. In the training, the child takes its own.</remarks>
+    private sealed class Sampled(TrainingConfig config, PythonStep python) : PythonStepBatches(config)
     {
-        /// <summary>A new child runs the sampler from its start. It answers after this many batches, so that it doesn't seem to hang.</summary>
-        private const int LongestJump = 4096;
-
-        private long _reached;
-
         /// <remarks>The rows of two batches may not fit together. So the rows that stay also take the places of the others.</remarks>
         public override DatasetBatch Mix(int step, int shard, IReadOnlyList<int> steps)
         {
@@ -126,25 +113,14 @@ internal abstract class PythonStepBatches
         protected override List<DatasetBatch> Choose(int step)
         {
             using var loan = python.Borrow(CancellationToken.None);
-            var first = (long)step * _config.DataShards;
-            while (first - _reached > LongestJump)
-            {
-                List(_reached + LongestJump, count: 1);
-            }
-
-            return List(first, _config.DataShards);
-        }
-
-        private static bool IsPossible(DatasetBatch batch) =>
-            batch is { Indexes.Count: > 0 } && batch.Draws.Count == batch.Indexes.Count;
-
-        private List<DatasetBatch> List(long first, int count)
-        {
-            var batches = python.Child.Call(new DatasetRole.ListBatches(first, count));
-            _reached = Math.Max(_reached, first + count);
+            var count = _config.DataShards;
+            var batches = python.Child.Call(new DatasetRole.ListBatches((long)step * count, count));
             return batches.Count == count && batches.TrueForAll(IsPossible)
                 ? batches
                 : throw python.Child.Reject("the batches of its sampler are impossible");
         }
+
+        private static bool IsPossible(DatasetBatch batch) =>
+            batch is { Indexes.Count: > 0 } && batch.Draws.Count == batch.Indexes.Count;
     }
 }

@@ -31,30 +31,38 @@ internal sealed class PythonStepRunner : IStepRunner
 
     private ShardGroup Group => _state.Python.Group;
 
+    public bool Run(Func<bool> stopRequested, CancellationToken abort) => RunUntil(_state.Step + 1, stopRequested, abort);
+
     /// <inheritdoc/>
     /// <exception cref="ChildException">A child has failed, or an audit has, or the shards have drifted apart.</exception>
-    public bool Run(Func<bool> stopRequested, CancellationToken abort)
+    public bool RunUntil(int end, Func<bool> stopRequested, CancellationToken abort)
     {
         using var loan = _state.Python.Borrow(abort);
         var stops = AgreeOnStep(stopRequested, abort);
-        var step = _state.Step;
+        var first = _state.Step;
         if (_state.IsAuditDue)
         {
             _state.Audit(mayTrain: true, abort);
         }
 
-        if (!_state.TryCommitAhead())
+        if (_state.TryCommitAhead())
         {
-            Train();
+            TriggerKill(first);
+        }
+        else
+        {
+            Train(stops ? first + 1 : FindNextCheck(end), WantsEnd);
         }
 
-        TriggerKill(step);
         if (_state.IsSharded && AuditSchedule.IsCompared(_state.Step))
         {
             _state.CompareShards();
         }
 
-        return stops;
+        // A stop may have ended the span.
+        return stops || Group.Gather(ReadWish(stopRequested))[0].Stops;
+
+        bool WantsEnd() => abort.IsCancellationRequested || ReadWish(stopRequested) is { Stops: true } or { Halts: true };
     }
 
     public void Dispose() => _halt?.Release();
@@ -90,9 +98,7 @@ internal sealed class PythonStepRunner : IStepRunner
         while (true)
         {
             _halt?.Hold();
-            var wishes = Group.Gather(
-                new Wish(Stops: Group.Leads && stopRequested(), Halts: _halt?.IsRequested == true)
-            );
+            var wishes = Group.Gather(ReadWish(stopRequested));
             if (!wishes.Any(wish => wish.Halts))
             {
                 return wishes[0].Stops;
@@ -104,28 +110,70 @@ internal sealed class PythonStepRunner : IStepRunner
         }
     }
 
-    private void Train()
+    private Wish ReadWish(Func<bool> stopRequested) =>
+        new(Stops: Group.Leads && stopRequested(), Halts: _halt?.IsRequested == true);
+
+    /// <summary>Returns the next number of completed steps that gets an audit or a comparison, or else <paramref name="end"/>.</summary>
+    private int FindNextCheck(int end)
     {
-        var step = _state.Step;
-        var batches = Group.OwnShards.ToDictionary(shard => shard, shard => _state.Batches.Get(step, shard));
-        var shards = Group.CallAll(shard => new TrainingRole.Train(
-            step,
-            batches,
-            _state.Batches.Prefetch(step, shard)
-        ));
+        var step = _state.Step + 1;
+        while (step < end && !_state.IsAuditedAt(step) && !(_state.IsSharded && AuditSchedule.IsCompared(step)))
+        {
+            step++;
+        }
+
+        return step;
+    }
+
+    private void Train(int end, Func<bool> wantsEnd)
+    {
+        var first = _state.Step;
+        using var span = new StepSpan(first, end, _state.Config.DataShards) { WantsEnd = wantsEnd, Reached = Reach };
+        var shards = Group.Train(span, CreateRequest(end, span));
         foreach (var shard in Group.OwnShards)
         {
             DataWait += shards[shard].ReadDataWait();
         }
 
-        var record = shards is [{ Record: null }] ? null : ChildRecord.Join([.. shards.Select(RequireRecord)]);
-        _state.Commit(record, shards[0].HasValidated);
+        var count = shards[0].Records.Count;
+        var isPossible = first + count > _state.Step && first + count <= end;
+        if (!isPossible || shards.Any(shard => shard.Records.Count != count))
+        {
+            var counts = string.Join(", ", shards.Select(shard => shard.Records.Count));
+            throw _state.Python.Child.Reject($"after step {first}, its shards have the numbers of {counts} steps");
+        }
+
+        Reach(first + count);
+        _state.AddRecords([.. Enumerable.Range(0, count).Select(Join)]);
+
+        ChildRecord Join(int position) => ChildRecord.Join([.. shards.Select(shard => shard.Records[position])]);
     }
 
-    private ChildRecord RequireRecord(TrainedStep shard) =>
-        shard.Record ?? throw _state.Python.Child.Reject("its step has no record");
+    private TrainingRole.Train CreateRequest(int end, StepSpan span)
+    {
+        var first = _state.Step;
+        var steps = _state.Config.Steps;
+        _state.Batches.ForgetBefore(first);
 
-    /// <summary>A step may have no exchange over gRPC, so a scripted kill of any phase comes at its end at the latest.</summary>
+        // Like PyTorch, keep two batches ahead for each loader.
+        var ahead = 1 + (2 * _state.Definition.DataloaderWorkers);
+        var readEnd = Math.Max(end, (int)Math.Min((long)end + ahead, steps));
+        var batches = _state.TakesOwnBatches
+            ? null
+            : Group.OwnShards.ToDictionary(shard => shard, shard => _state.Batches.List(first, readEnd, shard));
+        return new(first, end, readEnd, ahead, batches, span.Handle);
+    }
+
+    private void Reach(int step)
+    {
+        while (_state.Step < step)
+        {
+            _state.CountStep();
+            TriggerKill(_state.Step - 1);
+        }
+    }
+
+    /// <summary>A step may have no exchange over gRPC, so a scripted kill of any phase comes at the latest when the server learns of its end.</summary>
     private void TriggerKill(int step)
     {
         if (_communicator.Kill is { } kill)

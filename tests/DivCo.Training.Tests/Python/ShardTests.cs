@@ -21,6 +21,40 @@ public sealed class ShardTests
         Assert.Mentions(CollectiveAgreement.FindMismatch([_sum, null])!, "parameter step", "model.module");
     }
 
+    [Fact]
+    public void A_collective_never_meets_that_of_the_next_step()
+    {
+        var (step, calls) = CollectiveAgreement.SelectEarliest([(8, _sum), (7, _sum with { Place = "step.py:9" })]);
+        Assert.Equal(7, step);
+        Assert.Mentions(CollectiveAgreement.FindMismatch(calls)!, "0", "returned", "1", "step.py:9");
+
+        var end = _sum with { Kind = CollectiveKind.StepEnd, Name = "the end of a step" };
+        Assert.Mentions(CollectiveAgreement.FindMismatch([_sum, end])!, "step.py:3", "1", "returned");
+    }
+
+    [Fact]
+    public void A_span_follows_its_child_within_its_limits_and_passes_on_a_wish_to_end()
+    {
+        List<int> reached = [];
+        using var span = new StepSpan(first: 10, end: 20, shards: 1)
+        {
+            WantsEnd = () => reached.Count == 3,
+            Reached = reached.Add,
+        };
+        var flag = new byte[1];
+        foreach (var written in new[] { 0, 14, 99 })
+        {
+            RandomAccess.Read(span.Handle, flag, fileOffset: 0);
+            Assert.Equal(0, flag[0]);
+            RandomAccess.Write(span.Handle, BitConverter.GetBytes(written), fileOffset: 4);
+            span.Poll();
+        }
+
+        RandomAccess.Read(span.Handle, flag, fileOffset: 0);
+        Assert.Equal(1, flag[0]);
+        Assert.Equal([10, 14, 19], reached);
+    }
+
     [Theory]
     [InlineData(true, 12)]
     [InlineData(false, -1)]

@@ -17,6 +17,9 @@ internal enum CollectiveKind
     /// <summary>The shards move the bytes themselves, on the direct route.</summary>
     Direct,
 
+    /// <summary>The shards only meet, at the end of a step without any other collective.</summary>
+    StepEnd,
+
     /// <summary>The direct route has failed in the collective before. The name is the reason.</summary>
     RouteFault,
 }

@@ -1,20 +1,27 @@
+using Microsoft.Win32.SafeHandles;
+
 namespace DivCo.Training.Children;
 
-/// <summary>The messages that train a step. <c>divco/_child/handlers/training.py</c> answers them.</summary>
+/// <summary>The messages that train. <c>divco/_child/handlers/training.py</c> answers them.</summary>
 internal static class TrainingRole
 {
-    /// <summary>Calls the loop's body once, with the batch of the child's shard. If a validation is due, it follows.</summary>
+    /// <summary>Trains one step after the other. It ends before <paramref name="End"/> after a validation, or if the server asks for that.</summary>
     /// <param name="Step">Number of completed steps.</param>
-    /// <param name="Batches">The batches of all shards on this device, by their numbers, so that a replay can choose its shard.</param>
-    /// <param name="Later">The shard's batches for the following steps, which its loaders read ahead.</param>
+    /// <param name="End">Number of completed steps at which it ends at the latest.</param>
+    /// <param name="ReadEnd">The loaders read the batches of the steps before this one.</param>
+    /// <param name="ReadAhead">Number of batches that they read ahead of the training.</param>
+    /// <param name="Batches">
+    /// Those batches for all shards on this device, by their numbers, so that a replay can choose its shard. Null if the child takes them from its sampler.
+    /// </param>
+    /// <param name="SpanFile">See <c>StepSpan.cs</c>.</param>
     public sealed record Train(
         int Step,
-        IReadOnlyDictionary<int, DatasetBatch> Batches,
-        IReadOnlyList<DatasetBatch> Later
-    ) : ChildRequest<TrainedStep>, IReplayed;
-
-    /// <summary>Returns the records that a GPU has kept since the last call, oldest first.</summary>
-    public sealed record ReadRecords : ChildRequest<List<ChildRecord>>;
+        int End,
+        int ReadEnd,
+        int ReadAhead,
+        IReadOnlyDictionary<int, IReadOnlyList<DatasetBatch>>? Batches,
+        SafeFileHandle SpanFile
+    ) : ChildRequest<TrainedSteps>, IReplayed;
 
     /// <summary>Returns the pictures of the latest validation. Only shard 0 has any.</summary>
     public sealed record ReadPictures : ChildRequest<List<ValidationPicture>>;
@@ -32,10 +39,9 @@ internal static class TrainingRole
 /// <param name="Epoch">For the Dataset's <c>set_epoch</c>.</param>
 internal sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList<long> Draws, long Epoch);
 
-/// <param name="Record">Null if the numbers stay on a GPU until <see cref="TrainingRole.ReadRecords"/>.</param>
+/// <param name="Records">The numbers of each step that the child has trained.</param>
 /// <param name="DataSeconds">Time that the child has waited for rows.</param>
-/// <param name="HasValidated">True if the step has ended with a validation, whose metrics are in its record.</param>
-internal sealed record TrainedStep(ChildRecord? Record, double DataSeconds, bool HasValidated)
+internal sealed record TrainedSteps(IReadOnlyList<ChildRecord> Records, double DataSeconds)
 {
     public TimeSpan ReadDataWait() => TimeSpan.FromSeconds(DataSeconds is > 0 and < 1e9 ? DataSeconds : 0);
 }

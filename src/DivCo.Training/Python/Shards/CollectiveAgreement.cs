@@ -5,6 +5,16 @@ namespace DivCo.Training.Python;
 /// <summary>The pure functions that check whether the calls of all shards make one collective.</summary>
 internal static class CollectiveAgreement
 {
+    /// <summary>Returns the earliest step in which a shard waits, and each shard's call in that step. Null for a shard that has completed the step.</summary>
+    /// <param name="shards">The step of each shard, and its call. At least one has a call.</param>
+    public static (int Step, List<CollectiveCall?> Calls) SelectEarliest(
+        IReadOnlyList<(int Step, CollectiveCall? Call)> shards
+    )
+    {
+        var step = shards.Where(shard => shard.Call is not null).Min(shard => shard.Step);
+        return (step, [.. shards.Select(shard => shard.Step == step ? shard.Call : null)]);
+    }
+
     /// <summary>Returns the error for shards that would wait for each other for ever. Null if they agree.</summary>
     /// <param name="calls">The call of each shard. Null for one that has finished its request.</param>
     public static string? FindMismatch(IReadOnlyList<CollectiveCall?> calls)
@@ -31,7 +41,7 @@ internal static class CollectiveAgreement
             : calls.All(call => call.Bytes >= 0) && calls.Sum(call => (long)call.Bytes) <= ShardWindows.Bytes;
 
     private static string Describe(CollectiveCall? call) =>
-        call is null
+        call is null or { Kind: CollectiveKind.StepEnd }
             ? "has returned without it"
             : $"calls {ChildFinding.Clean(call.Name)} at {ChildFinding.Clean(call.Place)}";
 }

@@ -88,15 +88,30 @@ internal sealed class ShardGroup : IDisposable
         where T : class =>
         Seat is null
             ? [_children[0].Call(requestOf(0))]
-            :
-            [
-                .. Run<T>(requestOf, beforeCollective)
-                    .Select(answer => answer ?? throw _children[0].Reject("an answer has no result")),
-            ];
+            : RequireAnswers(Run<T>(requestOf, beforeCollective, span: null));
+
+    /// <summary>Like <see cref="CallAll{T}"/>, for the request of a span. If any rank wants to end it, all shards end after the same step.</summary>
+    /// <inheritdoc cref="CallAll{T}" path="/exception"/>
+    public TrainedSteps[] Train(StepSpan span, TrainingRole.Train request)
+    {
+        try
+        {
+            return Seat is null
+                ? [_children[0].Call(request, span.Poll)]
+                : RequireAnswers(Run<TrainedSteps>(_ => request, beforeCollective: null, span));
+        }
+        catch
+        {
+            // The trial's status names the step that has failed.
+            Kill();
+            span.Reached(OwnShards.Max(span.ReadStep));
+            throw;
+        }
+    }
 
     /// <summary>Sends all shards a request without a result. All ranks must call it.</summary>
     /// <inheritdoc cref="CallAll{T}" path="/exception"/>
-    public void CallAll(ChildRequest request) => Run<object>(_ => request, beforeCollective: null);
+    public void CallAll(ChildRequest request) => Run<object>(_ => request, beforeCollective: null, span: null);
 
     /// <inheritdoc cref="RankMessages.Gather"/>
     public T[] Gather<T>(T own)
@@ -116,7 +131,10 @@ internal sealed class ShardGroup : IDisposable
         _windows?.Dispose();
     }
 
-    private T?[] Run<T>(Func<int, ChildRequest> requestOf, Action? beforeCollective)
+    private T[] RequireAnswers<T>(T?[] answers)
+        where T : class => [.. answers.Select(answer => answer ?? throw _children[0].Reject("an answer has no result"))];
+
+    private T?[] Run<T>(Func<int, ChildRequest> requestOf, Action? beforeCollective, StepSpan? span)
         where T : class
     {
         try
@@ -124,7 +142,7 @@ internal sealed class ShardGroup : IDisposable
             var requests = OwnShards.Select(requestOf).ToList();
             while (true)
             {
-                var own = OwnShards.Select((shard, at) => Advance<T>(_children[at], shard, requests[at])).ToArray();
+                var own = OwnShards.Select((shard, at) => Advance<T>(_children[at], shard, requests[at], span)).ToArray();
                 beforeCollective?.Invoke();
                 var turns = Gather(own).SelectMany(rank => rank).ToList();
                 if (turns.TrueForAll(turn => turn.Call is null))
@@ -132,7 +150,15 @@ internal sealed class ShardGroup : IDisposable
                     return [.. turns.Select(turn => turn.Answer)];
                 }
 
-                var calls = Check(turns.ConvertAll(turn => turn.Call));
+                var (step, waiting) = CollectiveAgreement.SelectEarliest(turns.ConvertAll(turn => (turn.Step, turn.Call)));
+                span?.Reached(step);
+                if (turns.Exists(turn => turn.WantsEnd))
+                {
+                    span?.End();
+                }
+
+                ThrowIfRouteHasFailed(turns.ConvertAll(turn => turn.Call));
+                var calls = Check(waiting);
                 var result = Exchange(calls);
                 _recording?.AddCollective(requests[0], calls[0].Name, result);
             }
@@ -147,19 +173,18 @@ internal sealed class ShardGroup : IDisposable
     }
 
     /// <summary>Lets a child compute until its next collective, or its answer.</summary>
-    private Turn<T> Advance<T>(PythonChild child, int shard, ChildRequest request)
+    private Turn<T> Advance<T>(PythonChild child, int shard, ChildRequest request, StepSpan? span)
         where T : class
     {
         var lastProgress = Stopwatch.GetTimestamp();
         try
         {
-            // On the direct route, a child would wait for a lost peer for ever.
-            var reply = child.Advance<T>(
-                request,
-                waiting: () => Seat!.Communicator?.ThrowIfPeerIsLost(),
-                ShareProgress
-            );
-            return new(reply.Result, reply.Collective);
+            var reply = child.Advance<T>(request, Wait, ShareProgress);
+            return new(reply.Result, reply.Collective)
+            {
+                Step = span?.ReadStep(shard) ?? 0,
+                WantsEnd = span?.WantsEnd() == true,
+            };
         }
         catch (ChildException e)
         {
@@ -172,6 +197,16 @@ internal sealed class ShardGroup : IDisposable
             throw e.InShard(shard);
         }
 
+        void Wait()
+        {
+            // On the direct route, a child would wait for a lost peer for ever.
+            Seat!.Communicator?.ThrowIfPeerIsLost();
+            if (Seat.Shards == 1)
+            {
+                span?.Poll();
+            }
+        }
+
         void ShareProgress()
         {
             lastProgress = Stopwatch.GetTimestamp();
@@ -179,7 +214,7 @@ internal sealed class ShardGroup : IDisposable
         }
     }
 
-    private List<CollectiveCall> Check(List<CollectiveCall?> calls)
+    private void ThrowIfRouteHasFailed(List<CollectiveCall?> calls)
     {
         if (calls.Find(call => call?.Kind == CollectiveKind.RouteFault) is { } fault)
         {
@@ -187,7 +222,10 @@ internal sealed class ShardGroup : IDisposable
             Route?.Failed(reason);
             throw new ChildException(ChildFault.Crash, $"the direct route has failed in {reason}");
         }
+    }
 
+    private List<CollectiveCall> Check(List<CollectiveCall?> calls)
+    {
         if (CollectiveAgreement.FindMismatch(calls) is { } mismatch)
         {
             throw new ChildException(ChildFault.Refused, mismatch);
@@ -204,11 +242,18 @@ internal sealed class ShardGroup : IDisposable
         {
             CollectiveKind.Sum => _windows!.AddUp(calls[0].Bytes, () => _messages!.Next(Operation.GradientNumber)),
             CollectiveKind.Gather => _windows!.Gather(calls.ConvertAll(call => call.Bytes), () => _messages!.Next()),
-            CollectiveKind.Direct or CollectiveKind.RouteFault => [],
+            CollectiveKind.Direct or CollectiveKind.StepEnd or CollectiveKind.RouteFault => [],
         };
 
     /// <summary>The point that a shard has reached.</summary>
     /// <param name="Call">Null if it has finished its request.</param>
     private sealed record Turn<T>(T? Answer, CollectiveCall? Call)
-        where T : class;
+        where T : class
+    {
+        /// <summary>The result of <see cref="StepSpan.ReadStep"/>. 0 outside a span.</summary>
+        public int Step { get; init; }
+
+        /// <summary>The result of <see cref="StepSpan.WantsEnd"/> in the shard's rank.</summary>
+        public bool WantsEnd { get; init; }
+    }
 }

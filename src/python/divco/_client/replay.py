@@ -47,7 +47,7 @@ class Replayer(LocalWorker):
                 self._send(message)
             if before is not None:
                 before(self.step.module)
-            self._train(**training["fields"])
+            self._train(training["fields"]["step"], training["fields"]["batches"])
 
     def join(self, *, window_file: int, shard: int, shards: int, shares_device: bool = False) -> None:
         """In a recording, the file has the window's size, and then each collective's name and result."""
@@ -81,11 +81,12 @@ class Replayer(LocalWorker):
             names += [name for name in found | stored if found.get(name) != stored.get(name)]
         return names
 
-    def _train(self, step: int, batches: dict[str, messages.DatasetBatch], later: list[messages.DatasetBatch]) -> None:
+    def _train(self, step: int, batches: dict[str, list[messages.DatasetBatch]]) -> None:
         start = self.checks.rehearsals.save()
-        trained = self.training.train(step=step, batches=batches, later=later)
+        end = step + 1
+        trained = self.training.train(step=step, end=end, read_end=end, read_ahead=1, batches=batches, span_file=-1)
         self.collectives.link = None
-        record = trained["record"] or self.training.read_records()[0]
+        [record] = trained["records"]
         self.losses = record["curves"]
         skips = [one for one in record["optimizer_steps"] if one["is_skipped"]]
         self.is_skipped = bool(skips)
@@ -93,17 +94,17 @@ class Replayer(LocalWorker):
             return
 
         # Undo the step for a moment, so that it can run with its own number again.
-        end = self.checks.rehearsals.save()
+        after = self.checks.rehearsals.save()
         try:
             start.restore()
             write_notice(self._explain_skip(step, "+".join(skips[0]["networks"]), batches))
         finally:
-            end.restore()
+            after.restore()
 
-    def _explain_skip(self, step: int, networks: str, batches: dict[str, messages.DatasetBatch]) -> str:
+    def _explain_skip(self, step: int, networks: str, batches: dict[str, list[messages.DatasetBatch]]) -> str:
         """Computes the shards of the skipped step again under the tracer, until one of them shows the fault."""
         start = f"step {step + 1} skipped the optimizer step of {networks}"
-        for shard, batch in batches.items():
+        for shard, [batch, *_] in batches.items():
             found = self.checks.examine(
                 step=step, shard=int(shard), batch=batch, redraw=0, seconds=_EXAMINATION_SECONDS, next_step=step
             )

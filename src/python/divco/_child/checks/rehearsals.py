@@ -117,6 +117,7 @@ class Rehearsals:
                 prepare()
             training.draw_for(plan.step, training.collectives.shard)
             record = training.run(step, rows)
+            training.check()
             observe(record)
         return {"rows": checksum, "state": self._checksum_state()}, record
 

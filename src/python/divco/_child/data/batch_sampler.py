@@ -15,7 +15,7 @@ from divco._child.data import epochs, rank_samplers
 from divco._child.data.loaders import Loaders
 from divco._child.process.device import Device
 from divco._child.training.seeds import Generators
-from divco._core import messages
+from divco._core import messages, progress
 from divco._core.errors import RowError, StepError, format_traceback, summarize
 from divco.data import Data
 
@@ -23,6 +23,7 @@ _MOST_BATCH_ROWS = 1 << 16
 _PAGE_BATCHES = 64
 _PAGE_ROWS = 8192
 _KEPT_PAGES = 128
+_PAGES_PER_REPORT = 64
 _HOST = Device("cpu")
 
 
@@ -167,6 +168,10 @@ class SampledBatches:
             self._starts.append(end)
             if page.ends_epoch:
                 self._epoch_ends.append(self._starts[-1])
+
+            # A new child runs the sampler from its start, and must not seem to hang meanwhile.
+            if len(self._starts) % _PAGES_PER_REPORT == 0:
+                progress.report()
 
     def _read(self, number: int) -> Page:
         if number not in self._kept:

@@ -75,7 +75,7 @@ class _Pickler(pickle.Pickler):
         self._file = file
 
     def persistent_id(self, value: Any) -> tuple[Any, ...] | None:
-        if not isinstance(value, Tensor) or value.layout != torch.strided or value.is_nested:
+        if not _is_dense(value):
             return None
         plain = value.as_subclass(Tensor)
         strides = torch.empty_like(plain, device="meta").stride()
@@ -96,11 +96,52 @@ class _Unpickler(pickle.Unpickler):
         offset, dtype, shape, strides, kind, attributes = description
         host = self._device.allocate_on_host(shape, dtype, strides)
         tensors.read_into(self._file, offset, host)
-        tensor = self._device.upload(host)
-        if kind is not Tensor:  # such as torchvision's Mask
-            tensor = tensor.as_subclass(kind)
-            vars(tensor).update(attributes)
-        return tensor
+        return _restore_class(self._device.upload(host), kind, attributes)
+
+
+class _Copier(pickle.Pickler):
+    """Gives what packing and unpacking a batch would give, without a file. Call `dump`, and then `unpack` once."""
+
+    def __init__(self, device: Device):
+        self._description = io.BytesIO()
+        super().__init__(self._description)
+        self._device = device
+        self._copies: list[Tensor] = []
+
+    def unpack(self) -> Any:
+        self._description.seek(0)
+        uploaded = [self._device.upload(host) for host in self._copies]
+        return _CopyUnpickler(self._description, uploaded).load()
+
+    def persistent_id(self, value: Any) -> tuple[Any, ...] | None:
+        if not _is_dense(value):
+            return None
+        plain = value.as_subclass(Tensor).detach()
+        strides = torch.empty_like(plain, device="meta").stride()
+        host = self._device.allocate_on_host(plain.shape, plain.dtype, strides)
+        self._copies.append(host.copy_(plain))
+        return len(self._copies) - 1, type(value), vars(value)
+
+
+class _CopyUnpickler(pickle.Unpickler):
+    def __init__(self, description: io.BytesIO, copies: list[Tensor]):
+        super().__init__(description)
+        self._copies = copies
+
+    def persistent_load(self, description: tuple[Any, ...]) -> Tensor:
+        position, kind, attributes = description
+        return _restore_class(self._copies[position], kind, attributes)
+
+
+def _is_dense(value: Any) -> bool:
+    return isinstance(value, Tensor) and value.layout == torch.strided and not value.is_nested
+
+
+def _restore_class(tensor: Tensor, kind: type[Tensor], attributes: dict[str, Any]) -> Tensor:
+    if kind is not Tensor:  # such as torchvision's Mask
+        tensor = tensor.as_subclass(kind)
+        vars(tensor).update(attributes)
+    return tensor
 
 
 @dataclasses.dataclass
@@ -155,6 +196,10 @@ class Loaders:
         self._planned = collections.deque(wanted)
         self._prefetch_planned()
 
+    def extend_plan(self, request: Hashable) -> None:
+        if self._loaders:
+            self._planned.append(request)
+
     def prefetch(self, request: Hashable) -> None:
         if request not in self._batches:
             self._batches[request] = None
@@ -165,6 +210,15 @@ class Loaders:
         """Waits for a batch, and returns a copy on the device. Raises StepError if the user's code has failed."""
         return self.wait(request).open(device)
 
+    def get_once(self, request: Hashable, device: Device) -> Any:
+        """Like `get`. But if the caller reads the batch itself, nothing keeps it for another call."""
+        if self._loaders or self._batches.get(request):
+            return self.get(request, device)
+        copier = _Copier(device)
+        with self._reading_here(request), _explaining(request):
+            copier.dump(self._read(request))
+        return copier.unpack()
+
     def wait(self, request: Hashable) -> PackedBatch:
         self._prefetch_planned()
         self.prefetch(request)
@@ -172,8 +226,7 @@ class Loaders:
             if loader := self._find_loader(request):
                 self._receive(loader)
             else:
-                note_row(None)
-                with _reading(lambda: self._describe_row(request, _current_row), is_forked=False), one_thread():
+                with self._reading_here(request):
                     self._batches[request] = _read_safely(self._read, request)
         return packed
 
@@ -184,6 +237,12 @@ class Loaders:
         for loader in self._loaders:
             _stop(loader)
         self._loaders = []
+
+    @contextlib.contextmanager
+    def _reading_here(self, request: Hashable) -> Iterator[None]:
+        note_row(None)
+        with _reading(lambda: self._describe_row(request, _current_row), is_forked=False), one_thread():
+            yield
 
     def _prefetch_planned(self) -> None:
         while self._planned and all(len(loader.requests) < _MOST_AHEAD for loader in self._loaders):
@@ -279,11 +338,21 @@ def _stop(loader: _Loader) -> str:
 
 def _read_safely(read: Callable[[Any], Any], request: Hashable) -> PackedBatch:
     try:
-        return PackedBatch.pack(read(request))
+        with _explaining(request):
+            return PackedBatch.pack(read(request))
     except StepError as error:
         return PackedBatch.pack(Failure(error))
+
+
+@contextlib.contextmanager
+def _explaining(request: Hashable) -> Iterator[None]:
+    """Turns any exception of the code that reads a request into a StepError."""
+    try:
+        yield
+    except StepError:
+        raise
     except (Exception, SystemExit) as error:
-        return PackedBatch.pack(Failure(RowError(f"reading {request} has failed:\n{format_traceback(error)}")))
+        raise RowError(f"reading {request} has failed:\n{format_traceback(error)}") from None
 
 
 def _serve(connection: socket.socket, read: Callable[[Any], Any]) -> NoReturn:

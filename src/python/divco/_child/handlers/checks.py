@@ -119,6 +119,7 @@ class Checks(messages.ChecksRole):
             made_up.check_state(entry)
 
     def prove(self, *, step: int, batch: messages.DatasetBatch) -> messages.StateProof:
+        self.trainer.check_steps()
         with self.device.checking(), sparing_files():
             return self.rehearsals.rehearse(self._plan(step, batch))
 
@@ -127,6 +128,7 @@ class Checks(messages.ChecksRole):
             return self.rehearsals.prove_trained(self.trainer.dataset.read(batch))
 
     def audit(self, *, step: int, batch: messages.DatasetBatch, may_train: bool) -> messages.AuditResult:
+        self.trainer.check_steps()
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
         may_train = may_train and not self.trainer.watch  # that only traces the trainer's steps

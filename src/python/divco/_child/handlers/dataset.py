@@ -1,9 +1,11 @@
 """Answers the messages about a step's own Dataset: see DatasetRole.cs."""
 
+import collections
 import dataclasses
+import itertools
 import math
 import time
-from collections.abc import Iterable
+from collections.abc import Iterator
 from typing import Any
 
 import torch
@@ -45,8 +47,19 @@ class OwnDataset(messages.DatasetRole):
         """Waits for a batch, and returns a copy on the device."""
         return self.rows.loaders.get(self.to_request(batch), self.device)
 
-    def plan(self, batches: Iterable[messages.DatasetBatch]) -> None:
-        self.rows.loaders.plan([self.to_request(batch) for batch in batches])
+    def read_in_order(self, batches: Iterator[messages.DatasetBatch], ahead: int) -> Iterator[dict[str, Any]]:
+        """Yields what `read` returns for each batch. The loaders read `ahead` further ones meanwhile."""
+        loaders = self.rows.loaders
+        requests = map(self.to_request, batches)
+        coming = collections.deque(itertools.islice(requests, ahead))
+        loaders.plan(coming)
+        while coming:
+            if following := next(requests, None):
+                coming.append(following)
+                loaders.extend_plan(following)
+            request = coming.popleft()
+            yield loaders.get_once(request, self.device)
+            loaders.forget(request)
 
     def audit(self, batch: messages.DatasetBatch) -> None:
         self.rows.audit(self.to_request(batch))

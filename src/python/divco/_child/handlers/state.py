@@ -32,6 +32,7 @@ class StateFiles(messages.StateRole):
         self._wholes: whole_files.Wholes | None = None
 
     def inspect_state(self) -> messages.InspectedState:
+        self._trainer.check_steps()
         weights, optimizer, _ = self.live.list_files()
         if self._collectives.link:
             return self._inspect_shards(weights, optimizer)
@@ -58,6 +59,7 @@ class StateFiles(messages.StateRole):
         return {"weights": tensors.describe_each(weights), "optimizer": tensors.describe_each(optimizer)}
 
     def list_state(self) -> messages.ListedState:
+        self._trainer.check_steps()
         weights, optimizer, frozen = self.live.list_files()
         non_finite = self.live.list_non_finite(weights | optimizer)
         if self.live.step.split.pieces:
@@ -101,7 +103,6 @@ class StateFiles(messages.StateRole):
         self._device.release_host_memory()
 
     def load(self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> None:
-        self._trainer.unread.clear()
         self.live.changes.first.restore()
         files = StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"])
         weights, optimizer = StoredFile.select_shard(*files, self._collectives.shard)

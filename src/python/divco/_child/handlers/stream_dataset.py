@@ -1,7 +1,9 @@
 """Answers the messages of DatasetRole.cs if the training reads a stream."""
 
+import collections
+import itertools
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import torch
@@ -57,8 +59,13 @@ class StreamDataset(OwnDataset):
             named = whole_batches.select_rows(named, places)
         return named
 
-    def plan(self, batches: Iterable[messages.DatasetBatch]) -> None:
-        self.batches.plan(map(self._find_number, batches))
+    def read_in_order(self, batches: Iterator[messages.DatasetBatch], ahead: int) -> Iterator[dict[str, Any]]:
+        numbers = map(self._find_number, batches)
+        coming = collections.deque(itertools.islice(numbers, ahead))
+        while coming:
+            coming.extend(itertools.islice(numbers, 1))
+            self.batches.plan(coming)
+            yield self.batches.read(coming.popleft(), self.device)
 
     def audit(self, batch: messages.DatasetBatch) -> None:
         self.batches.audit(self._find_number(batch))

@@ -1,5 +1,6 @@
-"""Answers the messages that train a step: see TrainingRole.cs."""
+"""Answers the messages that train: see TrainingRole.cs."""
 
+import os
 import time
 from typing import Any
 
@@ -18,7 +19,6 @@ class Trainer(messages.TrainingRole):
     """Trains one step after the other.
 
     Attributes:
-        unread: The records that are still on a GPU, oldest first.
         route: None while the collectives travel through the server.
         watch: None unless the server looks for the step that spoils the state.
     """
@@ -27,37 +27,58 @@ class Trainer(messages.TrainingRole):
         self.collectives = training.collectives
         self.training = training
         self.dataset = dataset
-        self.unread: list[Record] = []
         self.route: Route | None = None
         self.watch: StateWatch | None = None
         self._recompilations = Recompilations()
         self._device = device
+        self._has_unchecked_steps = False
 
     def train(
-        self, *, step: int, batches: dict[str, messages.DatasetBatch], later: list[messages.DatasetBatch]
-    ) -> messages.TrainedStep:
-        self.training.optimizers.check_rates(step)
-        breakpoints.note_step(step)
-        batch = batches[str(self.collectives.shard)]
-        self.dataset.plan([batch, *later])
-        start = time.perf_counter()
-        rows = self.dataset.read(batch)
-        seconds = time.perf_counter() - start
-        record = self._run(step, rows)
-        self._recompilations.check(step)
-        self._device.check()
-        has_validated = record.validation is not None
-        if self.collectives.shards > 1:
-            [record] = download_records([record])
-        elif self._device.is_gpu:
-            self.unread.append(record)
-            return {"record": None, "data_seconds": seconds, "has_validated": has_validated}
-        return {"record": record.describe(), "data_seconds": seconds, "has_validated": has_validated}
+        self,
+        *,
+        step: int,
+        end: int,
+        read_end: int,
+        read_ahead: int,
+        batches: dict[str, list[messages.DatasetBatch]] | None,
+        span_file: int,
+    ) -> messages.TrainedSteps:
+        shard = self.collectives.shard
+        own = map(self._take_batch, range(step, read_end)) if batches is None else iter(batches[str(shard)])
+        coming = self.dataset.read_in_order(own, read_ahead)
+        self._has_unchecked_steps = True
+        records = []
+        seconds = 0.0
+        for current in range(step, end):
+            self.training.optimizers.check_rates(current)
+            breakpoints.note_step(current)
+            start = time.perf_counter()
+            rows = next(coming)
+            seconds += time.perf_counter() - start
+            calls = self.collectives.count_calls()
+            records.append(self._run(current, rows))
+            del rows  # the device needn't hold two batches
+            self._recompilations.check(current)
+            if current + 1 == end or records[-1].validation is not None:
+                break
 
-    def read_records(self) -> list[messages.ChildRecord]:
-        records = download_records(self.unread)
-        self.unread.clear()
-        return [record.describe() for record in records]
+            # The server only ends a span while all shards wait for it, so they all end after the same step.
+            if self.collectives.count_calls() == calls:
+                self.collectives.meet()
+            if _must_end(span_file):
+                break
+            _note_step(span_file, shard, current + 1)
+        self._device.check()
+        return {"records": [record.describe() for record in download_records(records)], "data_seconds": seconds}
+
+    def check_steps(self) -> None:
+        """Raises StepError if the steps have made a lasting change that no checkpoint holds.
+
+        That walks the whole module. So call it only before an audit, and before the state leaves this process.
+        """
+        if self._has_unchecked_steps:
+            self.training.check()
+            self._has_unchecked_steps = False
 
     def read_pictures(self) -> list[messages.ValidationPicture]:
         return self.training.validation.pictures
@@ -69,6 +90,10 @@ class Trainer(messages.TrainingRole):
         if self.route:
             self.route.close()
         self._set_route(None)
+
+    def _take_batch(self, step: int) -> messages.DatasetBatch:
+        [batch] = self.dataset.list_batches(first=step * self.collectives.shards + self.collectives.shard, count=1)
+        return batch
 
     def _set_route(self, route: Route | None) -> None:
         self.route = route
@@ -84,3 +109,12 @@ class Trainer(messages.TrainingRole):
             return train()
         with self.collectives.rehearsing():
             return self.watch.run(rows, train)
+
+
+def _must_end(span_file: int) -> bool:
+    """See StepSpan.cs for this file."""
+    return os.pread(span_file, 1, 0) == b"\1"
+
+
+def _note_step(span_file: int, shard: int, completed: int) -> None:
+    os.pwrite(span_file, completed.to_bytes(4, "little"), 4 * (1 + shard))

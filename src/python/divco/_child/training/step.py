@@ -117,6 +117,7 @@ class Step:
         self.is_for_torchrun = process_group.is_requested() or bool(units or find_wrappers(module))
         listed = self._find_listed_tensors()
         self.buffers = self._list_buffers(listed)
+        self._places = [(*place, buffer) for buffer in self.buffers.values() for place in buffer.places]
         self.separate = {name for name, buffer in self.buffers.items() if buffer.rule == PER_SHARD}
         self.separate |= {name for name, weight in self.parameters.items() if id(weight) in listed}
 
@@ -148,7 +149,12 @@ class Step:
 
     def keep_assigned_buffers(self) -> None:
         """Copies what the user's code has assigned to buffers into their own tensors. One may have got another's."""
-        taken = [(buffer.tensor, buffer.take()) for buffer in self.buffers.values()]
+        changed = {
+            buffer.name: buffer
+            for layer, key, buffer in self._places
+            if layer._buffers[key] is not buffer.tensor or buffer.tensor.requires_grad
+        }
+        taken = [(buffer.tensor, buffer.take()) for buffer in changed.values()]
         assigned = [(tensor, value.clone()) for tensor, value in taken if value is not tensor]
         for tensor, value in assigned:
             tensor.detach().copy_(value)

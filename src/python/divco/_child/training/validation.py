@@ -94,6 +94,7 @@ class Validation:
     def run(self, step: int) -> dict[str, float]:
         """Validates after `step` completed steps. Only shard 0 returns metrics."""
         module: Any = self._step.module
+        self._switches.check(self._step.body)  # or the validation would get the blame
         position = self._positions.find_for_validation(step)
         sampler_epochs = self._patch_sampler_epochs(step)
         self._seed()

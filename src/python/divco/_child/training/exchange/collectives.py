@@ -157,6 +157,27 @@ class Collectives:
             yield
         transcript.is_complete = True
 
+    def count_calls(self) -> int:
+        """Returns how often this shard has waited for the others in the server."""
+        return self.link.calls if self.link else 0
+
+    def meet(self) -> None:
+        """Waits until all shards have ended their step."""
+        if self.link and self.shards > 1:
+            self.link.meet()
+
+    @contextlib.contextmanager
+    def agreed(self) -> Iterator[None]:
+        """Marks a block whose collectives follow from what the shards have just exchanged, so none can differ."""
+        if self.link is None:
+            yield
+            return
+        self.link.is_agreed = True
+        try:
+            yield
+        finally:
+            self.link.is_agreed = False
+
     def start_sum(self, name: str, summed: list[Tensor]) -> Future[list[Tensor]]:
         """Starts to replace tensors with their sums. The caller's stream must wait for the result."""
         if not (self.can_overlap and summed[0].is_cuda):

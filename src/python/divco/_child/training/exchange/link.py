@@ -8,7 +8,7 @@ import contextlib
 import mmap
 import os
 import sys
-import traceback
+import types
 from collections.abc import Callable, Iterator
 
 import torch
@@ -30,11 +30,17 @@ class Link:
 
     Attributes:
         route: None while all bytes travel through the servers.
+        calls: The number of announcements so far.
+        is_agreed: True while all shards are known to make the same calls. The direct route then announces none.
+        before_collective: Called before each collective, which it may precede with others.
     """
 
     def __init__(self, window_file: int, shard: int, shards: int, announce: Announce):
         self.shard = shard
         self.route: Route | None = None
+        self.calls = 0
+        self.is_agreed = False
+        self.before_collective: Callable[[], None] = lambda: None
         self._shards = shards
         self._announce = announce
         self._window = torch.frombuffer(mmap.mmap(window_file, 0), dtype=torch.uint8)
@@ -42,6 +48,7 @@ class Link:
 
     def add_up(self, name: str, vector: Tensor) -> None:
         """Replaces a float32 vector with the sum of all shards. On the direct route, only a GPU's stream waits."""
+        self.before_collective()
         if self.route and self.route.carries(vector):
             with self._going_direct(self.route, name):
                 self.route.queue_sum(vector)
@@ -57,6 +64,7 @@ class Link:
         """Returns this shard's row of the sum of [shards, length]. None if only `add_up` can compute that."""
         if not (self.route and self.route.carries(parts)):
             return None
+        self.before_collective()
         own = parts.new_empty(parts.shape[1])
         with self._going_direct(self.route, name):
             self.route.queue_scattered_sum(parts, own)
@@ -64,11 +72,16 @@ class Link:
 
     def gather(self, name: str, data: Tensor, source: int | None) -> Tensor:
         """Returns the bytes [shards, length] of all shards, or [1, length] of `source`. Their lengths must be equal."""
+        self.before_collective()
         result = data.new_empty(self._shards if source is None else 1, len(data))
         width = len(self._window) // self._shards
         for piece, target in zip(data.split(width), result.split(width, dim=1)):
             target.copy_(self._gather_piece(name, piece, source))
         return result
+
+    def meet(self) -> None:
+        """Waits until all shards have ended their step."""
+        self._call("step_end", "the end of a step")
 
     def _gather_piece(self, name: str, piece: Tensor, source: int | None) -> Tensor:
         if self.route and piece.is_cuda and len(piece):
@@ -92,7 +105,8 @@ class Link:
 
     @contextlib.contextmanager
     def _going_direct(self, route: Route, name: str) -> Iterator[None]:
-        self._call("direct", name)
+        if not self.is_agreed:
+            self._call("direct", name)
         try:
             yield
         except torch.OutOfMemoryError:
@@ -102,12 +116,15 @@ class Link:
             raise
 
     def _call(self, kind: messages.CollectiveKind, name: str, length: int = 0) -> None:
+        self.calls += 1
         self._announce({"kind": kind, "name": name, "bytes": length, "place": locate_caller()})
 
 
 def locate_caller() -> str:
     """Returns the innermost line outside PyTorch and divco."""
-    for frame, line in traceback.walk_stack(sys._getframe()):
+    frame: types.FrameType | None = sys._getframe()
+    while frame:
         if not frame.f_code.co_filename.startswith(_CALLING_FILES):
-            return f"{frame.f_code.co_filename}:{line}"
+            return f"{frame.f_code.co_filename}:{frame.f_lineno}"
+        frame = frame.f_back
     return "divco"

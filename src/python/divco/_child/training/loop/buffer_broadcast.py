@@ -5,6 +5,7 @@ collective at the end of a step serves the next first pass of all networks. It a
 But nobody would wrap a network without trained weights, such as an EMA, so each shard keeps its own buffers there.
 """
 
+import collections
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -86,7 +87,7 @@ class BufferBroadcast:
         buffers = self._networks[network]
         was_due = self._is_due.get(network, False)
         self._is_due[network] = is_due = torch.is_grad_enabled() and gradient_sync.is_on
-        can_wait = is_due and all(map(_is_only_written, buffers))
+        can_wait = is_due and _are_only_written(buffers)
         if was_due and not can_wait and not _is_inside_pytorch():
             self._broadcast(f"the broadcast of the buffers of {name}", buffers, kept=set())
 
@@ -95,9 +96,10 @@ class BufferBroadcast:
         if not buffers:
             return
         live = {buffer.name: buffer.read() for buffer in buffers}
-        groups: dict[torch.dtype, list[str]] = {}
-        for key in sorted(live, key=lambda key: -live[key].element_size()):
-            groups.setdefault(live[key].dtype, []).append(key)
+        by_type: dict[torch.dtype, list[str]] = collections.defaultdict(list)
+        for key, tensor in live.items():
+            by_type[tensor.dtype] += [key]
+        groups = {dtype: by_type[dtype] for dtype in sorted(by_type, key=lambda dtype: -dtype.itemsize)}
 
         with untraced():
             values = {dtype: [live[key].data for key in keys] for dtype, keys in groups.items()}
@@ -131,10 +133,11 @@ def _restore_call(network: nn.Module, call: object) -> None:
         vars(network)[_CALL] = call
 
 
-def _is_only_written(buffer: Buffer) -> bool:
-    """Returns True for the statistics of a batch norm in train(). No result depends on them, so they can wait."""
+def _are_only_written(buffers: list[Buffer]) -> bool:
+    """Returns True for the statistics of batch norms in train(). No result depends on them, so they can wait."""
     usual = nn.modules.batchnorm._BatchNorm.forward
-    return all(type(layer).forward is usual and layer.training for layer, _ in buffer.places)
+    layers = [layer for buffer in buffers for layer, _ in buffer.places]
+    return not [layer for layer in layers if type(layer).forward is not usual or not layer.training]
 
 
 def _is_inside_pytorch() -> bool:

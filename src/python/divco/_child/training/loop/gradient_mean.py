@@ -1,20 +1,24 @@
 """Ends each backward pass with the shards' mean of the gradients that it has reached, as DDP does.
 
 On the direct route, copies of finished gradients travel while the pass goes on. That only saves time: a gradient that
-changes after its copy has left is sent again.
+changes after its copy has left is sent again. So the shards plan such a pass once, and keep that plan while it fits.
+
+A model may have thousands of weights. So an ordinary pass calls no function for each of them, not even `hash`.
 """
 
 import collections
 import contextlib
+import dataclasses
 import functools
 import zlib
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import torch
 from torch import Tensor
 
 from divco._child.training.exchange.collectives import Collectives, untraced
+from divco._child.training.exchange.link import Link
 from divco._child.training.state.leftovers import Leftovers
 from divco._core import gradient_sync
 
@@ -27,52 +31,128 @@ _UNSENT = 2
 _SPARSE = 4
 
 
-class _Stamp:
-    """Shows whether a weight's gradient has changed."""
+class _Stamps:
+    """Shows which gradients of some weights have changed."""
 
-    def __init__(self, weight: Tensor):
-        self._weight = weight
-        self._gradient = weight.grad
-        self._version = None if weight.grad is None else weight.grad._version
+    def __init__(self, weights: Sequence[Tensor]):
+        self._weights = weights
+        self._gradients = [weight.grad for weight in weights]
+        self._versions = [None if gradient is None else gradient._version for gradient in self._gradients]
 
-    def has_changed(self) -> bool:
-        gradient = self._weight.grad
-        return gradient is not self._gradient or (gradient is not None and gradient._version != self._version)
+    def list_changes(self) -> list[bool]:
+        return [
+            weight.grad is not gradient or (gradient is not None and gradient._version != version)
+            for weight, gradient, version in zip(self._weights, self._gradients, self._versions)
+        ]
 
 
 class _Bucket:
-    """Copies of some gradients of one type, on their way to the mean."""
+    """Copies of some gradients of one type, on their way to the mean.
 
-    def __init__(self, weights: list[Tensor], collectives: Collectives):
-        self.stamps = {weight: _Stamp(weight) for weight in weights}
+    Attributes:
+        places: The positions of their weights among all.
+    """
+
+    def __init__(self, places: list[int], weights: Sequence[Tensor], collectives: Collectives):
+        self.places = places
+        self._weights = [weights[place] for place in places]
+        self.stamps = _Stamps(self._weights)
         with untraced():
-            sizes = [weight.numel() for weight in weights]
-            vector = weights[0].new_empty(sum(sizes))
-            self._means = [part.view(weight.shape) for weight, part in zip(weights, vector.split(sizes))]
-            for weight, part in zip(weights, self._means):
-                torch.mul(_read_dense(weight), 1 / collectives.shards, out=part)
+            gradients = _read_dense(self._weights)
+            share = 1 / collectives.shards
+            joined = torch._utils._flatten_dense_tensors(gradients)
+            vector = joined.mul_(share) if len(gradients) > 1 else joined * share  # a single one isn't copied
+            self._means = torch._utils._unflatten_dense_tensors(vector, gradients)
             self._sum = collectives.start_sum(_NAME, [vector])
 
-    def assign(self, wanted: set[Tensor]) -> None:
+    def assign(self, wanted: set[int]) -> None:
         self._sum.wait()
-        gradients = []
-        means = []
-        for weight, mean in zip(self.stamps, self._means):
-            if weight in wanted:
-                weight.grad = gradient = _read_dense(weight)
-                gradients.append(gradient.data)
-                means.append(mean)
-        if gradients:
-            torch._foreach_copy_(gradients, means)
+        taken = [at for at, place in enumerate(self.places) if place in wanted]
+        weights = [self._weights[at] for at in taken]
+        gradients = _read_dense(weights)
+        for weight, gradient in zip(weights, gradients):
+            if weight.grad is not gradient:
+                weight.grad = gradient
+        if taken:
+            torch._foreach_copy_([gradient.data for gradient in gradients], [self._means[at] for at in taken])
+
+
+@dataclasses.dataclass(frozen=True)
+class _EarlyBucket:
+    """The positions of the weights whose gradients leave together during a pass, and of the last ones to be complete."""
+
+    places: list[int]
+    last: list[int]
+
+
+@dataclasses.dataclass(frozen=True)
+class _Plan:
+    """The early buckets of a pass that reaches some weights. All shards have the same plans."""
+
+    buckets: list[_EarlyBucket]
+    reached: list[int]
+
+
+class _EarlySender:
+    """Sends the early buckets of one pass. All shards send all of them in their order, whatever their passes reach.
+
+    Attributes:
+        has_met_others: True if the pass has had another collective, such as that of a SyncBatchNorm.
+    """
+
+    def __init__(self, buckets: list[_EarlyBucket], weights: Sequence[Tensor], collectives: Collectives):
+        self.sent: list[_Bucket] = []
+        self.has_met_others = False
+        self._buckets = buckets
+        self._weights = weights
+        self._collectives = collectives
+        self._unfinished = [set(bucket.last) for bucket in buckets]
+        self._is_sending = False
+
+    @contextlib.contextmanager
+    def sending(self, link: Link, has_equal_graphs: bool) -> Iterator[None]:
+        """Surrounds the pass. Unless the shards' graphs are known to be equal, another collective must come last."""
+        with contextlib.ExitStack() as hooks:
+            hooks.callback(setattr, link, "before_collective", link.before_collective)
+            link.before_collective = functools.partial(self._meet, has_equal_graphs)
+            for number, bucket in enumerate(self._buckets):
+                for place in bucket.last:
+                    if self._weights[place].requires_grad:
+                        node = torch.autograd.graph.get_gradient_edge(self._weights[place]).node
+                        hooks.enter_context(node.register_hook(functools.partial(self._finish, number, place)))
+            yield
+        self._send(len(self._buckets))
+
+    def _finish(self, number: int, place: int, *_: object) -> None:
+        self._unfinished[number].discard(place)
+        if not self._unfinished[number]:
+            self._send(number + 1)
+
+    def _meet(self, has_equal_graphs: bool) -> None:
+        if not self._is_sending:
+            self.has_met_others = True
+            self._send(0 if has_equal_graphs else len(self._buckets))
+
+    def _send(self, count: int) -> None:
+        """Sends those of the first `count` buckets that haven't left yet."""
+        self._is_sending = True
+        for bucket in self._buckets[len(self.sent) : count]:
+            self.sent.append(_Bucket(bucket.places, self._weights, self._collectives))
+        self._is_sending = False
 
 
 class GradientMean:
     """The mean for some weights, which all shards list in the same order."""
 
     def __init__(self, weights: Mapping[str, Tensor], collectives: Collectives, leftovers: Leftovers):
-        self._names = {weight: name for name, weight in weights.items()}
+        self._names = list(weights)
+        self._weights = list(weights.values())
         self._collectives = collectives
         self._leftovers = leftovers
+        self._plans: dict[object, _Plan] = {}
+        """By a pass's number in its step, and a sketch of the pass before. A GAN's steps may take turns."""
+        self._passes = 0
+        self._sketch: object = None
 
     @contextlib.contextmanager
     def following_passes(self) -> Iterator[None]:
@@ -90,6 +170,7 @@ class GradientMean:
                 return run()
             return self._run_pass(run, [] if inputs else roots)
 
+        self._passes = 0
         autograd._engine_run_backward = run_engine if self._names else original
         try:
             yield
@@ -97,75 +178,86 @@ class GradientMean:
             autograd._engine_run_backward = original
 
     def _run_pass(self, run: Callable[[], None], roots: Iterable[object]) -> None:
-        stamps = {name: _Stamp(weight) for weight, name in self._names.items()}
-        overlaps = gradient_sync.is_on and self._collectives.can_overlap
-        with self._sending_early(self._agree_on_order(roots) if overlaps else {}) as sent:
+        stamps = _Stamps(self._weights)
+        link = self._collectives.link
+        if not (gradient_sync.is_on and link and self._collectives.can_overlap):
             run()
+            self._end_pass(stamps, sent=[])
+            return
 
-        reached = self._leftovers.unsynced | {name for name, stamp in stamps.items() if stamp.has_changed()}
-        self._leftovers.unsynced = set() if gradient_sync.is_on else reached
-        if gradient_sync.is_on:
-            with untraced():
-                self._finish(self._gather_flags(reached, sent), sent)
+        key = (self._passes, self._sketch)
+        plan = self._plans.pop(key, None)
+        buckets = plan.buckets if plan else self._agree_on_buckets(roots)
+        sender = _EarlySender(buckets, self._weights, self._collectives)
+        with sender.sending(link, has_equal_graphs=plan is None):
+            run()
+        reached = self._end_pass(stamps, sender.sent)
 
-    def _agree_on_order(self, roots: Iterable[object]) -> dict[Tensor, Any]:
-        """Returns the result of `_predict_order` if it's the same in all shards. Otherwise nothing."""
-        order = {weight: node for weight, node in _predict_order(roots).items() if weight in self._names}
-        checksum = zlib.crc32(repr([self._names[weight] for weight in order]).encode())
+        # With other collectives, the buckets can only leave in between if the shards compare their graphs each time.
+        if not (buckets and sender.has_met_others) and (plan is None or plan.reached == reached):
+            self._plans[key] = _Plan(buckets, reached)
+        self._passes += 1
+        self._sketch = (len(reached), *reached[:1])
+
+    def _agree_on_buckets(self, roots: Iterable[object]) -> list[_EarlyBucket]:
+        """Returns the buckets that are complete before the pass ends. None, unless all shards have the same graph."""
+        places = {weight: place for place, weight in enumerate(self._weights)}
+        uses = {places[weight]: use for weight, use in _predict_order(roots).items() if weight in places}
+        buckets = []
+        for own in _split(uses, self._weights):
+            if uses[own[-1]] > min(uses.values()):
+                buckets.append(_EarlyBucket(own, last=[place for place in own if uses[place] == uses[own[-1]]]))
+        checksum = zlib.crc32(repr((list(uses), buckets)).encode())
         checksums = self._collectives.gather(_NAME, torch.tensor(checksum, device="cpu"))
-        return order if all(other == checksum for other in checksums) else {}
+        return buckets if all(other == checksum for other in checksums) else []
 
-    @contextlib.contextmanager
-    def _sending_early(self, order: Mapping[Tensor, Any]) -> Iterator[list[_Bucket]]:
-        waiting = collections.deque(_split(order))
-        unfinished = set(order)
-        sent: list[_Bucket] = []
+    def _end_pass(self, stamps: _Stamps, sent: list[_Bucket]) -> list[int]:
+        """Returns the positions of the weights that have got a mean."""
+        changes = zip(self._names, stamps.list_changes())
+        reached = self._leftovers.unsynced | {name for name, has_changed in changes if has_changed}
+        self._leftovers.unsynced = set() if gradient_sync.is_on else reached
+        if not gradient_sync.is_on:
+            return []
+        with untraced():
+            flags = self._gather_flags(reached, sent)
+            with self._collectives.agreed():
+                self._finish(flags, sent)
+        return [place for place, own in enumerate(flags) if own]
 
-        def finish(weight: Tensor, *_: object) -> None:
-            unfinished.discard(weight)
-            while waiting and unfinished.isdisjoint(reversed(waiting[0])):
-                sent.append(_Bucket(waiting.popleft(), self._collectives))
-
-        with contextlib.ExitStack() as hooks:
-            for weight, node in order.items():
-                hooks.enter_context(node.register_hook(functools.partial(finish, weight)))
-            yield sent
-        sent += [_Bucket(weights, self._collectives) for weights in waiting]
-
-    def _gather_flags(self, reached: set[str], sent: list[_Bucket]) -> dict[Tensor, int]:
+    def _gather_flags(self, reached: set[str], sent: list[_Bucket]) -> list[int]:
         """Returns the flags that any shard has for each weight."""
-        current = {weight for bucket in sent for weight, stamp in bucket.stamps.items() if not stamp.has_changed()}
+        own = bytearray(len(self._weights))
+        for place, (name, weight) in enumerate(zip(self._names, self._weights)):
+            if name in reached and weight.grad is not None:
+                own[place] = _SPARSE if weight.grad.is_sparse else _REACHED | _UNSENT
+        for bucket in sent:
+            for place, has_changed in zip(bucket.places, bucket.stamps.list_changes()):
+                if not has_changed:
+                    own[place] &= ~_UNSENT
+        flags = torch.frombuffer(own, dtype=torch.uint8)
+        self._collectives.reduce(_NAME, flags, torch.bitwise_or)
+        return flags.tolist()
 
-        def describe(weight: Tensor) -> int:
-            if self._names[weight] not in reached or weight.grad is None:
-                return 0
-            if weight.grad.is_sparse:
-                return _SPARSE
-            return _REACHED if weight in current else _REACHED | _UNSENT
-
-        own = torch.tensor(list(map(describe, self._names)), dtype=torch.uint8, device="cpu")
-        self._collectives.reduce(_NAME, own, torch.bitwise_or)
-        return dict(zip(self._names, own.tolist()))
-
-    def _finish(self, flags: Mapping[Tensor, int], sent: list[_Bucket]) -> None:
-        arrived = {weight for weight, own in flags.items() if own == _REACHED}
+    def _finish(self, flags: list[int], sent: list[_Bucket]) -> None:
+        arrived = {place for place, own in enumerate(flags) if own == _REACHED}
         for bucket in sent:
             bucket.assign(arrived)
         sent.clear()
 
-        for weights in _split(weight for weight, own in flags.items() if own & _REACHED and weight not in arrived):
-            _Bucket(weights, self._collectives).assign(set(weights))
+        unsent = [place for place, own in enumerate(flags) if own & _REACHED and place not in arrived]
+        for places in _split(unsent, self._weights):
+            _Bucket(places, self._weights, self._collectives).assign(set(places))
 
-        for weight in (weight for weight, own in flags.items() if own == _SPARSE):
+        for weight in [weight for weight, own in zip(self._weights, flags) if own == _SPARSE]:
             gradient = torch.zeros_like(weight) if weight.grad is None else weight.grad
             weight.grad = mean = (gradient if gradient.is_sparse else gradient.to_sparse(1)) / self._collectives.shards
             self._collectives.reduce(_NAME, mean, torch.add)
 
 
-def _predict_order(roots: Iterable[object]) -> dict[Tensor, Any]:
-    """Returns the leaves that a pass will reach with their nodes, in the order in which their gradients are complete.
+def _predict_order(roots: Iterable[object]) -> dict[Tensor, int]:
+    """Returns the leaves that a pass will reach, in the order in which their gradients are complete.
 
-    Autograd runs the newest node first, so that's the reverse order of their first uses.
+    Autograd runs the newest node first, so that's the reverse order of their first uses. Each has that node's number.
     """
     first_uses: dict[Any, int] = {}
     waiting: list[Any] = [root.grad_fn for root in roots if isinstance(root, Tensor) and root.grad_fn]
@@ -179,16 +271,17 @@ def _predict_order(roots: Iterable[object]) -> dict[Tensor, Any]:
             elif parent is not None and parent not in seen:
                 seen.add(parent)
                 waiting.append(parent)
-    return {node.variable: node for node in sorted(first_uses, key=first_uses.__getitem__, reverse=True)}
+    return {node.variable: first_uses[node] for node in sorted(first_uses, key=first_uses.__getitem__, reverse=True)}
 
 
-def _split(weights: Iterable[Tensor]) -> Iterator[list[Tensor]]:
-    """Yields the weights of each bucket, as soon as it's full."""
-    buckets: dict[object, list[Tensor]] = {}
+def _split(places: Iterable[int], weights: Sequence[Tensor]) -> Iterator[list[int]]:
+    """Yields the positions of each bucket's weights, as soon as it's full."""
+    buckets: dict[object, list[int]] = collections.defaultdict(list)
     sizes: collections.Counter[object] = collections.Counter()
-    for weight in weights:
+    for place in places:
+        weight = weights[place]
         kind = (weight.dtype, weight.device)
-        buckets.setdefault(kind, []).append(weight)
+        buckets[kind] += [place]
         sizes[kind] += weight.nbytes
         if sizes[kind] >= _BUCKET_BYTES:
             del sizes[kind]
@@ -196,7 +289,9 @@ def _split(weights: Iterable[Tensor]) -> Iterator[list[Tensor]]:
     yield from buckets.values()
 
 
-def _read_dense(weight: Tensor) -> Tensor:
-    if weight.grad is None:
-        return torch.zeros_like(weight)
-    return weight.grad.to_dense() if weight.grad.is_sparse else weight.grad
+def _read_dense(weights: Sequence[Tensor]) -> list[Tensor]:
+    return [_make_dense(weight) if weight.grad is None or weight.grad.is_sparse else weight.grad for weight in weights]
+
+
+def _make_dense(weight: Tensor) -> Tensor:
+    return torch.zeros_like(weight) if weight.grad is None else weight.grad.to_dense()

@@ -72,6 +72,12 @@ class Runner:
                 self._broadcast.end_validation()
         return record
 
+    def check(self) -> None:
+        """Raises StepError if the steps so far have changed a switch, the parameters, or those of an optimizer."""
+        self.switches.check(self.step.body)
+        self.step.check_parameters()
+        self._calls.check_groups()
+
     def draw_for(self, step: int, shard: int) -> None:
         """Gives the next call the random numbers of a step and a shard."""
         self.positions.find(step)  # it may run a sampler, which must not draw after this
@@ -105,8 +111,6 @@ class Runner:
             self._calls.intercepting(on_step),
         ):
             result = getattr(self.step.module, self.step.body)(create_batch(rows), **position)
-        self.switches.check(self.step.body)
-        self.step.check_parameters()
         self.step.keep_assigned_buffers()
         self._broadcast.end_step()
         result = _gather(result) if self.step.split else result

@@ -71,7 +71,16 @@ class StepCalls:
             self._on_step = None
             del _global_optimizer_pre_hooks[_HOOK]
         self._check_unknown()
-        self._check_groups()
+
+    def check_groups(self) -> None:
+        """Raises StepError if an optimizer has got or lost weights."""
+        for entry in self._entries.values():
+            if sum(len(group["params"]) for group in entry.optimizer.param_groups) != len(entry.weights):
+                raise StepError(
+                    f"{self._step.body} changes which weights the optimizer of {entry.name} has, so a new worker "
+                    "couldn't load its state. Give it all of them from the start, and switch their requires_grad"
+                    " instead"
+                )
 
     def _replace_step(self, owner: Optimizer | GradScaler) -> None:
         original: Callable[..., object] = owner.step
@@ -120,12 +129,3 @@ class StepCalls:
                 f"{format_names(names) or 'tensors outside the step'}, which checkpoints don't hold. Create it "
                 "before the training, in main. If each step needs a new one, keep that in a local variable"
             )
-
-    def _check_groups(self) -> None:
-        for entry in self._entries.values():
-            if sum(len(group["params"]) for group in entry.optimizer.param_groups) != len(entry.weights):
-                raise StepError(
-                    f"{self._step.body} changes which weights the optimizer of {entry.name} has, so a new worker "
-                    "couldn't load its state. Give it all of them from the start, and switch their requires_grad"
-                    " instead"
-                )
