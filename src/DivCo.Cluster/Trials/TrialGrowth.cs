@@ -14,7 +14,7 @@ internal static class TrialGrowth
     {
         var growth = state.Growth;
         var min = state.Size.Min;
-        if (growth.IsOver || min == state.Order!.Size.Max)
+        if (growth.IsOver || min == state.MostWorkers)
         {
             return growth;
         }
@@ -44,6 +44,12 @@ internal static class TrialGrowth
             return state.Size.Max > members ? growth with { Most = members } : growth;
         }
 
+        // A trial that starts with its GPUs has no change to explain.
+        if (state.SpreadsOverGpus && growth.Workers == 0 && members > min)
+        {
+            return growth with { Workers = members };
+        }
+
         if (members != Math.Max(growth.Workers, min))
         {
             return Explain(
@@ -66,7 +72,7 @@ internal static class TrialGrowth
     private static GrowthState Limit(TrialState state, int members, int room)
     {
         var order = state.Order!;
-        if (MayChangeWeights(order))
+        if (MayChangeWeights(order) && !state.SpreadsOverGpus)
         {
             return Explain(
                 state.Growth,
@@ -75,9 +81,9 @@ internal static class TrialGrowth
             );
         }
 
-        if (members + room >= order.Size.Max)
+        if (members + room >= state.MostWorkers)
         {
-            return state.Growth with { Most = order.Size.Max };
+            return state.Growth with { Most = state.MostWorkers };
         }
 
         var most = Math.Max(members, WorkerCount.RoundDown(members + room, order.Trial));
