@@ -54,7 +54,6 @@ Name = Literal[
     "close_route",
     "open_route",
     "read_pictures",
-    "read_records",
     "train",
 ]
 
@@ -76,7 +75,7 @@ class ChildError(TypedDict):
     needs_shards: bool
 
 
-CollectiveKind = Literal["sum", "gather", "direct", "route_fault"]
+CollectiveKind = Literal["sum", "gather", "direct", "step_end", "route_fault"]
 
 
 class CollectiveCall(TypedDict):
@@ -457,10 +456,9 @@ class ValidationPicture(TypedDict):
     levels: str
 
 
-class TrainedStep(TypedDict):
-    record: ChildRecord | None
+class TrainedSteps(TypedDict):
+    records: list[ChildRecord]
     data_seconds: float
-    has_validated: bool
 
 
 class TrainingRole(Protocol):
@@ -470,9 +468,16 @@ class TrainingRole(Protocol):
 
     def read_pictures(self) -> list[ValidationPicture]: ...
 
-    def read_records(self) -> list[ChildRecord]: ...
-
-    def train(self, *, step: int, batches: dict[str, DatasetBatch], later: list[DatasetBatch]) -> TrainedStep: ...
+    def train(
+        self,
+        *,
+        step: int,
+        end: int,
+        read_end: int,
+        read_ahead: int,
+        batches: dict[str, list[DatasetBatch]] | None,
+        span_file: File,
+    ) -> TrainedSteps: ...
 
 
 class Child(SetupRole, Protocol):
@@ -542,6 +547,5 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "close_route": lambda child: child.training.close_route,
     "open_route": lambda child: child.training.open_route,
     "read_pictures": lambda child: child.training.read_pictures,
-    "read_records": lambda child: child.training.read_records,
     "train": lambda child: child.training.train,
 }
