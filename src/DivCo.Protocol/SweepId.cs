@@ -27,6 +27,9 @@ public static partial class SweepId
 
     public static bool IsOfSnapshot(string id) => SnapshotEnding().IsMatch(id);
 
+    public static bool IsSnapshotOf(string snapshot, string id) =>
+        IsOfSnapshot(snapshot) && snapshot == CreateForSnapshot(id, int.Parse(snapshot.Split('-')[^1]));
+
     public static bool IsValid(string? id) => id is not null && Pattern().IsMatch(id);
 
     /// <summary>Converts a text into a valid name for a sweep. Null if no letters or digits are left.</summary>

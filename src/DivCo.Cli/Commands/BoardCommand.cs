@@ -41,6 +41,27 @@ internal static class BoardCommand
         await LocalBoard.RunAsync(connection.Calls, connection.Folder ?? "", port, hosts, terminal.WriteInfo, cancel);
     }
 
+    /// <summary>Prints the address of a sweep's page. It only logs the browser in if a person is watching, because others may read a log.</summary>
+    public static async Task WriteLinkAsync(
+        Uri server,
+        Credentials credentials,
+        string id,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var page = $"sweeps/{id}";
+        if (terminal.IsWatched)
+        {
+            var login = await BoardAddress.CreateAsync(server, credentials, page, cancel);
+            terminal.WriteInfo($"in a browser: {login}", MessageKind.Login);
+            return;
+        }
+
+        var command = NextCommands.ForServer(server).Format("board");
+        terminal.WriteInfo($"in a browser: {new Uri(server, page)} (to log in, run: {command})", MessageKind.Progress);
+    }
+
     private static async Task WriteAddressAsync(ClusterConnection server, Terminal terminal, CancellationToken cancel)
     {
         // Check that the server answers and allows access. If not, this call fails with a clear message.

@@ -47,7 +47,7 @@ internal sealed class ForegroundSweep(
             terminal.WriteError($"{sweep.Id} failed: {sweep.Status.Reason}; logs: {folder.Log("*")}");
         }
 
-        WriteAdvice(sweep.Status);
+        await WriteAdviceAsync(sweep.Status);
         var isInterrupted = cancel.IsCancellationRequested && sweep.Status.State != State.Succeeded;
         return isInterrupted ? ExitCode.Cancelled : SweepCommands.GetExitCode(sweep);
     }
@@ -58,14 +58,8 @@ internal sealed class ForegroundSweep(
         await terminal.ShowAsync(new[] { finished }.ToAsyncEnumerable());
         await new CallbackFeed(OpenResults, terminal).FinishAsync(finished, cancel);
         terminal.WriteSweep(finished, _commands);
-        WriteAdvice(finished.Status);
+        await WriteAdviceAsync(finished.Status);
         return SweepCommands.GetExitCode(finished);
-
-        ClusterConnection OpenResults()
-        {
-            var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
-            return ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
-        }
     }
 
     private async Task StartAsync(ServerGroup servers)
@@ -89,7 +83,7 @@ internal sealed class ForegroundSweep(
             await amendment.StartAsync(connection);
         }
 
-        await ShowBoardAsync(connection.Address, $"sweeps/{chosen.Id}");
+        await BoardCommand.WriteLinkAsync(connection.Address, Credentials.None, chosen.Id, terminal, cancel);
     }
 
     /// <summary>Returns the sweep when it has ended. Ctrl-C stops it, and waits until its trials have saved checkpoints.</summary>
@@ -152,48 +146,42 @@ internal sealed class ForegroundSweep(
         }
     }
 
-    private void WriteAdvice(SweepStatus status)
+    private async Task WriteAdviceAsync(SweepStatus status)
     {
-        if (status.State == State.Succeeded)
+        terminal.WriteDetail($"to view the sweep in a browser again: {_commands.Format("board")}");
+        if (status.State != State.Succeeded)
         {
-            terminal.WriteDetail($"to view the sweep in a browser again: {_commands.Format("board")}");
-        }
-        else
-        {
-            terminal.WriteInfo(AdviseNext(status));
+            var hasRefusedChange = status is { State: State.Failed, ChecksKeptTrials: true };
+            terminal.WriteInfo(AdviseNext(status, hasRefusedChange ? await FindLastSnapshotAsync() : null));
         }
     }
 
-    private string AdviseNext(SweepStatus status) =>
+    /// <param name="snapshot">The id of the earlier state. Null unless the trials have refused a change.</param>
+    private string AdviseNext(SweepStatus status, string? snapshot) =>
         status switch
         {
             _ when status.HasDiverged() =>
                 "the same settings and data would diverge again; for the skips and their examples: "
                     + _commands.Format($"why {status.Trials.Last(one => one.Diverged).Id}"),
-            { State: State.Failed, ChecksKeptTrials: true } =>
-                $"nothing was trained, and the earlier state is unchanged in the last {chosen.Id}-before-N",
+            _ when snapshot is not null => $"nothing was trained, and the earlier state is unchanged in {snapshot}",
             _ when status.Trials.All(trial => trial.Checkpoint is null) => $"to try again: {DescribeContinuation()}",
             { State: State.Failed } =>
                 $"to continue from the last checkpoints: {DescribeContinuation()}; after a fix of the code or the data, pass {SameCall.FormatNaming(chosen.Id)}",
             _ => $"to continue from the last checkpoints: {DescribeContinuation()}",
         };
 
-    /// <summary>
-    /// Prints the address of the sweep's page. In a terminal, the address also logs the browser in. If the output goes to a file, prints an address
-    /// without a login, because others may read the file.
-    /// </summary>
-    private async Task ShowBoardAsync(Uri server, string page)
+    /// <summary>Returns the id of the snapshot that this call, or an earlier one, has taken of the sweep.</summary>
+    private async Task<string?> FindLastSnapshotAsync()
     {
-        if (terminal.IsInteractive)
-        {
-            var login = await BoardAddress.CreateAsync(server, Credentials.None, page, cancel);
-            terminal.WriteInfo($"in a browser: {login}");
-            return;
-        }
+        using var results = OpenResults();
+        var all = await results.ListSweepsAsync([]);
+        return all.Where(one => SweepId.IsSnapshotOf(one.Id, chosen.Id)).MaxBy(one => one.Status.SubmittedAt)?.Id;
+    }
 
-        terminal.WriteInfo(
-            $"in a browser: {new Uri(server, page)} (to log in, run: {NextCommands.ForServer(server).Format("board")})"
-        );
+    private ClusterConnection OpenResults()
+    {
+        var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
+        return ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
     }
 
     private async Task StopAsync(ServerGroup servers, string id, CancellationToken giveUp)

@@ -25,6 +25,11 @@ internal sealed class Invocation(Terminal terminal)
     {
         terminal.Format = arguments.GetValue(Arguments.Output);
         terminal.MessageFormat = arguments.GetValue(Arguments.MessageFormat);
+        if (terminal.MessageFormat == OutputFormat.Json)
+        {
+            terminal.Screen = CallerScreen.Parse(Environment.GetEnvironmentVariable(CallerScreen.Variable));
+        }
+
         terminal.IsBrief =
             arguments.CommandResult.Command.Options.Contains(Arguments.Verbose)
             && !arguments.GetValue(Arguments.Verbose);

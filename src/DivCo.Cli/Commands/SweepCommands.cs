@@ -64,8 +64,8 @@ internal static class SweepCommands
             return GetExitCode(still);
         }
 
-        var page = new Uri(nearest.Address, $"sweeps/{id}");
-        terminal.WriteInfo($"following {id}; in a browser: {page}", MessageKind.Progress);
+        terminal.WriteInfo($"following {id}", MessageKind.Progress);
+        await BoardCommand.WriteLinkAsync(nearest.Address, nearest.Credentials, id, terminal, cancel);
         Uri[] servers = [nearest.Address];
         var follower = new SweepFollower(id, () => servers, nearest.Credentials, Timeout, TimeProvider.System)
         {

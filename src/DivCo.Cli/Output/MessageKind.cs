@@ -7,4 +7,10 @@ internal enum MessageKind
     Notice,
     Warning,
     Error,
+
+    /// <summary>The live table for a <see cref="CallerScreen"/>. It replaces the last one, and is empty at the end.</summary>
+    Table,
+
+    /// <summary>A line that ends with an address that logs a browser in. A caller must not store it.</summary>
+    Login,
 }

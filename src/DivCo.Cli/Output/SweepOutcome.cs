@@ -165,6 +165,7 @@ internal static class SweepOutcome
             yield return $"Samples:  {Display.FormatPath(best.Sample)}";
         }
 
+        yield return $"Curves:   {commands.Format("board")}";
         yield return $"Details:  {commands.Format($"get {sweep.Id}")}";
         if (sweep.Status.Trials.FirstOrDefault(HasHadFailure) is { } troubled)
         {

@@ -5,6 +5,7 @@ using Spectre.Console;
 namespace DivCo.Cli.Output;
 
 /// <summary>Live output for a running sweep: a refreshing table at a terminal, otherwise <see cref="SweepLines"/>. JSON has a line per revision.</summary>
+/// <remarks>If a person watches the caller, that gets the same table as messages, instead of the lines about progress.</remarks>
 internal static class SweepProgress
 {
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(2);
@@ -22,7 +23,7 @@ internal static class SweepProgress
             while (await WaitAsync(source.MoveNextAsync().AsTask(), lines))
             {
                 var sweep = source.Current;
-                Write(lines.Take(sweep));
+                Write(lines, sweep);
 
                 // The last revision is the command's result, which the caller writes.
                 if (terminal.Json && !sweep.HasEnded())
@@ -31,6 +32,11 @@ internal static class SweepProgress
                 }
 
                 Remember(sweep);
+            }
+
+            if (terminal.Screen is not null)
+            {
+                terminal.Write(new Message(MessageKind.Table, ""));
             }
 
             return last;
@@ -51,13 +57,24 @@ internal static class SweepProgress
         {
             while (last is not null && await Task.WhenAny(next, Task.Delay(_period, terminal.Time)) != next)
             {
-                Write(lines.Take(last));
+                Write(lines, last);
             }
 
             return await next;
         }
 
-        void Write(List<Message> lines) => lines.ForEach(line => terminal.WriteInfo(line.Text, line.Kind));
+        void Write(SweepLines lines, Sweep sweep)
+        {
+            var due = lines.Take(sweep);
+            if (terminal.Screen is { } screen)
+            {
+                due.RemoveAll(line => line.Kind == MessageKind.Progress);
+                var table = SweepTables.RenderProgress(sweep, screen.Width, screen.Height);
+                due.Add(new(MessageKind.Table, screen.Render(table)));
+            }
+
+            due.ForEach(line => terminal.WriteInfo(line.Text, line.Kind));
+        }
 
         void Remember(Sweep sweep)
         {

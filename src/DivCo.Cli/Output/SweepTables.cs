@@ -36,6 +36,7 @@ internal static class SweepTables
         [
             new("trial", 0, trial => Index(trial)),
             new("state", 1, StateOf),
+            new("epoch", 3, trial => FormatEpoch(trial, sweep.Spec)),
             new("step", 2, trial => $"{trial.Step}/{trial.Steps}"),
             .. CreateSkipColumns(sweep),
             new("left", 3, trial => Display.Format(Display.EstimateTimeLeft(trial, sweep.Spec))),
@@ -70,6 +71,26 @@ internal static class SweepTables
             .. hidden > 0 ? (IRenderable[])[new Text($"and {CountText.Format(hidden, "more trial")}")] : [],
             .. reasons,
         ]);
+    }
+
+    /// <summary>Returns the metrics whose curves say most about a sweep, the goal first.</summary>
+    public static IEnumerable<string> ChooseCurves(Sweep sweep) =>
+        ChooseMetrics(sweep, MetricNames.LossG, MetricNames.LossD)
+            .Prepend(ComparedMetric(sweep))
+            .Except([MetricNames.RecentLoss]);
+
+    /// <summary>Returns the epoch of a trial's last step, such as "3/10". Empty if its length isn't given in epochs.</summary>
+    private static string FormatEpoch(Trial trial, SweepSpec? spec)
+    {
+        if (spec is null || !EpochFields.AreSet(spec))
+        {
+            return "";
+        }
+
+        var settings = SweepDefaults.Resolve(spec, trial.Parameters);
+        return EpochFields.CountStepsPerEpoch(settings) is { } steps
+            ? $"{Math.Min(Math.Ceiling(trial.Step / steps), settings.Epochs)}/{settings.Epochs}"
+            : "";
     }
 
     /// <summary>Returns the progress bar, the share that is done and the remaining time.</summary>

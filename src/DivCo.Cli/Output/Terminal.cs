@@ -43,6 +43,12 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     /// <summary>True at an interactive terminal, where a table can refresh.</summary>
     public bool IsInteractive => live && !Json && MessageFormat == OutputFormat.Text;
 
+    /// <summary>The screen of the program that reads this command's JSON. Null if nobody watches it.</summary>
+    public CallerScreen? Screen { get; set; }
+
+    /// <summary>True if a person sees the output, and no log keeps it.</summary>
+    public bool IsWatched => IsInteractive || Screen is not null;
+
     /// <summary>True to leave out details. Commands that train or follow a sweep do that, unless they get <c>--verbose</c>.</summary>
     public bool IsBrief { get; set; }
 

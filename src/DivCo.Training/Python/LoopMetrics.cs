@@ -111,8 +111,10 @@ internal static class LoopMetrics
         {
             if (validation?.Renamed.GetValueOrDefault(goal) is { } renamed)
             {
-                return $"both the training and the validation report {goal}. For the validation's value, name {renamed}; "
-                    + "for the training's, give one of the two another name";
+                var fix = renamed.StartsWith(ValidationPrefix + ValidationPrefix, StringComparison.Ordinal)
+                    ? "Give the training's value another name"
+                    : $"For the validation's value, name {renamed}; for the training's, give one of the two another name";
+                return $"both the training and the validation report {goal}. {fix}";
             }
 
             if (!validated.Contains(goal) && !trained.Contains(goal) && !MetricNames.IsAuxiliary(goal))

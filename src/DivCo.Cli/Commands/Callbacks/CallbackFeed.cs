@@ -16,6 +16,7 @@ namespace DivCo.Cli.Commands;
 /// <summary>
 /// The reports for a callback of the Python package: a line of JSON for each of the <see cref="CompleteSteps"/>, between the revisions of a sweep.
 /// After each report, <c>divco/_client/callbacks.py</c> writes its step into a bookmark, and a later command continues there.
+/// A notebook gets its <see cref="NotebookCurves"/> at the same pace.
 /// </summary>
 /// <param name="connect">Returns a new connection to the sweep.</param>
 internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal terminal)
@@ -30,6 +31,9 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
 
     /// <summary>The name of the caller's callback, which has its own bookmarks. Empty if there is none, so that nothing is written.</summary>
     private readonly string _callback = Environment.GetEnvironmentVariable("DIVCO_CALLER_CALLBACK") ?? "";
+
+    /// <summary>Null unless a notebook shows the sweep.</summary>
+    private readonly NotebookCurves? _curves = terminal.Screen is { IsNotebook: true } ? new() : null;
 
     private readonly Dictionary<string, int> _lastSteps = [];
     private readonly Dictionary<string, (ulong Revision, State State)> _seen = [];
@@ -52,9 +56,11 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
 
         async Task<bool> WaitAsync(Task<bool> next)
         {
-            while (_callback != "" && last is not null && await Task.WhenAny(pause, next) == pause)
+            var hasReader = _callback != "" || _curves is not null;
+            while (hasReader && last is not null && await Task.WhenAny(pause, next) == pause)
             {
                 var start = terminal.Time.GetTimestamp();
+                await WriteCurvesAsync(last, cancel);
                 await TryWriteAsync(last, cancel);
                 var ticks = terminal.Time.GetElapsedTime(start).Ticks * PauseOfWork;
                 var length = TimeSpan.FromTicks(Math.Clamp(ticks, _leastPause.Ticks, _longestPause.Ticks));
@@ -68,6 +74,7 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
     /// <summary>Writes the remaining reports of a sweep that no longer trains.</summary>
     public async Task FinishAsync(Sweep sweep, CancellationToken cancel)
     {
+        await WriteCurvesAsync(sweep, cancel);
         for (var tries = 1; await TryWriteAsync(sweep, cancel) is { } problem; tries++)
         {
             if (tries == LastTries)
@@ -78,6 +85,14 @@ internal sealed class CallbackFeed(Func<ClusterConnection> connect, Terminal ter
             }
 
             await Task.Delay(_leastPause, terminal.Time, cancel);
+        }
+    }
+
+    private async Task WriteCurvesAsync(Sweep sweep, CancellationToken cancel)
+    {
+        if (_curves is not null && await _curves.ReadAsync(connect, sweep, cancel) is { } line)
+        {
+            terminal.Out.WriteLine(JsonOutput.ToJson(line).ToJsonString());
         }
     }
 

@@ -15,10 +15,7 @@ internal static class SameCall
         SameFinished,
 
         /// <summary>The code and the data are the same, and the call asks for more, such as steps or trials.</summary>
-        MoreOfUnfinished,
-
-        /// <inheritdoc cref="MoreOfUnfinished"/>
-        MoreOfFinished,
+        More,
         OtherFinishedOrRunning,
         OtherInterrupted,
     }
@@ -41,12 +38,9 @@ internal static class SameCall
         {
             (Situation.NoWork, _) or (_, Resume.No) => CallAction.Begin,
             (Situation.SameUnfinished, _) => CallAction.Continue,
-            (Situation.SameFinished, Resume.Default) => CallAction.Begin,
+            (_, Resume.Default) => CallAction.Begin,
             (Situation.SameFinished, Resume.Yes or Resume.Named) => CallAction.Continue,
-            (Situation.MoreOfUnfinished, Resume.Default) => CallAction.Stop,
-            (Situation.MoreOfFinished, Resume.Default) => CallAction.Begin,
-            (Situation.MoreOfUnfinished or Situation.MoreOfFinished, Resume.Yes or Resume.Named) =>
-                CallAction.KeepTrials,
+            (Situation.More, Resume.Yes or Resume.Named) => CallAction.KeepTrials,
             (Situation.OtherFinishedOrRunning or Situation.OtherInterrupted, Resume.Named)
                 when old.Conflicts.Count == 0 => CallAction.KeepTrials,
             (Situation.OtherFinishedOrRunning, _) => CallAction.Begin,
@@ -76,8 +70,7 @@ internal static class SameCall
             { IsSameCall: true, IsFinished: false } => Situation.SameUnfinished,
             { HasWork: false } when !hasId => Situation.NoWork,
             { IsSameCall: true } => Situation.SameFinished,
-            { IsSameTraining: true, IsFinished: false } => Situation.MoreOfUnfinished,
-            { IsSameTraining: true } => Situation.MoreOfFinished,
+            { IsSameTraining: true } => Situation.More,
             { IsFinished: true } or { IsRunning: true } => Situation.OtherFinishedOrRunning,
             _ => Situation.OtherInterrupted,
         };
@@ -94,8 +87,8 @@ internal static class SameCall
             CallAction.Begin when old is { IsSameCall: true, IsRunning: true } => Stop(
                 $"To train anew, run divco stop {old.Id} first, or choose an id."
             ),
-            CallAction.Stop => Stop($"{OfferToContinue(old)} To train anew, pass resume=False (--no-resume)."),
-            CallAction.Begin when old is { HasWork: true, IsFinished: true } && choice.Mode != Resume.No => new(
+            CallAction.Stop => Stop($"{OfferToContinue(old)} To train anew, remove resume=True (--resume)."),
+            CallAction.Begin when old is { HasWork: true, IsRunning: false } && choice.Mode != Resume.No => new(
                 action,
                 old,
                 $"{facts}. {OfferToContinue(old)}"
@@ -133,6 +126,9 @@ internal static class SameCall
         old switch
         {
             { Conflicts.Count: > 0, HasWork: false } => "So it's another training.",
+            { Conflicts.Count: > 0, IsFinished: false, IsRunning: false } =>
+                $"Its trials can't continue with {CountText.List(old.Conflicts, MostShownDifferences)}. "
+                    + $"To finish it as it began, run divco resume {old.Id}.",
             { Conflicts.Count: > 0 } =>
                 $"Its trials can't continue with {CountText.List(old.Conflicts, MostShownDifferences)}: "
                     + $"set that as before, or take its weights with start_from: {old.Id}.",

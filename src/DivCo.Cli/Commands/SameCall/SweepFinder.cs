@@ -61,9 +61,9 @@ internal sealed class SweepFinder(
             CallAction.Begin => await BeginAsync(file, call, all),
         };
         Explain(chosen, decision, old);
-        if (old is null && ChosenId is null)
+        if (old is null && ChosenId is null && source.Resume.Mode != Resume.No)
         {
-            await MentionOtherSettingsAsync(chosen, all);
+            await MentionInterruptedAsync(chosen, all);
         }
 
         return chosen with
@@ -301,19 +301,15 @@ internal sealed class SweepFinder(
         return $"divco has found no change in the code, the settings or the data, and has compared {chosen.Call.Step?.DescribeData() ?? unsampled}{string.Concat(moves)}";
     }
 
-    /// <summary>Names the settings because of which the call doesn't find the last sweep with its name.</summary>
-    private async Task MentionOtherSettingsAsync(ChosenSweep chosen, List<Sweep> all)
+    /// <summary>Says how to finish the last sweep with the call's name, if the user has interrupted it and then changed a setting.</summary>
+    private async Task MentionInterruptedAsync(ChosenSweep chosen, List<Sweep> all)
     {
-        var trained = (await ListNamesakesAsync(all, chosen.Spec)).Where(sweep => sweep.Status.Best != "");
-        if (
-            trained.MaxBy(sweep => sweep.Status.SubmittedAt) is { } last
-            && chosen.Spec.Trial is not { HasStartFrom: true }
-        )
+        var last = (await ListNamesakesAsync(all, chosen.Spec)).MaxBy(sweep => sweep.Status.SubmittedAt);
+        if (last is { Status.State: State.Stopped or State.Interrupted })
         {
-            var changes = ListChanges(last.Spec, chosen.Spec).OrderBy(one => one.KeepsTrials).Select(one => $"{one}");
+            var command = SweepLocation.CreateCommands(source.CommandLine).Format($"resume {last.Id}");
             terminal.WriteNotice(
-                $"{chosen.Id} trains from step 0, because it differs from {last.Id} in {CountText.List([.. changes], most: 3)}; "
-                    + $"to take that sweep's weights instead, set start_from: {last.Status.Best}"
+                $"training anew as {chosen.Id}: {last.Id} is unfinished, and has other settings. To finish it instead, run {command}"
             );
         }
     }

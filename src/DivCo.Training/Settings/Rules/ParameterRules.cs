@@ -12,6 +12,9 @@ namespace DivCo.Training.Settings;
 /// </summary>
 internal static class ParameterRules
 {
+    private const string UnknownArgument =
+        "is not an argument of your main or your LightningModule; search one of the names in its signature, or add this one there";
+
     public static IEnumerable<Violation> Check(SweepSpec spec)
     {
         if (spec.Parameters.Count > SweepLimits.MaxParameters)
@@ -62,11 +65,8 @@ internal static class ParameterRules
         var isRange = parameter.HasDistribution || parameter.HasMin || parameter.HasMax;
         if (ParameterPath.Find(path) is not { } field)
         {
-            const string ForStep =
-                " To search an argument of your module, give its class or function, whose signature has that name";
-            var advice = UnknownPath(path);
-            var isOfStep = TrainingWay.Of(spec) == TrainingWay.Python && !path.Contains('.');
-            return [new(key, isOfStep ? $"{advice}{(advice.EndsWith('?') ? "" : ".")}{ForStep}" : advice)];
+            var isOfStep = TrainingWay.Of(spec) == TrainingWay.Python && !PythonStepFields.HasMeaning(path);
+            return [new(key, isOfStep ? UnknownArgument : UnknownPath(path))];
         }
 
         if (parameter.Values.Count > 0)

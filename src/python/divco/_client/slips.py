@@ -1,0 +1,239 @@
+"""Refuses the slips in a call of `divco.run`, in the words of that call. The program only knows sweep files."""
+
+import difflib
+import inspect
+import json
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any
+
+from divco._core.errors import format_names
+from divco._program import InputError, Message
+
+LOOP_SETTINGS = (
+    "batch_size",
+    "checkpoint",
+    "confirm",
+    "cudnn_workspace_mib",
+    "early_terminate",
+    "epochs",
+    "exact",
+    "limits",
+    "loader",
+    "method",
+    "note",
+    "order",
+    "precision",
+    "report_every",
+    "resources",
+    "seed",
+    "shards",
+    "steps",
+    "tags",
+    "threads",
+)
+"""The fields of a sweep that a call with a loop may have as keywords."""
+
+_PATH_STARTS = ("arguments.", "metadata.", "parameters.", "trial.")
+_DIRECTIONS = ("minimize", "maximize")
+_DIRECTED_METRICS = ("recent_loss", "samples_per_s", "skipped_updates")
+_SEARCH_KEYS = {"values", "distribution", "min", "max", "step", "initial"}
+_SEARCH = "a list of values, or a range such as divco.log_uniform(1e-4, 0.1), divco.uniform or divco.int_uniform"
+_GROUPS = {
+    "checkpoint": {"every": 500},
+    "early_terminate": {"type": "asha"},
+    "limits": {"max_hours": 2},
+    "resources": {"workers": 2},
+    "shards": {"data": 4},
+}
+
+_ADVICE = {
+    "n_trials num_trials max_trials num_samples count run_cap max_runs max_evals n_iter n_calls": "use trials=",
+    "max_epochs num_epochs n_epochs num_train_epochs": "use epochs=",
+    "max_steps num_steps n_steps max_iters iterations total_steps stop": "use steps= or epochs=",
+    "direction directions metric mode monitor objective scoring": 'use goal={"val_loss": "minimize"}',
+    "param_space search_space space params param_grid hyperparameters sweep_config": (
+        'use parameters={"lr": divco.log_uniform(1e-4, 0.1)}'
+    ),
+    "sampler search_alg algo algorithm searcher": 'use method=, such as "tpe", "random" or "grid"',
+    "pruner scheduler": 'to stop bad trials early, use early_terminate={"type": "asha"}',
+    "patience early_stopping": 'use early_terminate={"patience": 3}',
+    "timeout max_time time_budget time_budget_s": 'use limits={"max_hours": 2}',
+    "n_jobs max_concurrent max_concurrent_trials": 'use limits={"max_concurrent": 2}',
+    "accelerator device gpus num_gpus use_gpu": 'use devices=, such as "cuda:0,1" or "cpu:4"',
+    "strategy num_nodes world_size nproc_per_node workers resources_per_trial scaling_config": (
+        'to train each trial on several devices, use shards={"data": 4}'
+    ),
+    "study_name project experiment_name run_name entity": "use name=",
+    "storage storage_path local_dir default_root_dir output_dir log_dir save_dir dir": "use results=",
+    "load_if_exists ckpt_path resume_from_checkpoint restore": "the same call resumes; to skip what has finished, use resume=True",
+    "callbacks logger loggers report_to": "use callback=, a function that gets each divco.Report, such as divco.WandbLogger()",
+    "show_progress_bar enable_progress_bar verbose": "use progress=",
+    "log_every_n_steps logging_steps": "use report_every=",
+    "random_state random_seed": "use seed=",
+    "fast_dev_run": "divco tries a step before each training; for a short training, use steps=",
+}
+"""By the keywords of Optuna, Lightning, Ray Tune, W&B and others."""
+
+_LOOP_ADVICE = {
+    "config args kwargs hparams": "use arguments= for fixed values, and parameters= for searched ones",
+    "train_dataloaders train_dataloader train_loader dataloader dataset datamodule": (
+        "give your DataLoader to divco.Loop in main, or use data="
+    ),
+    "val_dataloaders val_loader validation validation_data validate evaluation metrics": (
+        "compute your metrics in a function, and give that to divco.Loop as validate="
+    ),
+    "validate_every val_check_interval check_val_every_n_epoch eval_steps": "give divco.Loop validate_every=",
+    "gradient_clip_val max_grad_norm": "call clip_grad_norm_ in your train_step",
+    "accumulate_grad_batches gradient_accumulation_steps": (
+        "accumulate in your train_step, with all but the last backward() inside divco.no_sync()"
+    ),
+    "amp fp16 bf16 mixed_precision": "use torch.autocast in your train_step",
+    "num_workers": "give that to your DataLoader",
+    "start_from": "to start from trained weights, call load_state_dict in main, as docs/continue.md shows",
+}
+
+
+class Main:
+    """The user's function or class, as far as this process knows it.
+
+    Attributes:
+        arguments: The names in its signature. None if only a worker knows them.
+    """
+
+    def __init__(self, module: Any):
+        self.name: str = getattr(module, "__name__", "main")
+        self.arguments: list[str] | None = None
+        self.takes_any = False
+        self.trainer_keywords: Collection[str] = ()
+        if isinstance(module, str):
+            return
+
+        from torch.nn import Module
+
+        from divco._bundle.bundle import list_arguments
+        from divco._lightning.fit import PASSED_ON, find_package
+
+        self.arguments = list_arguments(module)
+        if self.arguments or inspect.isfunction(module):
+            parameters = inspect.signature(module).parameters.values()
+            self.takes_any = any(one.kind == one.VAR_KEYWORD for one in parameters)
+        if isinstance(module, Module):
+            self.name = f"an instance of {type(module).__name__}"
+        if find_package(module, "LightningModule"):
+            self.trainer_keywords = PASSED_ON
+
+    def advise(self, name: str) -> str:
+        """Returns what to do about a name that the signature lacks."""
+        known = f"it has {format_names(self.arguments)}" if self.arguments else "it has none"
+        if self.takes_any:
+            return f'{known}. To pass it through **kwargs, write "arguments.{name}"'
+        return f"{known}. To set or search a value of your code, make it an argument of a function main"
+
+
+def check_call(main: Main | None, keywords: Mapping[str, Any], own_keywords: Collection[str]) -> None:
+    """Raises InputError with all slips. The program checks the remaining values.
+
+    Args:
+        main: None for a built-in task, and if only a sweep file names the code.
+        keywords: Those that the call has given.
+        own_keywords: Those in the signature of `run`.
+    """
+    slips = [
+        (name, slip)
+        for name, value in keywords.items()
+        if (slip := _find_unknown(name, main, own_keywords) or _find_wrong_value(name, value, main))
+    ]
+    if isinstance(keywords.get("parameters"), Mapping):
+        slips += _check_parameters(keywords["parameters"], main, is_grid=keywords.get("method") == "grid")
+    if messages := [Message("error", text, field) for field, text in slips]:
+        raise InputError("\n".join(map(str, messages)), messages)
+
+
+def is_loop_setting(name: str) -> bool:
+    """Returns True if a keyword, or a key of `parameters`, is a field of divco or a complete path."""
+    return name.partition(".")[0] in (*LOOP_SETTINGS, "module") or name.startswith(_PATH_STARTS)
+
+
+def _find_unknown(name: str, main: Main | None, own_keywords: Collection[str]) -> str | None:
+    unknown = "divco.run has no such argument"
+    if main is None:
+        advice = _look_up(name, _ADVICE)
+        return advice and f"{unknown}; {advice}"
+    if name in own_keywords or is_loop_setting(name) or name in (main.arguments or ()):
+        return None
+    if name in main.trainer_keywords:
+        return f'{unknown}; use trainer={{"{name}": ...}}'
+    if advice := _look_up(name, _ADVICE | _LOOP_ADVICE):
+        return f"{unknown}; {advice}"
+    if similar := _find_similar(name, [*own_keywords, *LOOP_SETTINGS, *(main.arguments or ())]):
+        return f"{unknown}; did you mean {similar}=?"
+    if main.arguments is None:
+        return None
+    return f"{unknown}; see help(divco.run). Neither has {main.name}: {main.advise(name)}"
+
+
+def _find_wrong_value(name: str, value: Any, main: Main | None) -> str | None:
+    found = f"found {value!r:.60}"
+    if name == "parameters" and not (isinstance(value, Mapping) and all(isinstance(key, str) for key in value)):
+        return f'expected a dictionary of names, such as {{"lr": [0.1, 0.01]}}, {found}'
+    if name == "devices" and not isinstance(value, str):
+        return f'expected a string such as "cuda:0,1" or "cpu:4", {found}; to train each trial on several, use shards='
+    if main is None or (name in (main.arguments or ()) and name in _GROUPS):
+        return None
+    if name in _GROUPS and not isinstance(value, Mapping):
+        return f"expected a dictionary, such as {json.dumps(_GROUPS[name])}, {found}"
+    if name == "metrics":
+        return f"doesn't apply to {main.name}; {_look_up(name, _LOOP_ADVICE)}. goal= chooses the one that ranks trials"
+    if name == "precision" and "16" in str(value):
+        fix = 'use trainer={"precision": "bf16-mixed"}' if main.trainer_keywords else _look_up("amp", _LOOP_ADVICE)
+        return f"divco doesn't change the types in your code, {found}; {fix}"
+    return _find_wrong_goal(value) if name == "goal" else None
+
+
+def _find_wrong_goal(goal: Any) -> str | None:
+    for one in goal if isinstance(goal, (list, tuple)) else [goal]:
+        if isinstance(one, str) and one not in ("min", "max", *_DIRECTIONS):
+            if one not in _DIRECTED_METRICS:
+                return f'{one} needs a direction; write goal={{"{one}": "minimize"}} or goal={{"{one}": "maximize"}}'
+        elif not isinstance(one, Mapping) or any(direction not in _DIRECTIONS for direction in one.values()):
+            return (
+                'expected the name of a value that your code returns, with "minimize" or "maximize", '
+                f'such as {{"val_loss": "minimize"}}; found {one!r:.60}'
+            )
+    return None
+
+
+def _check_parameters(parameters: Mapping[Any, Any], main: Main | None, is_grid: bool) -> Iterator[tuple[str, str]]:
+    for name, search in parameters.items():
+        if not isinstance(name, str) or search is None:
+            continue
+        if slip := _find_unknown_parameter(name, main) or _find_wrong_search(name, search, main, is_grid):
+            yield f"parameters.{name}", slip
+
+
+def _find_unknown_parameter(name: str, main: Main | None) -> str | None:
+    if main is None or main.arguments is None or is_loop_setting(name) or name.partition(".")[0] in main.arguments:
+        return None
+    similar = _find_similar(name.rpartition(".")[2], [*main.arguments, "batch_size", "epochs", "seed", "steps"])
+    return f"{main.name} has no such argument; {f'did you mean {similar}?' if similar else main.advise(name)}"
+
+
+def _find_wrong_search(name: str, search: Any, main: Main | None, is_grid: bool) -> str | None:
+    values = search.tolist() if hasattr(search, "tolist") else search  # NumPy and PyTorch
+    if isinstance(values, Mapping) and values and values.keys() <= _SEARCH_KEYS:
+        if is_grid and "values" not in values:
+            return 'method="grid" needs a list of values, found a range; give a list, or remove method='
+        return None
+    if isinstance(values, (list, tuple, range)) and values:
+        return None
+    is_fixed_argument = main is not None and isinstance(values, (int, float, str)) and not is_loop_setting(name)
+    fix = f'. For a fixed value, use arguments={{"{name}": {values!r}}}' if is_fixed_argument else ""
+    return f"expected {_SEARCH}; found {search!r:.60}{fix}"
+
+
+def _look_up(name: str, advice: Mapping[str, str]) -> str | None:
+    return next((text for names, text in advice.items() if name in names.split()), None)
+
+
+def _find_similar(name: str, known: Collection[str]) -> str | None:
+    return next(iter(difflib.get_close_matches(name, known, n=1, cutoff=0.8)), None)
