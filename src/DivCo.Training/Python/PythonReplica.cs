@@ -26,6 +26,9 @@ public sealed class PythonReplica : Replica
     /// <summary>The libraries that differ from those which have trained the state, or from another rank's. Null if none does.</summary>
     private string? _libraryChange;
 
+    /// <summary>True if the host had no room for a second copy of the state when the last checkpoint made its own.</summary>
+    private bool _lacksRoomForCopy;
+
     /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses its first step.</summary>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="TrainingConfigException">The trial's settings don't fit the step or its data. The message has a line for each error.</exception>
@@ -88,7 +91,10 @@ public sealed class PythonReplica : Replica
 
     internal override SkipHistory KnownSkips => _state.KnownSkips;
 
-    internal override bool KeepsOneCopy => Memory.KeepsOneCopy;
+    internal override bool HasLargeState => Memory.HasLargeState;
+
+    /// <remarks>On a CPU, the writer takes its time from the training anyway.</remarks>
+    internal override int SpareCopies => Memory.IsOnGpu && !_lacksRoomForCopy ? 1 : 0;
 
     internal override bool IsAuditDue => _state.IsAuditDue;
 
@@ -169,7 +175,14 @@ public sealed class PythonReplica : Replica
         if (isLast || !SkipsChecks)
         {
             // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
-            _state.Audit(mayTrain: !isLast && _state.CanTrainAhead, abort);
+            // The children are then ahead, so the checkpoint needs the files of all shards first.
+            var mayTrain = !isLast && Memory.IsOnGpu;
+            if (mayTrain)
+            {
+                _state.Assemble();
+            }
+
+            _state.Audit(mayTrain, abort);
         }
     }
 
@@ -225,7 +238,8 @@ public sealed class PythonReplica : Replica
     internal override ICheckpointContent Copy()
     {
         var (files, outline) = _state.Copy(proves: !SkipsChecks);
-        return new Content(Step, files, outline) { Write = KeepsOneCopy ? _state.Copies.BeginWrite() : null };
+        _lacksRoomForCopy = HasLargeState && !Memory.HasRoomForCopy(HostMemory.MeasureFreeBytes(), HostMemory.JobBytes);
+        return new Content(Step, files, outline) { Write = _lacksRoomForCopy ? _state.Copies.BeginWrite() : null };
     }
 
     internal override ICheckpointContent CopyWithoutProof()
@@ -401,13 +415,24 @@ public sealed class PythonReplica : Replica
     {
         var messages = new RankMessages(run.Communicator, () => 0);
         _fingerprint.Compare(run.Communicator, messages);
-        var ranks = messages.Gather(new RankStart(Loaded, Python.Carried, Libraries, _libraryChange));
+        var ranks = messages.Gather(
+            new RankStart(
+                Loaded,
+                Python.Carried,
+                Libraries,
+                _libraryChange,
+                RankGpu.Of(_host.Gpu),
+                _state.Definition.ChoosesGpuByRank
+            )
+        );
         var checkpoint = ranks.Select(rank => rank.Loaded).FirstOrDefault(one => one is not null);
         var hasTrained = HasTrained;
         var seat = new ShardSeat(Config.DataShards, run.Communicator.Size > 1 ? run.Communicator : null);
+        var gpus = RankGpu.ListForShards([.. ranks.Select(rank => rank.Gpu)], Config.DataShards);
+        var isKnown = ranks.Any(rank => rank.ChoosesGpuByRank);
 
         _state.EndChildren();
-        var shards = new PythonState(Config, _host, seat, run.Halt?.Abort ?? CancellationToken.None);
+        var shards = CreateShards(seat, gpus, isKnown, run.Halt?.Abort ?? CancellationToken.None);
         using var before = _state;
         _state = shards;
         _hasShards = true;
@@ -434,6 +459,26 @@ public sealed class PythonReplica : Replica
             _hasShards = false;
             shards.IsInitial = false;
         }
+    }
+
+    /// <summary>Lets code that chooses its GPU by its rank see all GPUs. Otherwise it needs a redirection, which slows every call of PyTorch.</summary>
+    /// <param name="gpus">Null unless each shard has its own GPU, and may see the others.</param>
+    /// <param name="isKnown">True if a rank already knows that the code chooses so.</param>
+    private PythonState CreateShards(ShardSeat seat, List<Guid>? gpus, bool isKnown, CancellationToken cancel)
+    {
+        if (gpus is null || !isKnown)
+        {
+            // Shard 0 alone can't show whether cuda:0 is a fixed number or its rank.
+            var shards = new PythonState(Config, _host, seat, cancel);
+            if (gpus is null || !shards.Definition.ChoosesGpuByRank)
+            {
+                return shards;
+            }
+
+            shards.Dispose();
+        }
+
+        return new PythonState(Config, _host with { ShardGpus = gpus }, seat, cancel);
     }
 
     /// <summary>Compares this step's libraries with those that have trained the state that it has just got. After the last step, they don't matter.</summary>
@@ -498,7 +543,9 @@ public sealed class PythonReplica : Replica
         LoadedCheckpoint? Loaded,
         CarriedState? Carried,
         IReadOnlyDictionary<string, string> Libraries,
-        string? LibraryChange
+        string? LibraryChange,
+        RankGpu Gpu,
+        bool ChoosesGpuByRank
     );
 
     private sealed class Content(int step, StateFiles files, PythonStepOutline outline) : ICheckpointContent
