@@ -12,15 +12,15 @@ public sealed class SameCallTests
     [InlineData("empty", "steps", "Begin Begin Begin", "Stop KeepTrials Stop", "KeepTrials")]
     [InlineData("empty", "code", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
     [InlineData("interrupted", "nothing", "Continue Continue Begin", "Continue Continue Stop", "Continue")]
-    [InlineData("interrupted", "steps", "Stop KeepTrials Begin", "Stop KeepTrials Stop", "KeepTrials")]
-    [InlineData("interrupted", "code", "Stop Stop Begin", "Stop Stop Stop", "KeepTrials")]
-    [InlineData("interrupted", "batch_size", "Stop Stop Begin", "Stop Stop Stop", "Stop")]
+    [InlineData("interrupted", "steps", "Begin KeepTrials Begin", "Stop KeepTrials Stop", "KeepTrials")]
+    [InlineData("interrupted", "code", "Begin Stop Begin", "Stop Stop Stop", "KeepTrials")]
+    [InlineData("interrupted", "batch_size", "Begin Stop Begin", "Stop Stop Stop", "Stop")]
     [InlineData("finished", "nothing", "Begin Continue Begin", "Stop Continue Stop", "Continue")]
     [InlineData("finished", "steps", "Begin KeepTrials Begin", "Stop KeepTrials Stop", "KeepTrials")]
     [InlineData("finished", "code", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
     [InlineData("finished", "batch_size", "Begin Begin Begin", "Stop Stop Stop", "Stop")]
     [InlineData("running", "nothing", "Continue Continue Stop", "Continue Continue Stop", "Continue")]
-    [InlineData("running", "steps", "Stop KeepTrials Begin", "Stop KeepTrials Stop", "KeepTrials")]
+    [InlineData("running", "steps", "Begin KeepTrials Begin", "Stop KeepTrials Stop", "KeepTrials")]
     [InlineData("running", "code", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
     public void Each_row_has_its_outcomes(string state, string difference, string bySettings, string byId, string named)
     {
@@ -46,8 +46,11 @@ public sealed class SameCallTests
             "model.py",
             "resume old",
             "--resume-id old",
-            "resume=False"
+            "remove resume=True"
         );
+        var anew = Decide(new(Resume.Default), old).Reason!;
+        Assert.Mentions(anew, "model.py", "resume old", "--resume-id old");
+        Assert.DoesNotContain('\n', anew);
         Assert.Mentions(Decide(new(Resume.No, "old"), old).Reason!, "another id", "delete old");
         Assert.Mentions(Decide(new(Resume.Yes), old with { IsFinished = true }).Reason!, "model.py", "--resume-id old");
         var otherSize = Create("old", minute: 1, "finished", "batch_size");

@@ -46,7 +46,7 @@ class TestRefusals:
             divco.run(spec={}, arguments=arguments, parameters={"arguments.act": ["relu", nn.ReLU]})
         *errors, endless, searched = raised.value.errors
         for index, (error, (_, fix)) in enumerate(zip(errors, fixes, strict=True)):
-            assert_mentions(str(error), f"trial.arguments.config.all[{index}]", fix)
+            assert_mentions(str(error), f"arguments.config.all[{index}]", fix)
         assert (endless.field, searched.field) == ("trial.arguments.circle[0]", "parameters.arguments.act[1]")
 
     @pytest.mark.parametrize(

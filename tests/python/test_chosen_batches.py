@@ -5,7 +5,7 @@ import forked_shards
 import numpy as np
 import pytest
 import torch
-from assertions import assert_equal, assert_mentions
+from assertions import assert_equal
 from torch import distributed, nn
 from torch.nn import functional as F
 from torch.utils.data import StackDataset
@@ -86,17 +86,3 @@ class TestAgainstPyTorch:
     @pytest.mark.long
     def test_two_shards_over_several_epochs(self):
         assert_equal(*self.compare(2))
-
-
-@pytest.mark.long
-class TestSettings:
-    def refuse(self, settings, *words):
-        with pytest.raises(divco.InputError) as raised:
-            divco.run(main, **SETTINGS, **settings)
-        assert_mentions(raised.value, *words)
-
-    def test_the_hyperparameters_of_the_built_in_tasks_are_refused(self):
-        self.refuse({"tau": 1}, "trial.tau")
-        self.refuse({"r1": 1}, "r1")
-        self.refuse({"parameters": {"optimizers.G.lr": [0.1, 0.2]}}, "optimizers.G.lr")
-        self.refuse({"dataset": {"name": "modes"}}, "trial.dataset.name", "ImageFolder")

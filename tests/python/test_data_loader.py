@@ -413,4 +413,4 @@ class TestRuns:
     def test_a_batch_size_beside_a_loader_is_refused(self):
         with pytest.raises(divco.InputError) as refusal:
             divco.run(count_positions, data=DataLoader(X, 4), batch_size=8, devices="cpu:1")
-        assert_mentions(str(refusal.value), "trial.batch_size", "8", "DataLoader", "4")
+        assert_mentions(str(refusal.value), "batch_size: ", "8", "DataLoader", "4")

@@ -56,6 +56,7 @@ def test_a_run_prints_its_progress_the_verdict_the_best_settings_and_the_next_co
         r"  1[\d.]+ ± [\d.]+ +shift=10",
         r"  2[\d.]+ ± [\d.]+ +shift=20",
         r"",
+        r"Curves: .*divco board",
         r"Details: .*divco get shifts",
         r"Next: .*divco export shifts",
     ]

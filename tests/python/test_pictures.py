@@ -83,14 +83,14 @@ class TestLoops:
     @pytest.mark.parametrize(
         ("settings", "field"),
         [
-            ({"evaluation": {}}, "trial.evaluation"),
-            ({"evaluation": {"samples": 100}}, "trial.evaluation.samples"),
-            ({"metrics": {"psnr": PSNR()}}, "trial.metrics.psnr"),
+            ({"evaluation": {}}, "evaluation"),
+            ({"evaluation": {"samples": 100}}, "evaluation.samples"),
+            ({"metrics": {"psnr": "divco.metrics:PSNR"}}, "metrics.psnr"),
         ],
     )
     def test_the_metrics_of_built_in_tasks_are_refused(self, settings, field):
         with pytest.raises(ValueError, match=f"{field}: .*built-in.*validate"):
-            divco.run(paint, epochs=1, **settings, **QUIET)
+            divco.run(paint, spec=settings, epochs=1, **QUIET)
 
 
 @pytest.mark.long

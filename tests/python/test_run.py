@@ -137,10 +137,10 @@ class TestFirstRun:
             divco.run(train_classes, devices="cpu:1", arguments={"side": 32}, **SMALL)
         assert not list(pathlib.Path().glob("results/train-classes-*"))
 
-    def test_the_settings_of_the_built_in_tasks_are_refused_for_a_loop(self):
+    def test_a_sweep_with_the_settings_of_the_built_in_tasks_is_refused_for_a_loop(self):
         settings = {"optimizer": {"lr": 0.1}, "precision": "bf16", "start_from": "first/0"}
         with pytest.raises(divco.InputError) as raised:
-            divco.run(train_classes, steps=2, batch_size=4, devices="cpu:1", **settings)
+            divco.run(train_classes, spec=settings, steps=2, batch_size=4, devices="cpu:1")
         fixes = {"trial.optimizer.lr": "argument", "trial.precision": "autocast", "trial.start_from": "load_state_dict"}
         assert {error.field for error in raised.value.errors} == fixes.keys()
         for error in raised.value.errors:
@@ -187,7 +187,7 @@ class TestErrors:
             )
 
     def test_a_setting_of_the_user_is_never_dropped(self):
-        with pytest.raises(ValueError, match=r"trial\.negatives"):
+        with pytest.raises(ValueError, match="negatives: "):
             divco.run(
                 data=write_images("photos", "cats", "dogs"),
                 task="class_conditional",

@@ -224,7 +224,7 @@ class TestOnServer:
             run(**search)
 
         write_step()
-        with pytest.raises(divco.InputError, match="(?s)model.py.*divco resume.*--resume-id.*resume=False"):
+        with pytest.raises(divco.InputError, match="(?s)model.py.*divco resume.*--resume-id.*remove resume=True"):
             run(**search, resume=True)
         fixed, _ = run(**search, resume=find_id("fixed"))
         [change] = fixed[0].changed_at

@@ -176,7 +176,7 @@ class TestCommands:
 
         table = command("get", sweep.id)
         assert re.search("psnr.*train_loss", table, re.DOTALL)
-        assert "loss_d" not in table + sweep._repr_html_()
+        assert "loss_d" not in table
 
     def test_the_export_has_a_buffer_that_each_shard_has_for_itself(self):
         run(Remembering, shards={"data": 2}).export("exported")

@@ -9,7 +9,6 @@ import divco
 import plain_loop
 import pytest
 import torch
-from assertions import assert_mentions
 from divco._child.data.rows import Request, Rows
 from divco._child.process.device import Device
 from stand_in import Trial
@@ -97,11 +96,11 @@ class TestProgram:
         assert has_weights(early, trial.load(at_step=3).state_dict())
         assert torch.get_num_threads() == 1
 
-    def test_a_call_with_the_defaults_names_idle_cores_and_its_sweep_with_other_shards(self, capsys):
+    def test_a_call_with_the_defaults_names_idle_cores_but_no_sweep_with_other_shards(self, capsys):
         settings = {"module": wide, "steps": 1, "devices": "cpu:2"}
         sharded = divco.run(shards={"data": 2}, **settings)
         assert "trial.threads" not in capsys.readouterr().err
         divco.run(**settings)
         shown = capsys.readouterr().err
         assert shown.count("trial.threads: 2") == 1
-        assert_mentions(shown, "step 0", sharded.id, "trial.shards.data: 2")
+        assert sharded.id not in shown

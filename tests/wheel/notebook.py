@@ -6,6 +6,7 @@ notebook.py NOTEBOOK PYTORCH_VERSION LIBTORCH_VERSION
 import json
 import os
 import pathlib
+import re
 import shutil
 import sys
 
@@ -33,8 +34,9 @@ nbclient.NotebookClient(notebook, timeout=900).execute()
 
 training = next(cell for cell in notebook.cells if cell.cell_type == "code" and "divco.run(" in cell.source)
 shown = {kind: content for output in training.outputs for kind, content in output.get("data", {}).items()}
-assert shown["text/html"].count("<td>succeeded</td>") == 3, shown
-assert "image/png" in shown, shown.keys()
+assert len(re.findall(r"^ +\d +succeeded", shown["text/html"], re.MULTILINE)) == 3, shown
+assert {"image/svg+xml", "image/png"} <= shown.keys(), shown.keys()
+assert "login?key" not in nbformat.writes(notebook)
 
 manifest = next(pathlib.Path("results").glob("built-in-*/trials/0/checkpoints/*/manifest.json"))
 hardware = json.loads(manifest.read_text())["hardware_class"]

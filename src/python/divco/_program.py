@@ -42,7 +42,17 @@ class Message:
     def __str__(self) -> str:
         place = self.file and f"{self.file}:{self.line}:{self.column}"
         severity = "warning" if self.kind == "warning" else None
-        return ": ".join(part for part in (place, severity, self.field, self.message) if part)
+        field = self.field if self.file or not self.field else _name_keyword(self.field)
+        return ": ".join(part for part in (place, severity, field, self.message) if part)
+
+
+def _name_keyword(field: str) -> str:
+    """Returns a field of a sweep file as a call of `divco.run` has it."""
+    if field == "limits.max_trials":
+        return "trials"
+    if field.startswith("parameters.arguments."):
+        return field.replace("arguments.", "", 1)
+    return field.removeprefix("trial.").removeprefix("metadata.")
 
 
 class InputError(ValueError):
@@ -146,18 +156,21 @@ def execute(
     on_notice: Callable[[Message], object] = write_notice,
     switches: str = "",
     callback: str = "",
+    screen: str = "",
 ) -> Answer:
     """Runs a command, and passes each line of JSON to `on_result` and each message, except errors, to `on_notice`.
 
     After KeyboardInterrupt, waits until the program has saved its work, and raises it again.
     A second one ends the program at once. A step that the program packs gets the `switches`.
     With the name of a `callback`, a command that follows a sweep also prints the reports for it.
+    With the description of a `screen`, its messages include the live table and an address that logs in.
     """
     find_program()
     caller = {
         "DIVCO_CALLER_HAS_ARGUMENTS": str(int(has_arguments())),
         "DIVCO_CALLER_SWITCHES": switches,
         "DIVCO_CALLER_CALLBACK": callback,
+        "DIVCO_CALLER_SCREEN": screen,
     }
 
     # In its own session, the program gets no Ctrl-C.

@@ -75,9 +75,9 @@ public sealed class RunningAgainTests
         scenario.Environment["DIVCO_SERVER_STOP_AFTER_STEP"] = "4";
         var id = GetId(await scenario.Run(run));
         scenario.Environment.Clear();
-        var asked = await scenario.Run([.. run, "--set", "steps=12"]);
-        asked.MustEndWith(2);
-        Assert.Mentions(asked.Errors, id, "steps", "12", "10", "--resume", "--no-resume");
+        var edited = await scenario.Run([.. run, "--set", "batch_size=2", "--set", "steps=2"]);
+        Assert.NotEqual(id, GetId(edited));
+        Assert.Mentions(edited.Errors, "training anew", $"resume {id}");
 
         var continued = await scenario.Run([.. run, "--set", "resources.workers=2"]);
         var anew = await scenario.Run(run);

@@ -208,7 +208,7 @@ internal static class ParameterRules
             [
                 new(
                     $"{key}.min",
-                    $"{parameter.Min} is not below max {parameter.Max}; give min < max, or set a fixed value in trial.{path}"
+                    $"{parameter.Min} is not below max {parameter.Max}; give min < max, or give it a fixed value instead"
                 ),
             ];
         }

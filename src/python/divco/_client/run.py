@@ -5,6 +5,7 @@ The program combines and checks the settings, and names the sweep.
 
 from __future__ import annotations
 
+import inspect
 import json
 import os
 import pathlib
@@ -16,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from divco._client.callbacks import Callback, check_callback
 from divco._client.modules import bind_arguments, pack_metric, pack_step
 from divco._client.settings import to_changes, to_mapping
+from divco._client.slips import Main, check_call, is_loop_setting
 from divco._client.sweep import Sweep, follow
 from divco._core.keywords import suggest
 from divco._program import AnyPath, Json, call, to_options
@@ -78,7 +80,10 @@ def run(
     """Trains a sweep, and returns it when it has ended. Your modules stay as they are.
 
     If you interrupt the call, the trials save checkpoints; on a cluster, they train on.
-    The same call then continues the sweep. After the sweep has finished, it trains anew. See docs/reuse.md.
+    The same call then continues the sweep. After an edit, or after the sweep has finished, it trains anew.
+    See docs/reuse.md.
+
+    A terminal or a notebook shows a live table, and a link to the sweep's page. A notebook also draws the curves.
 
     Args:
         module: The function `main` of your script, which returns a `divco.Loop`. See docs/loops.md.
@@ -95,7 +100,7 @@ def run(
         trainer: If `module` is a LightningModule, the arguments of its Trainer, such as {"gradient_clip_val": 1.0}.
             `data` is then a LightningDataModule, or DataLoaders, or nothing. See docs/lightning.md.
         metrics: Your own metrics by name.
-        parameters: The module's arguments to search, such as "lr", and fields of the trial, such as "optimizer.lr".
+        parameters: The arguments of `main` to search, such as "lr", and fields of the trial, such as "seed".
             Each has a list of values or a range, such as `log_uniform`. To start with a known good value, write
             `log_uniform(1e-5, 1e-2) | {"initial": [3e-4]}`.
         trials: The most trials to train.
@@ -120,8 +125,9 @@ def run(
             It runs in this process, and gets a trial's steps in order and only once, also after failures and when a
             later call continues the sweep. Its exceptions are warnings, and the training goes on. See docs/logging.md.
         trust_code: True to run a stored sweep whose code, arguments, files or state aren't yours, such as a download.
-        settings: Any other fields of the sweep or its trial (docs/fields.md), such as `epochs=2`, `steps=2000` or
-            `optimizer={"lr": 1e-4}`. None removes a field. `confirm=True` tests the winner with new seeds.
+        settings: Any other fields of the sweep or its trial (docs/fields.md), such as `epochs=2`, `steps=2000`,
+            `seed=1`, `method="grid"` or `shards={"data": 4}`. None removes a field.
+            `confirm=True` tests the winner with new seeds.
 
     Raises:
         InputError: The settings, the data or the module can't be trained, or a difference needs `resume`.
@@ -150,9 +156,16 @@ def run(
     source = data if isinstance(data, (str, os.PathLike)) else spec
     python_data = None if source is data else data
     described = _describe_step(module) if source is None else source
-    if arguments is not None and type(arguments) is not dict:
+    has_config = arguments is not None and type(arguments) is not dict
+    main = None if module is None else Main(module, has_config)
+    keywords = settings | {"parameters": parameters, "goal": goal, "devices": devices, "metrics": metrics or None}
+    check_call(main, _drop_none(keywords), inspect.signature(run).parameters.keys() - {"settings"})
+    if has_config:
         module = bind_arguments(module, arguments, parameters or {})
         arguments = None
+    if main is not None and main.arguments is None:
+        settings = _mark_arguments(settings)
+        parameters = parameters and _mark_arguments(parameters)
 
     directions = {key: getattr(metric, "direction", None) for key, metric in (metrics or {}).items()}
     given = {"name": name, "arguments": arguments, "parameters": parameters, "limits.max_trials": trials}
@@ -181,6 +194,8 @@ def _check_sources(module: object, data: object, spec: object) -> None:
     if module is None and data is None and spec is None:
         raise TypeError("divco.run needs your function main, a folder of images as data=, or a sweep file as spec=")
     is_name = isinstance(module, str) and ":" in module
+    if isinstance(module, str) and module.endswith(".py"):
+        raise TypeError(f'module: {module} names no function; write "{module}:main", or import main and give that')
     if not (module is None or is_name or callable(module)):
         raise TypeError(
             f'module: expected your function main, a LightningModule, or a name such as "train.py:main"; '
@@ -188,13 +203,17 @@ def _check_sources(module: object, data: object, spec: object) -> None:
         )
     if module is not None and isinstance(data, (str, os.PathLike)):
         raise TypeError(
-            f"data: only the built-in tasks read a folder, found {data}. Give your loop or your LightningModule a "
-            "DataLoader, for example of torchvision.datasets.ImageFolder; see docs/datasets.md"
+            f"data: expected a DataLoader or a Dataset, found the path {data}. Read it with a Dataset, "
+            "such as torchvision.datasets.ImageFolder; see docs/datasets.md"
         )
     if data is not None and spec is not None:
         raise TypeError("data= and spec= exclude each other; name the images in the sweep's field dataset")
     if isinstance(data, (str, os.PathLike)) and os.path.isfile(os.path.expanduser(data)):
         raise TypeError(f"data: expected a folder of images, found the file {data}; give a sweep file as spec=")
+    if module is not None and isinstance(data, Mapping):
+        raise TypeError(
+            "data: expected one DataLoader or Dataset, found a dictionary; a loop's validate reads its own loader"
+        )
     if isinstance(data, Mapping):
         raise TypeError("data: expected a folder, a DataLoader or a Dataset, found a dictionary; give a sweep as spec=")
     if not isinstance(spec, (str, os.PathLike, Mapping, type(None))):
@@ -206,6 +225,13 @@ def _check_sources(module: object, data: object, spec: object) -> None:
             f"data: the built-in tasks read a folder of images, found {data!r:.60}; "
             "to train on a DataLoader, also give your function main"
         )
+
+
+def _mark_arguments(values: Mapping[str, Any]) -> Json:
+    """Takes each name that isn't a setting for an argument. A worker then refuses those that `main` doesn't have."""
+    return {
+        name if value is None or is_loop_setting(name) else f"arguments.{name}": value for name, value in values.items()
+    }
 
 
 def _read_switches() -> str:

@@ -21,6 +21,7 @@ LOOP_SETTINGS = (
     "loader",
     "method",
     "note",
+    "on_collapse",
     "order",
     "precision",
     "report_every",
@@ -65,8 +66,8 @@ _ADVICE = {
     ),
     "study_name project experiment_name run_name entity": "use name=",
     "storage storage_path local_dir default_root_dir output_dir log_dir save_dir dir": "use results=",
-    "load_if_exists ckpt_path resume_from_checkpoint restore": "the same call resumes; to skip what has finished, use resume=True",
-    "callbacks logger loggers report_to": "use callback=, a function that gets each divco.Report, such as divco.WandbLogger()",
+    "load_if_exists ckpt_path resume_from_checkpoint restore": "the same call resumes; see also resume=True",
+    "callbacks logger loggers report_to": "use callback=, with one function, such as divco.WandbLogger()",
     "show_progress_bar enable_progress_bar verbose": "use progress=",
     "log_every_n_steps logging_steps": "use report_every=",
     "random_state random_seed": "use seed=",
@@ -97,15 +98,15 @@ class Main:
     """The user's function or class, as far as this process knows it.
 
     Attributes:
-        arguments: The names in its signature. None if only a worker knows them.
+        arguments: The names in its signature. None if only a worker knows them: for a name in a file, or with a config.
     """
 
-    def __init__(self, module: Any):
+    def __init__(self, module: Any, has_config: bool):
         self.name: str = getattr(module, "__name__", "main")
         self.arguments: list[str] | None = None
         self.takes_any = False
         self.trainer_keywords: Collection[str] = ()
-        if isinstance(module, str):
+        if isinstance(module, str) or has_config:
             return
 
         from torch.nn import Module

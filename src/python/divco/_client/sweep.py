@@ -23,7 +23,6 @@ from divco._client.progress import (
     read_metrics,
     read_parameters,
     read_state,
-    render_table,
 )
 from divco._core.keywords import suggest
 from divco._program import AnyPath, Json, call, execute, to_options, write_notice
@@ -72,9 +71,6 @@ class Sweep:
     def __repr__(self) -> str:
         status = self._get()["status"]
         return f"<{self.id} {read_state(status)}: {status['reason']}>"
-
-    def _repr_html_(self) -> str:
-        return render_table(self._get())
 
     def __getitem__(self, index: int) -> Trial:
         return Trial(self, self._call("get", f"{self.id}/{index}"))
@@ -470,12 +466,22 @@ def follow(
         return None
 
     def take(line: Json) -> None:
-        delivery.take(line)
+        if "report" in line:
+            with progress.make_room():
+                delivery.take(line)
         progress.update(line)
 
     progress = Progress(is_shown, fetch)
     delivery = Delivery(callback)
-    answer = execute(*command, on_result=take, on_notice=progress.notice, switches=switches, callback=delivery.name)
+    with contextlib.closing(progress):
+        answer = execute(
+            *command,
+            on_result=take,
+            on_notice=progress.notice,
+            switches=switches,
+            callback=delivery.name,
+            screen=progress.describe_screen(),
+        )
     delivery.repeat_failure()
     status = answer.result.get("status", {})
     if answer.code and (answer.errors or status.get("state") != "STATE_STOPPED"):

@@ -10,7 +10,7 @@ from divco._core.errors import StepError
 
 _PACKAGES = ("lightning.pytorch", "pytorch_lightning")
 
-_PASSED_ON = (
+PASSED_ON = (
     "accumulate_grad_batches",
     "callbacks",
     "check_val_every_n_epoch",
@@ -108,7 +108,7 @@ def _is_supported(name: str, value: object) -> bool:
         case "enable_checkpointing" | "enable_model_summary" | "enable_progress_bar":
             return value is False
         case _:
-            return name in _PASSED_ON
+            return name in PASSED_ON
 
 
 def _refuse(name: str, value: object) -> str:
@@ -117,6 +117,6 @@ def _refuse(name: str, value: object) -> str:
         return f"{start}; give a number of batches, or a share of an epoch"
     if name in REPLACEMENTS:
         return f"{start}; remove it: {REPLACEMENTS[name]}"
-    if similar := difflib.get_close_matches(str(name), _PASSED_ON, n=1, cutoff=0.85):
+    if similar := difflib.get_close_matches(str(name), PASSED_ON, n=1, cutoff=0.85):
         return f"{start}; did you mean {similar[0]}?"
-    return f"{start}; remove it, and use only {', '.join(_PASSED_ON)}"
+    return f"{start}; remove it, and use only {', '.join(PASSED_ON)}"
