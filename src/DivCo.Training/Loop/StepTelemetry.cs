@@ -97,7 +97,8 @@ internal sealed class StepTelemetry : IDisposable
 
         if (_span is { } span)
         {
-            span.SetTag("divco.steps", steps).SetTag("divco.data_s", data)
+            span.SetTag("divco.steps", steps)
+                .SetTag("divco.data_s", data)
                 .SetTag("divco.compute_s", compute)
                 .SetTag("divco.exchange_s", exchange)
                 .SetTag("divco.wait_s", wait)

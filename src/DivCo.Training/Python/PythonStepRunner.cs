@@ -32,7 +32,8 @@ internal sealed class PythonStepRunner : IStepRunner
 
     private ShardGroup Group => _state.Python.Group;
 
-    public bool Run(Func<bool> stopRequested, CancellationToken abort) => RunUntil(_state.Step + 1, stopRequested, abort);
+    public bool Run(Func<bool> stopRequested, CancellationToken abort) =>
+        RunUntil(_state.Step + 1, stopRequested, abort);
 
     /// <inheritdoc/>
     /// <exception cref="ChildException">A child has failed, or an audit has, or the shards have drifted apart.</exception>
@@ -63,7 +64,8 @@ internal sealed class PythonStepRunner : IStepRunner
         // A stop may have ended the span.
         return stops || Group.Gather(ReadWish(stopRequested))[0].Stops;
 
-        bool WantsEnd() => abort.IsCancellationRequested || ReadWish(stopRequested) is { Stops: true } or { Halts: true };
+        bool WantsEnd() =>
+            abort.IsCancellationRequested || ReadWish(stopRequested) is { Stops: true } or { Halts: true };
     }
 
     public void Dispose() => _halt?.Release();

@@ -36,7 +36,9 @@ internal sealed class NotebookCurves
             using var connection = connect();
             foreach (var trial in trials)
             {
-                shown[trial.Id] = IsCurrent(trial) ? _shown[trial.Id] : await ReadAsync(connection, trial, names, cancel);
+                shown[trial.Id] = IsCurrent(trial)
+                    ? _shown[trial.Id]
+                    : await ReadAsync(connection, trial, names, cancel);
             }
         }
         catch (Exception e) when (e is RpcException or CommandException || Invocation.IsExpected(e))
@@ -68,8 +70,12 @@ internal sealed class NotebookCurves
     {
         using var history = connection.Sweeps.History(new() { TrialId = trial.Id }, connection.Deadline);
         var reports = await history.ResponseStream.ReadAllAsync(cancel).ToListAsync(cancel);
-        var points = names.ToDictionary(name => name, name =>
-            SelectPoints(reports.Select(report => (report.Step, report.Metrics.GetValueOrDefault(name, double.NaN))))
+        var points = names.ToDictionary(
+            name => name,
+            name =>
+                SelectPoints(
+                    reports.Select(report => (report.Step, report.Metrics.GetValueOrDefault(name, double.NaN)))
+                )
         );
         return new(TrialId.Parse(trial.Id).Index, Display.FormatParameters(trial), points, trial.Revision, trial.State);
     }

@@ -79,12 +79,7 @@ internal sealed record StateProof(string Rows, string State)
 /// <param name="Failure">The reason why a new child would compute other bits. Null if it wouldn't.</param>
 /// <param name="Carried">Null if this audit has found none.</param>
 /// <param name="Record">The numbers of the step, if the child has trained it. Null if its state is the same as before.</param>
-internal sealed record AuditResult(
-    StateProof? Proof,
-    string? Failure,
-    CarriedState? Carried,
-    ChildRecord? Record
-);
+internal sealed record AuditResult(StateProof? Proof, string? Failure, CarriedState? Carried, ChildRecord? Record);
 
 /// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
 /// <param name="Curves">Names of the returned values.</param>

@@ -132,7 +132,8 @@ internal sealed class ShardGroup : IDisposable
     }
 
     private T[] RequireAnswers<T>(T?[] answers)
-        where T : class => [.. answers.Select(answer => answer ?? throw _children[0].Reject("an answer has no result"))];
+        where T : class =>
+        [.. answers.Select(answer => answer ?? throw _children[0].Reject("an answer has no result"))];
 
     private T?[] Run<T>(Func<int, ChildRequest> requestOf, Action? beforeCollective, StepSpan? span)
         where T : class
@@ -142,7 +143,9 @@ internal sealed class ShardGroup : IDisposable
             var requests = OwnShards.Select(requestOf).ToList();
             while (true)
             {
-                var own = OwnShards.Select((shard, at) => Advance<T>(_children[at], shard, requests[at], span)).ToArray();
+                var own = OwnShards
+                    .Select((shard, at) => Advance<T>(_children[at], shard, requests[at], span))
+                    .ToArray();
                 beforeCollective?.Invoke();
                 var turns = Gather(own).SelectMany(rank => rank).ToList();
                 if (turns.TrueForAll(turn => turn.Call is null))
@@ -150,7 +153,9 @@ internal sealed class ShardGroup : IDisposable
                     return [.. turns.Select(turn => turn.Answer)];
                 }
 
-                var (step, waiting) = CollectiveAgreement.SelectEarliest(turns.ConvertAll(turn => (turn.Step, turn.Call)));
+                var (step, waiting) = CollectiveAgreement.SelectEarliest(
+                    turns.ConvertAll(turn => (turn.Step, turn.Call))
+                );
                 span?.Reached(step);
                 if (turns.Exists(turn => turn.WantsEnd))
                 {

@@ -16,9 +16,9 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from divco._child.training.state import object_graph
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE
+from divco._state import object_graph
 
 _PLAIN = (bool, int, float, str, bytes, type(None))
 _CALLED = frozenset({"__call__", "__getitem__", "__iter__", "__len__", "__next__"})

@@ -79,7 +79,7 @@ class _Bucket:
 
 @dataclasses.dataclass(frozen=True)
 class _EarlyBucket:
-    """The positions of the weights whose gradients leave together during a pass, and of the last ones to be complete."""
+    """The positions of the weights whose gradients leave together during a pass, and of the last ones to arrive."""
 
     places: list[int]
     last: list[int]
