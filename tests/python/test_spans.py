@@ -84,8 +84,8 @@ class TestSpans:
         assert [record["validation"] for record in records] == [None, None, {"score": 1.0}]
 
     def test_the_server_follows_the_span_and_ends_it_after_the_current_step(self):
+        trial = Trial(lambda: create_loop(act=lambda step, _: step == 4 and os.pwrite(file, b"\1", 0)))
         with create_span_file() as file:
-            trial = Trial(lambda: create_loop(act=lambda step, _: step == 4 and os.pwrite(file, b"\1", 0)))
             assert len(trial.run_span(10, file)) == 5
             assert int.from_bytes(os.pread(file, 4, 4), "little") == 4
 
@@ -206,6 +206,9 @@ class TestPlansOfPasses:
                 calls.clear()
                 walk.reset_mock()
                 train_span(trial, 3)
-            return walk.call_count, [call["kind"] for call in calls]
+            return walk.call_count, calls
 
-        assert run_shards(2, train)[0] == (0, ["sum"] * 5 + ["gather", "sum"])
+        walks, calls = run_shards(2, train)[0]
+        assert walks == 0
+        assert [call["kind"] for call in calls[:6]] == ["sum"] * 5 + ["gather"]
+        assert sum(call["bytes"] for call in calls if call["kind"] == "sum") == 6 * 4 * (WIDTH + 1) * WIDTH
