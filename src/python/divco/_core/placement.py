@@ -134,7 +134,7 @@ def take_gpu(number: int) -> None:
     for module in (torch.cuda, torch.cuda.memory):
         vars(module)["_get_device_index"] = find_own_index
     if "," in os.environ.get(VISIBLE_GPUS, ""):
-        torch.cuda._lazy_call(functools.partial(torch._C._cuda_setDevice, number))  # type: ignore[no-untyped-call]
+        torch.cuda._lazy_call(functools.partial(torch._C._cuda_setDevice, number))
         _hide_count_of_gpus()
 
 

@@ -221,8 +221,9 @@ def get_attributes(value: object) -> object:
 
 
 def _read_slots(value: object) -> dict[str, object]:
+    kind: type = type(value)
     found = {}
-    for name, slot in objects.list_slots(type(value)).items():
+    for name, slot in objects.list_slots(kind).items():
         try:
             found[name] = slot.__get__(value)
         except AttributeError:
@@ -432,7 +433,7 @@ def is_writable(tensor: Tensor) -> bool:
 
 
 def _find_copy(value: Any) -> "type[_Copy] | None":
-    kind = type(value)
+    kind: type = type(value)
     if issubclass(kind, dict):
         return _DictionaryCopy
     if issubclass(kind, _SEQUENCES):
@@ -446,7 +447,7 @@ def _find_copy(value: Any) -> "type[_Copy] | None":
     if kind is _MEMO:
         code = getattr(value.__wrapped__, "__code__", None)
         return _MemoCopy if code and is_own_file(code.co_filename) else None
-    return _SlotsCopy if not is_opaque(kind) and objects.list_slots(type(value)) else None
+    return _SlotsCopy if not is_opaque(kind) and objects.list_slots(kind) else None
 
 
 def _is_same(old: object, new: object) -> bool:
@@ -544,7 +545,8 @@ class _SlotsCopy(_Copy):
         return _read_slots(self.holder)
 
     def write(self, key: str, value: object) -> None:
-        slot = objects.list_slots(type(self.holder))[key]
+        kind: type = type(self.holder)
+        slot = objects.list_slots(kind)[key]
         if value is ABSENT:
             slot.__delete__(self.holder)
         else:

@@ -14,11 +14,12 @@ import types
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+import numpy
 from torch import Tensor, nn
 
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE
-from divco._state import object_graph
+from divco._state import object_graph, objects
 
 _PLAIN = (bool, int, float, str, bytes, type(None))
 _CALLED = frozenset({"__call__", "__getitem__", "__iter__", "__len__", "__next__"})
@@ -85,7 +86,7 @@ class _Reach:
     def _visit(self, path: str, value: Any) -> Iterable[tuple[str, object]]:
         """Notes a value's stamp, and returns those of its parts that need no name."""
         kind = type(value)
-        if issubclass(kind, _PLAIN) or object_graph.is_numpy_scalar(value):
+        if issubclass(kind, _PLAIN) or issubclass(kind, numpy.generic):
             self.stamps.setdefault(path, repr(value))
             return []
         if id(value) in self._seen:
@@ -129,7 +130,7 @@ class _Reach:
 
     def _visit_instance(self, path: str, value: Any) -> Iterator[tuple[str, object]]:
         kind = type(value)
-        members = object_graph.read_attributes(value)
+        members = objects.read_attributes(value)
         if inspect.isfunction(set_epoch := getattr(kind, "set_epoch", None)):  # the step may call that too
             members = {name: member for name, member in members.items() if name not in set_epoch.__code__.co_names}
         for name in _PROGRESS:

@@ -26,7 +26,7 @@ from divco._child.process import forks
 from divco._child.training.seeds import Generators
 from divco._core import torchrun
 from divco._core.errors import MissingRowError, RowError, StepError, explain_lack, format_traceback, summarize
-from divco._state import object_graph
+from divco._state import object_graph, objects
 
 _MOST_COPIED_BYTES = 64 << 20
 _END = object()
@@ -234,7 +234,7 @@ def list_rank_holders(loader: DataLoader[Any]) -> list[tuple[object, str, str]]:
 
 def _is_shared(value: object) -> bool:
     kind = type(value)
-    if issubclass(kind, (nn.Module, np.memmap, *object_graph.GENERATORS)):
+    if issubclass(kind, (nn.Module, np.memmap, *objects.GENERATORS)):
         return True
     return kind in object_graph.ARRAYS and getattr(value, "nbytes", 0) > _MOST_COPIED_BYTES
 

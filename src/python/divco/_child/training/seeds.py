@@ -14,7 +14,7 @@ import numpy
 import torch
 
 from divco._core.placement import get_own_gpu
-from divco._state import object_graph
+from divco._state import object_graph, objects
 
 _UNSEEDED_PACKAGES = sys.stdlib_module_names | {"networkx", "sympy", "torch"}
 """PyTorch has only its default generators. Reading all its variables would copy 30 MB of the fork server's memory."""
@@ -123,8 +123,7 @@ def noting_unseeded() -> Iterator[None]:
 
     with contextlib.ExitStack() as stack:
         stack.enter_context(mock.patch.multiple(random.Random, seed=seed_and_note, setstate=setstate_and_note))
-        if numpy is not None:
-            stack.enter_context(mock.patch.object(numpy.random.bit_generator, "randbits", draw_entropy))
+        stack.enter_context(mock.patch.object(numpy.random.bit_generator, "randbits", draw_entropy))
         yield
 
 
@@ -173,7 +172,7 @@ def _write_state(generator: Any, state: Any) -> None:
 
 
 def _is_generator(value: object) -> bool:
-    return issubclass(type(value), object_graph.GENERATORS) and type(value) is not random.SystemRandom
+    return issubclass(type(value), objects.GENERATORS) and type(value) is not random.SystemRandom
 
 
 def _search_modules() -> list[tuple[str, object]]:
