@@ -272,7 +272,6 @@ class TestLoop(Checkpoints):
         self.assert_only_approximates(f"{sweep.id}/0@1", "inexact")
 
     def test_a_replay_with_the_kernels_of_a_child_has_the_bits_of_the_trial_unless_the_code_differs(self):
-        # With several shards, any code would get the recorded sum of the gradients.
         sweep = self.train(shards={"data": 1}, steps=6)
         code = f"""
 import divco, opened_steps
@@ -284,11 +283,13 @@ def other():
     return divco.Loop(gan.train_step)
 trial = divco.Sweep({sweep.id!r}, server={self.server!r})[0]
 print(trial.replay(6, using=opened_steps.main).is_exact, trial.replay(6, using=other).is_exact)
+sharded = divco.Sweep({self.sweep.id!r}, server={self.server!r})[0]
+print(sharded.replay(6).is_exact, sharded.replay(6, using=other).is_exact)
 """
         kernels = {"MKL_CBWR": "AVX2", "ATEN_CPU_CAPABILITY": "avx2", "ONEDNN_MAX_CPU_ISA": "AVX2"}
         path = {"PYTHONPATH": os.pathsep.join(os.path.dirname(one) for one in (*divco.__path__, opened_steps.__file__))}
         printed = subprocess.check_output([sys.executable, "-c", code], env=os.environ | kernels | path, text=True)
-        assert printed.split() == ["True", "False"]
+        assert printed.split() == ["True", "False", "True", "False"]
 
     def test_a_replay_shows_a_skip_and_a_batch_its_row(self):
         step = self.find_skipped_step()

@@ -176,9 +176,11 @@ class TestRanks:
         assert_mentions(str(refusal.value), "Strided", "rank 1", "1 batches")
 
     def test_a_sampler_for_another_number_of_ranks_is_refused(self):
-        loader = DataLoader(X, 2, sampler=DistributedSampler(X, 4, 0))
+        def main():
+            return count_positions(DataLoader(X, 2, sampler=DistributedSampler(X, 4, 0)))
+
         with pytest.raises(StepError) as refusal:
-            stand_in.Trial(lambda: count_positions(loader))
+            stand_in.Trial(main)
         assert_mentions(str(refusal.value), "DistributedSampler", "4", "shards.data", "1")
 
 

@@ -1,6 +1,5 @@
 """Tests many bodies of a loop with one shard against a plain `for`."""
 
-import collections
 import copy
 import functools
 import os
@@ -123,21 +122,15 @@ def test_a_check_replaces_no_file_that_the_loop_has_saved():
 
 def test_each_check_gives_it_the_number_of_the_steps_that_its_weights_have_had(capfd):
     class Counting(steps.Plain):
-        """The audit repeats a step to find out what `calls` is."""
-
-        calls = ()
-
         def train_step(self, batch):
             had = self.optimizer.state.get(self.G[0].weight, {}).get("step", 0)
             os.write(1, f"{int(batch['step'] - had)} ".encode())
-            self.calls = collections.UserList([*self.calls, 1])  # no checkpoint can create this object
             return super().train_step(batch)
 
     trial = Trial(Counting.main).train(3, audits=[0, 1, 2])
     trial.prove()
     fields = {"shard": 0, "redraw": 0, "seconds": None}
     send(trial.worker.checks.examine, step=1, next_step=3, batch=trial.find_batch(0), **fields)
-    assert_mentions(trial.warning, "calls")
     assert set(capfd.readouterr().out.split()) == {"0"}
 
 
@@ -200,7 +193,7 @@ class TestRefusals:
 
         trial = Trial(Late.main).train(3)
         with pytest.raises(StepError) as error:
-            trial.train(4)
+            trial.train(4).audit()
         assert_mentions(error.value, *words)
 
     def test_a_stored_method_would_escape_the_checks(self):

@@ -13,7 +13,6 @@ import types
 
 import divco
 import forked_shards
-import numpy
 import plain_loop
 import pytest
 import torch
@@ -188,36 +187,8 @@ class TestState:
         assert id(pool) in reached
         assert id(loader.dataset) not in reached
 
-    @pytest.mark.parametrize("shards", [1, 2])
-    def test_a_known_cache_is_no_state_in_a_step_that_does_not_use_it(self, shards):
-        def main():
-            model = nn.Linear(4, 4)
-            optimizer = torch.optim.SGD(model.parameters(), 0.1)
-            cache = {}
 
-            def train_step(batch, step):
-                if step < 2:
-                    cache.setdefault(numpy.dtype("float32"), torch.ones(4))  # no checkpoint can hold this key
-                elif step == 3:
-                    cache["late"] = torch.zeros(4)
-                loss = model(batch[0]).mean()
-                loss.backward()
-                optimizer.step()
-                return loss
-
-            return divco.Loop(train_step, POINTS)
-
-        def list_warnings(trial):
-            return trial.train(3, audits=[1, 2]).warning, trial.train(5, audits=[4]).warning
-
-        if shards == 1:
-            known, changed = list_warnings(Trial(main, shards=1))
-        else:
-            (known, changed), _ = forked_shards.run_shards(
-                2, lambda seat: list_warnings(forked_shards.Shard(seat, main))
-            )
-        assert known is None
-        assert "self.cache" in changed
+bad_epochs = 0
 
 
 class Progress:
@@ -242,10 +213,10 @@ def create_weighted_loop(weigh):
     return divco.Loop(train_step, POINTS)
 
 
-def assert_like_plain_loop(trial, main, has_warning=False):
+def assert_like_plain_loop(trial, main):
     found = trial.worker.step.module.model.state_dict()
     assert_equal(found, plain_loop.train(main, trial.step).model.state_dict())
-    assert (trial.warning is not None) == has_warning
+    assert trial.warning is None
 
 
 class TestStateThatIsEasyToMiss:
@@ -269,7 +240,7 @@ class TestStateThatIsEasyToMiss:
 
             return create_weighted_loop(weigh)
 
-        assert_like_plain_loop(Trial(main).train(12), main, has_warning=True)  # no checkpoint holds a default
+        assert_like_plain_loop(Trial(main).train(12), main)
 
     def test_a_dictionary_may_be_a_queue(self):
         def main():
@@ -299,6 +270,42 @@ class TestStateThatIsEasyToMiss:
 
         checkpoint = Trial(main).train(11).save()
         assert_like_plain_loop(Trial(main).load(11, checkpoint).train(13), main)
+
+    def test_a_checkpoint_without_an_audit_holds_a_global_that_has_first_changed_since_the_last(self):
+        def main():
+            global bad_epochs
+            bad_epochs = 0
+
+            def weigh(x, step):
+                global bad_epochs
+                bad_epochs += step == 9
+                return 1 + bad_epochs if step == 12 else 1
+
+            return create_weighted_loop(weigh)
+
+        checkpoint = Trial(main).train(11).save()
+        assert_like_plain_loop(Trial(main).load(11, checkpoint).train(13), main)
+
+    def test_a_checkpoint_holds_a_counter_on_the_wrapper_of_ddp(self):
+        def main():
+            torch.distributed.init_process_group("gloo")
+            model = nn.parallel.DistributedDataParallel(nn.Linear(4, 4))
+            model.calls = 0
+
+            def train_step(batch):
+                model.calls += 1
+                model(batch[0]).mean().backward()
+
+            return divco.Loop(train_step, POINTS)
+
+        def save(seat):
+            return forked_shards.Shard(seat, main).train(3).save_all()
+
+        def count_calls(seat):
+            return forked_shards.Shard(seat, main).load(3, checkpoint).worker.step.module.model.calls
+
+        checkpoint = forked_shards.run_shards(2, save)[0]
+        assert list(forked_shards.run_shards(2, count_calls)) == [3, 3]
 
 
 def create_loop(loader, then=lambda: None):

@@ -338,8 +338,12 @@ class Curriculum(nn.Module):
         super().__init__()
         self.model = nn.Linear(1, 1)
         self.rows = [0.0] * 5
+        self.replay = np.zeros(1 << 22, np.uint8)
         self.level = 0
         self.steps = 0
+
+    def label(self, _):
+        return [self.model(torch.ones(1)).item()] * 5
 
     def read_level(self, _):
         return [self.level] * 5
@@ -365,7 +369,9 @@ FOLLOWERS = {
     ),
     "LEVELS.level": (lambda _: Generated(lambda _: [LEVELS["level"]] * 5), lambda _: LEVELS.update(level=1)),
     "teacher.bias": (lambda own: Generated(pseudo_label, teacher=own.model), lambda own: own.model.bias.data.add_(1)),
-    "rows.2": (lambda own: ChainDataset([Generated(lambda _: own.rows)]), lambda own: own.rows.__setitem__(2, 1.0)),
+    "own.rows": (lambda own: ChainDataset([Generated(lambda _: own.rows)]), lambda own: own.rows.__setitem__(2, 1.0)),
+    "Curriculum.model.bias": (lambda own: Generated(own.label), lambda own: own.model.bias.data.add_(1)),
+    "own.replay": (lambda own: Generated(lambda _: own.replay[:5].tolist()), lambda own: own.replay.fill(1)),
 }
 
 

@@ -1,13 +1,11 @@
 """A worker in the user's own process, which it leaves as it was."""
 
 import contextlib
-import copy
 import importlib.machinery
 import importlib.util
 import linecache
 import logging
 import os
-import random
 import sys
 from collections.abc import Iterator
 from typing import Any
@@ -150,8 +148,8 @@ def preserve_process(device: str) -> Iterator[None]:
         stack.callback(torch.set_anomaly_enabled, torch.is_anomaly_enabled(), torch.is_anomaly_check_nan_enabled())
         stack.callback(logging.root.setLevel, logging.root.level)
         stack.callback(_refill, logging.root.handlers, list(logging.root.handlers))
-        for generator in Generators({}, device).by_path.values():
-            _preserve_generator(stack, generator)
+        generators = Generators({}, device)
+        stack.callback(generators.set_states, generators.get_states())
 
         stack.callback(os.chdir, os.getcwd())
         stack.callback(_refill, sys.path, list(sys.path))
@@ -161,15 +159,6 @@ def preserve_process(device: str) -> Iterator[None]:
         stack.enter_context(mock.patch.dict(os.environ))
         stack.callback(process_group.uninstall)
         yield
-
-
-def _preserve_generator(stack: contextlib.ExitStack, generator: Any) -> None:
-    if isinstance(generator, random.Random):
-        stack.callback(generator.setstate, generator.getstate())
-    elif hasattr(generator, "set_state"):  # PyTorch's, and NumPy's RandomState
-        stack.callback(generator.set_state, generator.get_state())
-    else:
-        stack.callback(setattr, generator.bit_generator, "state", copy.deepcopy(generator.bit_generator.state))
 
 
 def _refill(items: list[Any], values: list[Any]) -> None:

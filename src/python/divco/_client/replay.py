@@ -32,12 +32,19 @@ class Replayer(LocalWorker):
     def __init__(self, using: Any, shard: int):
         super().__init__(using)
         self._shard = shard
+        self._shards = 1
         self.losses: dict[str, float] = {}
         self.is_skipped = False
+
+    @property
+    def hides_changes(self) -> bool:
+        """True if other code than the trial's has run, and has got the trial's results from its collectives."""
+        return self._using is not None and self._shards > 1
 
     def run(self, recorded: list[messages.RecordedMessage], before: Callable[[nn.Module], object] | None) -> None:
         """Handles the messages. Calls `before` when the step has its state. An exception of the step passes through."""
         shards = next((message["fields"]["shards"] for message in recorded if message["name"] == "join"), 1)
+        self._shards = shards
         if self._shard not in range(shards):
             raise ValueError(f"shard: expected a number below {shards}, the number of shards, but found {self._shard}")
 
@@ -147,6 +154,8 @@ def find_difference(replayer: Replayer, recorded: dict[str, Any]) -> str | None:
     if recorded["difference"] is not None:
         return f"this machine can't tell the trial's bits: {recorded['difference']}"
     names = replayer.list_differing(recorded["result"])
+    if not names and replayer.hides_changes:
+        return "with several shards, any code gets the trial's sum of the gradients, so the weights don't test yours"
     if not names:
         return None
     wanted = {one["name"]: one["value"] for one in recorded["variables"]} | {"PYTHONHASHSEED": "0"}

@@ -113,7 +113,7 @@ def list_parts(path: str, value: Any) -> Parts:
         variables = vars(value) if is_own_file(vars(value).get("__file__")) else {}
         return [(value.__name__, variables), *_name_parts(value.__name__, variables.items())] if variables else []
     if issubclass(kind, type):
-        members = _name_parts(value.__name__, vars(value).items()) if _is_own_class(value) else []
+        members = _name_parts(value.__name__, vars(value).items()) if is_own_class(value) else []
         return members + [(path, base) for base in value.__bases__]
     if kind is types.FunctionType:
         return _list_function_parts(path, value)
@@ -202,7 +202,7 @@ def is_own_file(file: object) -> bool:
     return isinstance(file, str) and is_own(file)
 
 
-def _is_own_class(kind: type) -> bool:
+def is_own_class(kind: type) -> bool:
     files = [part.__code__.co_filename for part in vars(kind).values() if type(part) is types.FunctionType]
     files.append(getattr(sys.modules.get(kind.__module__), "__file__", ""))
     return kind.__module__ == "__main__" or any(map(is_own_file, files))
@@ -263,6 +263,8 @@ class Snapshot:
         ignored: Tensors whose memory the snapshot leaves alone, even through a view such as spectral_norm keeps.
         seeded: Generators that get a new seed before each use, so that their state doesn't matter.
         list_needed: Returns the tensors and arrays that get a copy, whatever their size.
+        enter: See `walk`.
+        copies_arrays: False to only notice the changes of tensors and arrays.
 
     Attributes:
         reached: The result of `walk`.
@@ -276,10 +278,12 @@ class Snapshot:
         ignored: Iterable[Tensor] = (),
         seeded: Collection[object] = (),
         list_needed: Callable[[], Iterable[object]] = list,
+        enter: Callable[[str, Any], Parts] | None = None,
+        copies_arrays: bool = True,
     ):
         taken = list_storages(ignored)
         skipped = set(map(id, seeded))
-        self.reached = list(walk(roots))
+        self.reached = list(walk(roots, enter=enter))
         self.owners = {id(table): value for _, value in self.reached for table in list_tables(value)}
         self.uncopied: Parts = []
         self._copies: dict[int, _Copy] = {}
@@ -293,7 +297,7 @@ class Snapshot:
                 is_container = copy is _DictionaryCopy and id(value) not in self.owners
                 self._copies[id(value)] = _OrderedCopy(path, value) if is_container else copy(path, value)
 
-        room = _MOST_COPIED_BYTES
+        room = _MOST_COPIED_BYTES if copies_arrays else 0
         needed = set(map(id, list_needed())) if sum(array.nbytes for _, array in arrays) > room else set()
         self._arrays: list[Change] = []
         for path, array in sorted(arrays, key=lambda named: named[1].nbytes):
@@ -433,7 +437,7 @@ def is_writable(tensor: Tensor) -> bool:
 
 
 def _find_copy(value: Any) -> "type[_Copy] | None":
-    kind: type = type(value)
+    kind = type(value)
     if issubclass(kind, dict):
         return _DictionaryCopy
     if issubclass(kind, _SEQUENCES):
@@ -441,13 +445,17 @@ def _find_copy(value: Any) -> "type[_Copy] | None":
     if issubclass(kind, GENERATORS):
         return None if issubclass(kind, random.SystemRandom) else _GeneratorCopy
     if issubclass(kind, type):
-        return _ClassCopy if _is_own_class(value) else None
+        return _ClassCopy if is_own_class(value) else None
     if kind is types.CellType:
         return _CellCopy
     if kind is _MEMO:
         code = getattr(value.__wrapped__, "__code__", None)
         return _MemoCopy if code and is_own_file(code.co_filename) else None
-    return _SlotsCopy if not is_opaque(kind) and objects.list_slots(kind) else None
+    return _SlotsCopy if _has_slots(kind) else None
+
+
+def _has_slots(kind: type) -> bool:
+    return not is_opaque(kind) and bool(objects.list_slots(kind))
 
 
 def _is_same(old: object, new: object) -> bool:
@@ -596,31 +604,12 @@ def is_memo(holder: object) -> bool:
     return type(holder) is _MEMO
 
 
-def _read_generator(generator: Any) -> object:
-    """Returns the state of one of the `GENERATORS`."""
-    if isinstance(generator, random.Random):
-        return None if isinstance(generator, random.SystemRandom) else generator.getstate()
-    if isinstance(generator, torch.Generator):
-        return generator.get_state().tolist()
-    if isinstance(generator, numpy.random.RandomState):
-        return generator.get_state()
-    return generator.bit_generator.state
-
-
 class _GeneratorCopy(_Copy):
     def read(self) -> dict[str, object]:
-        return {"": _read_generator(self.holder)}
+        return {"": objects.read_generator(self.holder)}
 
     def is_same(self, old: object, new: object) -> bool:
         return repr(old) == repr(new)
 
     def write(self, key: str, value: Any) -> None:
-        generator = self.holder
-        if isinstance(generator, random.Random):
-            generator.setstate(value)
-        elif isinstance(generator, torch.Generator):
-            generator.set_state(torch.tensor(value, dtype=torch.uint8, device="cpu"))
-        elif isinstance(generator, numpy.random.RandomState):
-            generator.set_state(value)
-        else:
-            generator.bit_generator.state = value
+        objects.write_generator(self.holder, value)

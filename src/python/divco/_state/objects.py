@@ -132,6 +132,28 @@ def read_variables(value: object) -> dict[str, Any]:
     return {name: one for name, one in values.items() if type(one) is not types.CellType}
 
 
+def read_generator(generator: Any) -> object:
+    """Returns a copy of the state of one of the `GENERATORS`."""
+    if isinstance(generator, torch.Generator):
+        return generator.get_state().tolist()
+    if isinstance(generator, random.Random):
+        return generator.getstate()
+    if isinstance(generator, numpy.random.RandomState):
+        return generator.get_state(legacy=False)
+    return generator.bit_generator.state
+
+
+def write_generator(generator: Any, state: Any) -> None:
+    if isinstance(generator, torch.Generator):
+        generator.set_state(torch.tensor(state, dtype=torch.uint8, device="cpu"))
+    elif isinstance(generator, random.Random):
+        generator.setstate(state)
+    elif isinstance(generator, numpy.random.RandomState):
+        generator.set_state(state)
+    else:
+        generator.bit_generator.state = state
+
+
 @functools.cache
 def find_container(kind: type) -> Any:
     """Returns the base whose methods read and write the items, even those of a frozen dictionary. None without one."""

@@ -85,15 +85,15 @@ class Generators:
 
     def get_states(self) -> dict[str, Any]:
         """Returns a copy of each generator's state, by its path."""
-        return {path: _read_state(generator) for path, generator in self.by_path.items()}
+        return {path: objects.read_generator(generator) for path, generator in self.by_path.items()}
 
     def set_states(self, states: Mapping[str, Any]) -> None:
         for path, state in states.items():
-            _write_state(self.by_path[path], state)
+            objects.write_generator(self.by_path[path], state)
 
     def hash_own(self) -> dict[str, str]:
         """Returns a checksum of the state of each generator that the roots reach, except for the global ones."""
-        states = {path: _read_state(one) for path, one in self.by_path.items() if id(one) in self._own}
+        states = {path: objects.read_generator(one) for path, one in self.by_path.items() if id(one) in self._own}
         return {path: hashlib.sha256(pickle.dumps(state)).hexdigest() for path, state in states.items()}
 
 
@@ -148,27 +148,6 @@ def seed_data() -> None:
 def _derive_seed(path: str, address: str) -> int:
     digest = hashlib.blake2b(f"({path}, {address})".encode(), digest_size=8).digest()
     return int.from_bytes(digest, "little")
-
-
-def _read_state(generator: Any) -> object:
-    if isinstance(generator, torch.Generator):
-        return generator.get_state().tolist()
-    if isinstance(generator, random.Random):
-        return generator.getstate()
-    if isinstance(generator, numpy.random.RandomState):
-        return generator.get_state(legacy=False)
-    return generator.bit_generator.state
-
-
-def _write_state(generator: Any, state: Any) -> None:
-    if isinstance(generator, torch.Generator):
-        generator.set_state(torch.tensor(state, dtype=torch.uint8, device="cpu"))
-    elif isinstance(generator, random.Random):
-        generator.setstate(state)
-    elif isinstance(generator, numpy.random.RandomState):
-        generator.set_state(state)
-    else:
-        generator.bit_generator.state = state
 
 
 def _is_generator(value: object) -> bool:

@@ -4,8 +4,10 @@ That depends on no audit. Caches and times are data like any other.
 """
 
 import collections
+import inspect
 import json
-from collections.abc import Callable, Collection, Iterable, Mapping
+import types
+from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from typing import Any
 
 from torch import Tensor, nn
@@ -135,15 +137,32 @@ class FoundState:
         return keys is None or change.key in keys or object_graph.is_memo(change.holder)
 
 
-def _find_held(step: Step) -> dict[int, Collection[object] | None]:
+class _ProcessAttributes(Container[object]):
+    """The attributes that a class such as DDP uses itself. Any others are the user's, as in `model.calls += 1`."""
+
+    def __init__(self, kind: type):
+        members = [member for base in kind.__mro__ for member in vars(base).values()]
+        codes = [member.__code__ for member in map(_unwrap_method, members) if type(member) is types.FunctionType]
+        self._names = {name for code in codes for name in object_graph.list_names(code)}
+
+    def __contains__(self, key: object) -> bool:
+        return key in self._names or str(key).startswith("_")
+
+
+def _unwrap_method(member: object) -> object:
+    return inspect.unwrap(member) if type(member) is types.FunctionType else member
+
+
+def _find_held(step: Step) -> dict[int, Container[object] | None]:
     """Returns the keys that are no found state, by the ids of their holders. None stands for all keys."""
-    held: dict[int, Collection[object] | None] = {}
+    held: dict[int, Container[object] | None] = {}
     wholes: list[object] = []
     layers = set(map(id, step.module.modules()))
     for _, value in object_graph.walk({ROOT: step.module}):
-        kind = type(value)
-        if str(kind.__module__).startswith(_PROCESS_MODULES) and (own := object_graph.get_attributes(value)):
-            wholes.append(own)
+        kind = split.find_own_class(type(value))
+        if str(kind.__module__).startswith(_PROCESS_MODULES) and object_graph.get_attributes(value):
+            keys = held[id(vars(value))] = _ProcessAttributes(kind)
+            wholes += [part for key, part in vars(value).items() if key in keys]
         elif issubclass(kind, nn.Module):
             held[id(vars(value))] = HOOKS | {"training"} if id(value) in layers else HOOKS
 
