@@ -3,12 +3,15 @@
 import contextlib
 import cProfile
 import os
+import pathlib
 import pstats
+import time
 from unittest import mock
 
 import divco
 import pytest
 import torch
+import workspace
 from divco._child.data.loaders import PackedBatch
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.loop import gradient_mean
@@ -212,3 +215,48 @@ class TestPlansOfPasses:
         assert walks == 0
         assert [call["kind"] for call in calls[:6]] == ["sum"] * 5 + ["gather"]
         assert sum(call["bytes"] for call in calls if call["kind"] == "sum") == 6 * 4 * (WIDTH + 1) * WIDTH
+
+
+BRAKED = range(33, 64)
+"""These steps are one span."""
+
+
+def create_braked_loop(folder):
+    """Writes down the steps of each shard in `BRAKED`. They are slow while the folder has a brake."""
+
+    def act(step, _):
+        if step in BRAKED:
+            with open(f"{folder}/steps-{os.environ.get('RANK', 0)}", "a") as steps:
+                print(step, file=steps)
+            if os.path.exists(f"{folder}/brake"):
+                time.sleep(2)  # the server looks at a real clock
+
+    return create_loop(act=act)
+
+
+@pytest.mark.long
+class TestWithServer:
+    @pytest.mark.parametrize(("shards", "workers"), [(1, 1), (2, 1), (2, 2)])
+    def test_a_stop_ends_a_span_in_the_same_step_of_all_shards_and_loses_none(self, shards, workers, server):
+        def start(name):
+            layout = {"shards": {"data": shards}, "resources": {"workers": workers}, "steps": 70, "report_every": 100}
+            arguments = {"folder": os.path.abspath(name)}
+            return divco.run(create_braked_loop, name=name, arguments=arguments, server=server, wait=False, **layout)
+
+        def read_steps():
+            return [list(map(int, file.read_text().split())) for file in folder.glob("steps-*")]
+
+        folder, whole = (pathlib.Path(f"{name}-{shards}-{workers}") for name in ("stopped", "whole"))
+        whole.mkdir()
+        expected = start(whole.name).wait()[0].weights_sha256
+        (folder / "brake").mkdir(parents=True)
+        sweep = start(folder.name)
+        workspace.wait_until("the span has begun", lambda: any(len(steps) > 1 for steps in read_steps()))
+
+        stopped_at = sweep.stop()[0].step
+        assert stopped_at in BRAKED
+        assert read_steps() == [list(range(BRAKED.start, stopped_at))] * shards
+
+        (folder / "brake").rmdir()
+        assert sweep.resume()[0].weights_sha256 == expected
+        assert all(steps[-1] == BRAKED[-1] and len(steps) <= len(BRAKED) + 4 for steps in read_steps())
