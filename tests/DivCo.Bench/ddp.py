@@ -86,7 +86,6 @@ def train_ddp(rank, options, is_deterministic, folder):
     device = torch.device(f"cuda:{options.gpus[rank]}" if options.gpus else "cpu")
     torch.set_num_threads(1)
     if is_deterministic:
-        os.environ["CUBLAS_WORKSPACE_CONFIG"] = ":4096:8"
         torch.use_deterministic_algorithms(True)
         torch.utils.deterministic.fill_uninitialized_memory = False
     if options.gpus:

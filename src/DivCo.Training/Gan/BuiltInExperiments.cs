@@ -11,10 +11,11 @@ namespace DivCo.Training.Gan;
 /// The experiments with a skipped update of a built-in task. They compute all shards on one device, with a copy of the task. So they don't
 /// touch the state.
 /// </summary>
-internal sealed class BuiltInExperiments : SkipExperiments
+internal sealed class BuiltInExperiments : FaultExperiments
 {
     private readonly GanTask _task;
     private readonly UpdateRunner _runner;
+    private readonly SkipHistory _skips;
 
     private BuiltInExperiments(
         GanTask task,
@@ -23,18 +24,19 @@ internal sealed class BuiltInExperiments : SkipExperiments
         SkipHistory skips,
         Deadline deadline
     )
-        : base(skip, skips, task.Config, deadline)
+        : base(skip.Step, skip.Update, task.Config, deadline)
     {
         _task = task;
         _runner = runner;
+        _skips = skips;
     }
 
-    protected override bool HasTrained => base.HasTrained || _task.Updates[0].Name != Skip.Update;
+    protected override bool HasTrained => base.HasTrained || _task.Updates[0].Name != Update;
 
     /// <summary>A step may have several updates of one name, each with its own batch.</summary>
-    private IEnumerable<GanUpdate> Updates => _task.Updates.Where(update => update.Name == Skip.Update);
+    private IEnumerable<GanUpdate> Updates => _task.Updates.Where(update => update.Name == Update);
 
-    /// <inheritdoc cref="Replica.Examine"/>
+    /// <summary>Finds out why an update was skipped. Call it between two steps.</summary>
     /// <exception cref="ExaminationException">The time is up, or the GPU has too little free memory.</exception>
     public static Finding Examine(TrainingState state, SkippedUpdate skip, Deadline deadline)
     {
@@ -71,6 +73,9 @@ internal sealed class BuiltInExperiments : SkipExperiments
         }
     }
 
+    protected override bool HasFailed(int step) =>
+        _skips.Recent.Any(skip => skip.Step == step && skip.Update == Update);
+
     protected override bool IsDue(int step) => true;
 
     protected override bool Fails(int step, IReadOnlyList<int> sources, int redraw)
@@ -85,7 +90,7 @@ internal sealed class BuiltInExperiments : SkipExperiments
 
     protected override Fault? Trace()
     {
-        _task.ReplaceRows([.. Enumerable.Repeat(Skip.Step - 1, _task.Config.BatchSize)]);
+        _task.ReplaceRows([.. Enumerable.Repeat(FailedStep - 1, _task.Config.BatchSize)]);
         return Updates.Select(Trace).FirstOrDefault(fault => fault is not null);
     }
 
@@ -112,7 +117,7 @@ internal sealed class BuiltInExperiments : SkipExperiments
     {
         using var scope = NewDisposeScope();
         using var watch = LayerWatch.Start();
-        var sum = Compute(update, Skip.Step);
+        var sum = Compute(update, FailedStep);
         if (FindTarget(update, sum) is not { } target)
         {
             return null;

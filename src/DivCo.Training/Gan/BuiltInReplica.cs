@@ -46,7 +46,10 @@ public sealed class BuiltInReplica : Replica
     /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>
     internal Evaluator? Evaluator { get; set; }
 
-    internal override SkipHistory KnownSkips => _state.KnownSkips;
+    /// <summary>The skips that are known without waiting. Those of a GPU arrive with <see cref="ReadHistory"/>.</summary>
+    internal SkipHistory KnownSkips => _state.KnownSkips;
+
+    internal override SkipReporter SkipReporter => field ??= new(this, () => KnownSkips, Examine);
 
     private protected override int UpdatesPerStep => _state.Task.Updates.Count;
 
@@ -94,8 +97,20 @@ public sealed class BuiltInReplica : Replica
             select string.Join(" + ", rows.Select(row => Dataset.NameRow(row.Stream, row.Index))),
         ];
 
-    internal override Finding Examine(SkippedUpdate skip, Deadline deadline) =>
-        BuiltInExperiments.Examine(EnsureState(), skip, deadline);
+    internal override Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline)
+    {
+        while (Step < end)
+        {
+            deadline.Check(finiteStep: Step);
+            steps.Run(() => false, deadline.Abort);
+            if (ListNonFinite() is [var name, ..])
+            {
+                return new(Step, Update: "", FaultCause.Optimizer) { Fault = new(name, Terms: [], Origin: null) };
+            }
+        }
+
+        return null;
+    }
 
     internal override ICheckpointContent Copy()
     {
@@ -200,4 +215,7 @@ public sealed class BuiltInReplica : Replica
         copy?.CopyTo(_state);
         _isFilled = true;
     }
+
+    private Finding Examine(SkippedUpdate skip, Deadline deadline) =>
+        BuiltInExperiments.Examine(EnsureState(), skip, deadline);
 }

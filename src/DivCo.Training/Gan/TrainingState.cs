@@ -73,7 +73,7 @@ internal sealed class TrainingState : IDisposable
     /// <summary>The tensors of the state as files.</summary>
     public CanonicalState Canonical { get; }
 
-    /// <inheritdoc cref="Replica.KnownSkips"/>
+    /// <inheritdoc cref="BuiltInReplica.KnownSkips"/>
     public SkipHistory KnownSkips => _journal.KnownSkips;
 
     /// <summary>Number of updates since the trial began.</summary>

@@ -73,7 +73,6 @@ public static class KernelVariables
         ("OMP_WAIT_POLICY", "PASSIVE"),
         ("GOMP_SPINCOUNT", "10000"),
         ("KMP_BLOCKTIME", "1"),
-        ("CUBLAS_WORKSPACE_CONFIG", ":4096:8"),
     ];
 
     /// <summary>Removes the user's values from this process, and so from its child processes.</summary>

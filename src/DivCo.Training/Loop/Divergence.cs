@@ -18,7 +18,7 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
         var excess = SkipLimit.FindExcess(replica.ReadHistory().Skips, isLast ? replica.Config.Steps : null);
 
         // Weights that aren't finite cause skips, so they are the better reason.
-        if ((checksState || excess is not null || MayBeSpoiled(replica)) && replica.ListNonFinite() is [_, ..] names)
+        if ((checksState || excess is not null || replica.MayBeSpoiled()) && replica.ListNonFinite() is [_, ..] names)
         {
             var named = string.Join(", ", names.Take(MaxNamed).Select(name => Violation.Shorten(name)));
             var others = names.Count > MaxNamed ? $" and {names.Count - MaxNamed} more" : "";
@@ -40,28 +40,15 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
     {
         var verdict = cause switch
         {
+            FaultCause.Rows when FirstSkip is null => "a batch has spoiled the training",
             FaultCause.Rows => "too many batches have bad examples",
             FaultCause.Chance or FaultCause.Step or FaultCause.Code =>
-                "the training keeps computing NaNs or infinities",
+                "the training computes NaNs or infinities",
             FaultCause.Unknown
             or FaultCause.NotRepeated
             or FaultCause.Weights
-            or FaultCause.Optimizer
-            or FaultCause.Loop => "the training has diverged",
+            or FaultCause.Optimizer => "the training has diverged",
         };
         return new($"{verdict}: {Reason}\n{explanation}");
-    }
-
-    /// <summary>Returns true soon after a user's loop has met a NaN. That may have stayed in its state, and the next checkpoint can be hours away.</summary>
-    private static bool MayBeSpoiled(Replica replica)
-    {
-        if (replica.Config.Step is null || replica.Step % SkipLimit.CheckEvery != 0)
-        {
-            return false;
-        }
-
-        var history = replica.ReadHistory();
-        var hasSkipped = history.Skips.Recent.Any(skip => skip.Step > replica.Step - SkipLimit.CheckEvery);
-        return hasSkipped || !history.Losses.Values.All(double.IsFinite);
     }
 }

@@ -10,12 +10,15 @@ namespace DivCo.Training.Loop;
 /// <param name="Recovery">True for a checkpoint of the <see cref="RecoveryClock"/>. It depends on the time, so nothing else may depend on it.</param>
 internal readonly record struct DueWork(bool IsLast, bool Checkpoint, bool Report, bool Reading, bool Recovery)
 {
+    /// <summary>The training looks for a divergence at least every this many steps.</summary>
+    public const int CheckEvery = SkipLimit.CheckEvery;
+
     /// <param name="isValidated">True if the step has ended with a loop's validation.</param>
     public static DueWork After(int step, TrainingConfig config, bool isLast, bool isValidated, bool wantsRecovery)
     {
         var checkpoint = isLast || isValidated || step % config.CheckpointEvery == 0;
         var report = isLast || isValidated || step % config.ReportEvery == 0;
-        var reading = checkpoint || report || step % SkipLimit.CheckEvery == 0;
+        var reading = checkpoint || report || step % CheckEvery == 0;
         return new(isLast, checkpoint, report, reading, Recovery: wantsRecovery && !checkpoint);
     }
 

@@ -74,9 +74,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Time of the steps since the last checkpoint. It outlasts a run, because the workers may change more often than checkpoints are due.</summary>
     internal TimeSpan UnsavedTime { get; set; }
 
-    /// <summary>The skips that are known without waiting. Those of a GPU arrive with <see cref="ReadHistory"/>.</summary>
-    internal abstract SkipHistory KnownSkips { get; }
-
     /// <summary>True if the host may lack the memory for copies of two steps. It's the same on all ranks.</summary>
     internal virtual bool HasLargeState => false;
 
@@ -86,8 +83,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>True if the next step begins with an audit, which copies the state.</summary>
     internal virtual bool IsAuditDue => false;
 
-    /// <summary>The skips that this replica has reported and examined as rank 0.</summary>
-    internal Explainer Explainer { get; } = new();
+    /// <summary>Null for a loop, of which divco skips nothing.</summary>
+    internal virtual SkipReporter? SkipReporter => null;
 
     /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
     public virtual bool HasWholeState => true;
@@ -310,31 +307,18 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Lets rank 0 save the current state. Every rank calls it before a checkpoint.</summary>
     internal virtual void PrepareCheckpoint() { }
 
-    /// <summary>Runs an action of rank 0 that may call <see cref="Examine"/>. Every rank calls it, because the others may have to compute too.</summary>
-    internal virtual void ExamineTogether(bool isFirstRank, Action examine)
-    {
-        if (isFirstRank)
-        {
-            examine();
-        }
-    }
-
     /// <summary>Returns the name of each row in the whole batch of a step, such as its file.</summary>
     /// <param name="step">Counted from 1.</param>
     internal virtual IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
         BatchSource.NameRows(Dataset!, Config, step - 1);
 
-    /// <summary>Finds out why an update was skipped, with <see cref="SkipExperiments"/>. Call it between two steps. The state stays the same.</summary>
-    internal abstract Finding Examine(SkippedUpdate skip, Deadline deadline);
+    /// <summary>Returns true if <see cref="ListNonFinite"/> is worth its cost, although no checkpoint is due. Every rank calls it.</summary>
+    internal virtual bool MayBeSpoiled() => false;
 
-    /// <summary>Runs a step, and returns the update that has spoiled the state in it. Null if the state is still finite.</summary>
-    internal virtual Finding? WatchStep(Action runStep)
-    {
-        runStep();
-        return ListNonFinite() is [var name, ..]
-            ? new(Step, Update: "", FaultCause.Optimizer) { Fault = new(name, Terms: [], Origin: null) }
-            : null;
-    }
+    /// <summary>Trains until a step spoils the state, and explains that step. Null if none does. The replica must be discarded afterwards.</summary>
+    /// <param name="end">The step after which the state wasn't finite.</param>
+    /// <exception cref="ExaminationException">The time is up.</exception>
+    internal abstract Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline);
 
     /// <summary>Returns the learning rates, by the places where the user sets them. Doesn't wait for the device.</summary>
     internal virtual IReadOnlyDictionary<string, double> ListRates() =>

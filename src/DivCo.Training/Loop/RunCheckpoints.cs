@@ -174,7 +174,7 @@ internal sealed class RunCheckpoints(
 
         if (Divergence.Find(Replica, checksState: true) is { } divergence)
         {
-            throw Replica.Explainer.Explain(run, divergence, abort);
+            throw Explainer.Explain(run, divergence, abort);
         }
 
         return recorder!.Save(Replica.ReadHistory().ListMetrics(), abort);

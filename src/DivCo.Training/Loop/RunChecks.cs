@@ -8,24 +8,21 @@ internal sealed class RunChecks(
     CancellationToken abort
 )
 {
-    private long? _reportedSkips;
-
     private Replica Replica => run.Replica;
 
     public void Begin()
     {
         if (run.IsFirstRank)
         {
-            Replica.Explainer.Begin(Replica);
+            Replica.SkipReporter?.Begin();
         }
     }
 
     public void ReportSkips()
     {
-        if (Replica.KnownSkips.Total != _reportedSkips)
+        if (run.IsFirstRank)
         {
-            _reportedSkips = Replica.KnownSkips.Total;
-            Replica.ExamineTogether(run.IsFirstRank, () => Replica.Explainer.ReportSkips(run, abort));
+            Replica.SkipReporter?.Report(run, abort);
         }
     }
 
@@ -55,23 +52,13 @@ internal sealed class RunChecks(
             return;
         }
 
-        var failure = Explainer.Summarize(run, divergence);
-        if (divergence.FirstSkip is not null)
+        if (!run.IsFirstRank)
         {
-            Replica.ExamineTogether(run.IsFirstRank, Explain);
-        }
-        else if (run.IsFirstRank)
-        {
-            Explain();
+            throw Explainer.Summarize(run, divergence);
         }
 
-        throw failure;
-
-        void Explain()
-        {
-            // The explanation may replace the replica's state.
-            checkpoints.Flush();
-            failure = Replica.Explainer.Explain(run, divergence, abort);
-        }
+        // The explanation may replace the replica's state.
+        checkpoints.Flush();
+        throw Explainer.Explain(run, divergence, abort);
     }
 }

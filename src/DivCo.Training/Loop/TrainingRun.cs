@@ -94,6 +94,9 @@ public sealed record TrainingRun
     /// <summary>The longest time for which rank 0 examines skips after a step, or a divergence. The other ranks make no progress meanwhile.</summary>
     public TimeSpan ExplanationTime { get; init; } = TimeSpan.FromMinutes(1);
 
+    /// <summary>Further time for the steps since the last checkpoint, which rank 0 computes again to explain a state that isn't finite.</summary>
+    public TimeSpan RecomputationTime { get; init; }
+
     /// <summary>Gives the replica the state from which a trial with <c>start_from</c> began. Without it, its first steps can't be examined.</summary>
     public Action? StartFromSource { get; init; }
 

@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Settings;
 
@@ -43,6 +44,27 @@ internal static class LoopMetrics
         }
 
         return curves;
+    }
+
+    /// <summary>Returns the numbers of a step for the trial's history.</summary>
+    /// <param name="step">Counted from 1.</param>
+    public static UpdateRecord CreateRecord(int step, PythonStepDefinition loop, ChildRecord numbers)
+    {
+        var norms = SelectKnown(numbers.Norms);
+        var rates = SelectKnown(numbers.Rates);
+        return new(step, loop.Body, UpdateOutcome.Applied, numbers.Curves, norms, rates, numbers.LossScale);
+
+        Dictionary<string, double> SelectKnown(IReadOnlyDictionary<string, double> values) =>
+            values.Where(value => loop.Networks.Contains(value.Key)).ToDictionary();
+    }
+
+    /// <summary>Returns the warning for a step that has returned a NaN or an infinity. Null if it hasn't.</summary>
+    public static string? DescribeNonFinite(int step, IReadOnlyDictionary<string, double> curves)
+    {
+        var names = curves.Where(curve => !double.IsFinite(curve.Value)).Select(curve => curve.Key).ToList();
+        return names.Count == 0
+            ? null
+            : $"has a NaN or an infinity as {CountText.List(names, MostNames)} in step {step}. It trains on while its weights, buffers and optimizers stay finite";
     }
 
     /// <summary>Returns the validation of a step. A value whose name the training has too gets the prefix val_.</summary>

@@ -89,8 +89,6 @@ public sealed class PythonReplica : Replica
     /// <summary>The checksums of the rehearsal from the initial weights.</summary>
     internal StateProof FirstProof => _state.Probe.Proof;
 
-    internal override SkipHistory KnownSkips => _state.KnownSkips;
-
     internal override bool HasLargeState => Memory.HasLargeState;
 
     /// <remarks>On a CPU, the writer takes its time from the training anyway.</remarks>
@@ -158,18 +156,6 @@ public sealed class PythonReplica : Replica
 
     internal override void PrepareCheckpoint() => _state.PrepareCheckpoint();
 
-    internal override void ExamineTogether(bool isFirstRank, Action examine)
-    {
-        if (Python.Group.Seat?.Communicator is null)
-        {
-            base.ExamineTogether(isFirstRank, examine);
-            return;
-        }
-
-        using var loan = Python.Borrow(CancellationToken.None);
-        PythonStepExperiments.RunTogether(_state, examine);
-    }
-
     internal override void Audit(bool isLast, CancellationToken abort)
     {
         if (isLast || !SkipsChecks)
@@ -205,28 +191,18 @@ public sealed class PythonReplica : Replica
         return [.. names.Take(batches.Sum(batch => batch.Indexes.Count)).Select(ChildFinding.Clean)];
     }
 
-    internal override Finding Examine(SkippedUpdate skip, Deadline deadline)
+    /// <remarks>Not every NaN in the state shows in a loss or a norm, and the next checkpoint may be hours away.</remarks>
+    internal override bool MayBeSpoiled()
     {
-        using var loan = Python.Borrow(deadline.Abort);
-        return PythonStepExperiments.Examine(_state, skip, deadline);
+        var history = ReadHistory();
+        var hasSign = !history.Losses.Values.Concat(history.Gauges.Values).All(double.IsFinite);
+        return (hasSign || Step % DueWork.CheckEvery == 0) && !_state.IsFinite();
     }
 
-    /// <remarks>The child keeps watching its steps afterwards, so the replica must be discarded.</remarks>
-    internal override Finding? WatchStep(Action runStep)
+    internal override Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline)
     {
-        using var loan = Python.Borrow(CancellationToken.None);
-        Python.Group.CallEach(new ChecksRole.WatchState());
-        runStep();
-        var shards = Python.Group.CallAll(_ => new ChecksRole.ReadWatchedState());
-        var (shard, watched) = shards
-            .Index()
-            .MaxBy(one => (one.Item.Fault?.Origin is not null, one.Item.Fault is not null));
-        return watched.Fault is { } fault
-            ? new Finding(Step, _state.Definition.Body, FaultCause.Loop)
-            {
-                Fault = fault.ToFault(_state.IsSharded ? shard : null),
-            }
-            : null;
+        using var loan = Python.Borrow(deadline.Abort);
+        return PythonStepExperiments.FindSpoilingStep(_state, steps, end, deadline);
     }
 
     internal override IReadOnlyDictionary<string, double> ListRates() =>
@@ -348,8 +324,7 @@ public sealed class PythonReplica : Replica
     private protected override string TakeTensors(string folder, string origin)
     {
         var manifest = CheckpointReader.ReadManifest(folder, trialHash: null, anyName: true).Manifest;
-        var history = new TrainingHistory { Skips = manifest.Skips ?? SkipHistory.None };
-        LoadTensors(new(Path.GetDirectoryName(folder)!), folder, manifest, history);
+        LoadTensors(new(Path.GetDirectoryName(folder)!), folder, manifest, TrainingHistory.Empty);
         return $"takes the state of step {manifest.Step}";
     }
 

@@ -44,6 +44,8 @@ internal sealed class PythonState : IDisposable
     /// <summary>True if rank 0 has the files of all shards.</summary>
     private bool _isAssembled;
 
+    private bool _hasWarnedOfLoss;
+
     /// <summary>That of the latest validation, until <see cref="TakePicture"/>. Only rank 0 has one.</summary>
     private byte[]? _picture;
 
@@ -129,9 +131,6 @@ internal sealed class PythonState : IDisposable
 
     public StepFingerprint Fingerprint => new(Definition, Config.Step!.IsExact ? Probe.Proof : null);
 
-    /// <inheritdoc cref="Replica.KnownSkips"/>
-    public SkipHistory KnownSkips => _history.Skips;
-
     /// <summary>The latest norms and rates that are known without waiting for the child, by metric name.</summary>
     public IReadOnlyDictionary<string, double> KnownGauges => _history.Gauges;
 
@@ -181,6 +180,13 @@ internal sealed class PythonState : IDisposable
 
     /// <inheritdoc cref="Replica.ListNonFinite"/>
     public IReadOnlyList<string> ListNonFinite() => _inspected?.NonFinite ?? _listed?.NonFinite ?? Inspect().NonFinite;
+
+    /// <summary>Returns false if <see cref="ListNonFinite"/> would name a tensor. It costs far less.</summary>
+    public bool IsFinite()
+    {
+        using var loan = Python.Borrow(CancellationToken.None);
+        return Group.CallAll(_ => new StateRole.CheckFinite()).All(shard => shard.IsFinite);
+    }
 
     /// <inheritdoc cref="Replica.ComputeChecksum"/>
     /// <remarks>The hash gives the child's text a fixed length.</remarks>
@@ -620,8 +626,14 @@ internal sealed class PythonState : IDisposable
     private TrainingHistory AddRecord(TrainingHistory history, int step, ChildRecord record)
     {
         var curves = LoopMetrics.SelectCurves(record.Curves, history.Losses.Keys.ToHashSet(), _warn);
-        var updates = PythonStepLosses.ListRecords(step, Definition, record with { Curves = curves });
-        history = history.Add(updates, mainLoss: LossNames.FirstOrDefault());
+        var numbers = LoopMetrics.CreateRecord(step, Definition, record with { Curves = curves });
+        history = history.Add([numbers], mainLoss: LossNames.FirstOrDefault());
+        if (!_hasWarnedOfLoss && LoopMetrics.DescribeNonFinite(step, curves) is { } warning)
+        {
+            _hasWarnedOfLoss = true;
+            _warn(warning);
+        }
+
         if (record.Validation is null)
         {
             return history;

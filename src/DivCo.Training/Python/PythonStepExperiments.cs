@@ -1,11 +1,14 @@
 using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
+using DivCo.Training.Loop;
 
 namespace DivCo.Training.Python;
 
-/// <summary>The experiments on a skipped step of a loop's optimizer. The caller has borrowed the child.</summary>
-internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate skip, Deadline deadline)
-    : SkipExperiments(skip, state.KnownSkips, state.Config, deadline)
+/// <summary>The experiments on a step that spoils a loop's state. The caller has borrowed the children, and they run all shards.</summary>
+/// <param name="state">Has the weights with which that step began.</param>
+/// <param name="checksGradients">See <see cref="ChecksRole.Examine.ChecksGradients"/>.</param>
+internal sealed class PythonStepExperiments(PythonState state, int failedStep, bool checksGradients, Deadline deadline)
+    : FaultExperiments(failedStep, state.Definition.Body, state.Config, deadline)
 {
     private const int LongestAccumulation = 64;
 
@@ -13,74 +16,70 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
 
     protected override int Rows => Enumerable.Range(0, state.Config.DataShards).Sum(CountRows);
 
-    /// <summary>Examines a skip. If its step is finite by itself, examines the earlier ones, whose gradients it may have accumulated.</summary>
-    public static Finding Examine(PythonState state, SkippedUpdate skip, Deadline deadline)
+    private int[] OwnRows => [.. Enumerable.Repeat(FailedStep, Rows)];
+
+    /// <inheritdoc cref="Replica.FindSpoilingStep"/>
+    public static Finding? FindSpoilingStep(PythonState state, IStepRunner steps, int end, Deadline deadline)
     {
-        var experiments = new PythonStepExperiments(state, skip, deadline);
-        var finding = experiments.Run();
-        if (finding.Cause != FaultCause.NotRepeated)
+        // The training has checked the state after this step, so these steps run at full speed.
+        var finite = Math.Max(state.Step, (end - 1) / DueWork.CheckEvery * DueWork.CheckEvery);
+        while (state.Step < finite)
         {
-            return finding;
+            deadline.Check(finite);
+            steps.RunUntil(finite, () => deadline.Left <= TimeSpan.Zero, deadline.Abort);
         }
 
-        var first = Math.Max(experiments.FirstStep, skip.Step - LongestAccumulation);
-        for (var step = skip.Step - 1; step >= first && state.KnownSkips.Recent.All(one => one.Step != step); step--)
+        // Try each further step first, because the experiments need the weights before it.
+        while (state.Step < end)
         {
-            var earlier = new PythonStepExperiments(state, skip with { Step = step }, deadline).Run();
-            if (earlier.Cause != FaultCause.NotRepeated)
+            deadline.Check(finiteStep: state.Step);
+            var next = new PythonStepExperiments(state, state.Step + 1, checksGradients: false, deadline);
+            if (next.Fails(next.FailedStep, next.OwnRows, redraw: 0))
             {
-                return earlier.Fault is null ? finding : earlier with { SkippedIn = skip.Step };
-            }
-        }
-
-        return finding;
-    }
-
-    /// <summary>Runs an action on rank 0, while the other ranks compute their shards of its experiments.</summary>
-    public static void RunTogether(PythonState state, Action examine)
-    {
-        var group = state.Python.Group;
-        if (group.Leads)
-        {
-            examine();
-            if (!group.HasEnded)
-            {
-                group.Broadcast<Experiment>(() => null);
+                var finding = next.Run();
+                return finding.Fault?.Origin?.Kind == FaultKind.State ? next.FindEarlierStep() ?? finding : finding;
             }
 
-            return;
+            steps.Run(() => false, deadline.Abort);
         }
 
-        while (group.Broadcast<Experiment>(() => null) is { } experiment)
-        {
-            group.CallAll(shard => experiment.CreateRequest(state, shard));
-        }
+        return null;
     }
-
-    protected override bool IsDue(int step) => true;
 
     protected override bool Fails(int step, IReadOnlyList<int> sources, int redraw)
     {
         var key = $"{step} {redraw} {string.Join(' ', sources)}";
         if (!_outcomes.TryGetValue(key, out var fails))
         {
-            _outcomes[key] = fails = Compute(new(Skip.Step, step, [.. Split(sources)], redraw)) is not null;
+            _outcomes[key] = fails = Compute(step, sources, redraw, seconds: null) is not null;
         }
 
         return fails;
     }
 
-    protected override Fault Trace()
+    protected override Fault Trace() =>
+        Compute(FailedStep, OwnRows, redraw: 0, Deadline.Left.TotalSeconds)
+        ?? throw new ExaminationException(
+            "the result is finite if the operators run one by one, without torch.compile"
+        );
+
+    /// <summary>Examines the steps whose gradients this one has applied. Null if all of them are finite.</summary>
+    private Finding? FindEarlierStep()
     {
-        var own = Split([.. Enumerable.Repeat(Skip.Step, Rows)]);
-        var experiment = new Experiment(Skip.Step, Skip.Step, [.. own], Redraw: 0, Deadline.Left.TotalSeconds);
-        return Compute(experiment)
-            ?? throw new ExaminationException(
-                "the result is finite if the operators run one by one, without torch.compile"
-            );
+        var first = Math.Max(FirstStep, FailedStep - LongestAccumulation);
+        for (var step = FailedStep - 1; step >= first; step--)
+        {
+            var finding = new PythonStepExperiments(state, step, checksGradients: true, Deadline).Run();
+            if (finding.Cause != FaultCause.NotRepeated)
+            {
+                return finding.Fault is null ? null : finding with { AppliedIn = FailedStep };
+            }
+        }
+
+        return null;
     }
 
-    private int CountRows(int shard) => state.Batches.CountRows(Skip.Step - 1, shard);
+    private int CountRows(int shard) => state.Batches.CountRows(FailedStep - 1, shard);
 
     private IEnumerable<int[]> Split(IReadOnlyList<int> sources)
     {
@@ -93,19 +92,18 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
     }
 
     /// <summary>Computes all shards of a step. Returns null if the result is finite.</summary>
-    private Fault? Compute(Experiment experiment)
+    /// <param name="seconds">The time limit for tracing the NaN. Null to leave that out.</param>
+    private Fault? Compute(int step, IReadOnlyList<int> sources, int redraw, double? seconds)
     {
-        Deadline.Check();
-
-        // The loop may fail for a number beyond the last step, and a shard that fails ends the others too.
-        if (state.IsSharded && state.Step >= state.Config.Steps)
-        {
-            throw new ExaminationException("the trial has no further step; in Python, trial.replay explains this one");
-        }
-
-        var group = state.Python.Group;
-        group.Broadcast(() => experiment);
-        var answers = group.CallAll(shard => experiment.CreateRequest(state, shard));
+        var batches = Split(sources).Select((own, shard) => MixBatch(shard, own, redraw)).ToList();
+        var answers = state.Python.Group.CallAll(shard => new ChecksRole.Examine(
+            step - 1,
+            shard,
+            batches[shard],
+            redraw,
+            seconds,
+            checksGradients
+        ));
         var (first, answer) = answers
             .Index()
             .MinBy(one => (one.Item is { Fault: null, Blocker: null }, one.Item.FiniteCalls));
@@ -114,23 +112,14 @@ internal sealed class PythonStepExperiments(PythonState state, SkippedUpdate ski
             : answer.Fault?.ToFault(state.IsSharded ? first : null);
     }
 
-    /// <param name="Skipped">The step whose rows are replaced.</param>
-    /// <param name="Sources">For each row of each shard, the step from which it comes.</param>
-    /// <param name="Seconds">The time limit for tracing the NaN. Null to leave that out.</param>
-    private sealed record Experiment(int Skipped, int Step, int[][] Sources, int Redraw, double? Seconds = null)
+    private DatasetBatch MixBatch(int shard, int[] sources, int redraw)
     {
-        public ChecksRole.Examine CreateRequest(PythonState state, int shard)
-        {
-            var mixed = state.Batches.Mix(Skipped - 1, shard, [.. Sources[shard].Select(source => source - 1)]);
+        var mixed = state.Batches.Mix(FailedStep - 1, shard, [.. sources.Select(source => source - 1)]);
 
-            // A Dataset's own transforms are random too, such as a dropout of words.
-            var batch = mixed is DatasetBatch rows
-                ? rows with
-                {
-                    Draws = [.. rows.Draws.Select(draw => draw + Redraw)],
-                }
-                : mixed;
-            return new(Step - 1, shard, batch, Redraw, Seconds, state.Step);
-        }
+        // A Dataset's own transforms are random too, such as a dropout of words.
+        return mixed with
+        {
+            Draws = [.. mixed.Draws.Select(draw => draw + redraw)],
+        };
     }
 }

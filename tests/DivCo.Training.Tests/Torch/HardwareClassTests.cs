@@ -63,10 +63,10 @@ public sealed partial class HardwareClassTests
     [Fact]
     public void A_value_that_every_machine_uses_causes_no_warning()
     {
-        Assert.Null(KernelVariables.Describe([("CUBLAS_WORKSPACE_CONFIG", ":4096:8"), ("MKL_NUM_THREADS", "1")]));
+        Assert.Null(KernelVariables.Describe([("MKL_NUM_THREADS", "1")]));
         Assert.Null(KernelVariables.Describe(KernelVariables.List(usesAvx512: false)));
         Assert.Null(KernelVariables.Describe(KernelVariables.List(CpuInstructions.HasAvx512)));
-        Assert.Mentions(KernelVariables.Describe([("CUBLAS_WORKSPACE_CONFIG", ":16:8")]), ":16:8");
+        Assert.Mentions(KernelVariables.Describe([("CUBLAS_WORKSPACE_CONFIG", ":4096:8")]), ":4096:8");
     }
 
     [Fact]

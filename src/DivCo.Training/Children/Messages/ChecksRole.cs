@@ -37,19 +37,19 @@ internal static class ChecksRole
     /// <param name="Step">Number of completed steps.</param>
     public sealed record Validate(int Step) : ChildRequest<Dictionary<string, double>>;
 
-    /// <summary>Computes one shard of a step, and looks for gradients that aren't finite.</summary>
+    /// <summary>Computes one shard of a step, looks for a NaN or an infinity in the state, and undoes the step.</summary>
     /// <param name="Step">Number of completed steps.</param>
     /// <param name="Redraw">Above 0, selects other random numbers than the step's.</param>
     /// <param name="Seconds">The time limit for finding their origin. Null to leave that out, and to use the training's own kernels.</param>
-    /// <param name="NextStep">The number that the loop gets instead of <paramref name="Step"/>: that of the steps which its weights have had.</param>
-    public sealed record Examine(int Step, int Shard, DatasetBatch Batch, int Redraw, double? Seconds, int NextStep)
-        : ChildRequest<ExaminedShard>;
-
-    /// <summary>Makes each later <see cref="TrainingRole.Train"/> look for the operator that spoils the state.</summary>
-    public sealed record WatchState : ChildRequest;
-
-    /// <summary>Returns what the child has found since <see cref="WatchState"/>.</summary>
-    public sealed record ReadWatchedState : ChildRequest<WatchedState>;
+    /// <param name="ChecksGradients">True to start without gradients, and to look at those that the step leaves for a later one.</param>
+    public sealed record Examine(
+        int Step,
+        int Shard,
+        DatasetBatch Batch,
+        int Redraw,
+        double? Seconds,
+        bool ChecksGradients
+    ) : ChildRequest<ExaminedShard>;
 }
 
 internal sealed record ListedOriginals(IReadOnlyList<TensorForm> Tensors, string Checksum);
@@ -102,6 +102,3 @@ internal sealed record ProbeResult(
 /// <param name="Blocker">Null unless the user's code has raised an exception, or the time is up.</param>
 /// <param name="FiniteCalls">Number of collectives before the shard first sent a NaN. The one with the fewest has spoiled the others.</param>
 internal sealed record ExaminedShard(ChildFinding? Fault, string? Blocker, int FiniteCalls);
-
-/// <param name="Fault">Null while the state is finite.</param>
-internal sealed record WatchedState(ChildFinding? Fault);

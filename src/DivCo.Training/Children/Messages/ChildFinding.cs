@@ -3,7 +3,7 @@ using DivCo.Training.Diagnosis;
 namespace DivCo.Training.Children;
 
 /// <summary>A <see cref="Fault"/> as a child describes it. Its texts may have any length.</summary>
-internal sealed record ChildFinding(string Target, bool IsGradient, IReadOnlyList<string> Terms, FaultOrigin? Origin)
+internal sealed record ChildFinding(string Target, IReadOnlyList<string> Terms, FaultOrigin? Origin)
 {
     private const int MaxLetters = 240,
         MaxPlaces = 3,
@@ -33,8 +33,5 @@ internal sealed record ChildFinding(string Target, bool IsGradient, IReadOnlyLis
                     Origin.IsBackward,
                     [.. Origin.Places.Take(MaxPlaces).Select(Clean)]
                 )
-        )
-        {
-            IsGradient = IsGradient,
-        };
+        );
 }

@@ -9,6 +9,9 @@ internal static class StateRole
     /// <summary>Checks the tensors of a checkpoint, which stay on the device. Refuses shards that have drifted apart.</summary>
     public sealed record InspectState : ChildRequest<InspectedState>;
 
+    /// <summary>Only looks for a NaN or an infinity in the state. That costs far less than <see cref="InspectState"/>.</summary>
+    public sealed record CheckFinite : ChildRequest<CheckedState>;
+
     /// <summary>Gives shard 0 what the others differ in, for its next <see cref="ListState"/>. It follows <see cref="InspectState"/>.</summary>
     public sealed record GatherShards : ChildRequest;
 
@@ -41,6 +44,8 @@ internal static class StateRole
 
 /// <summary>The tensors in the two files of a checkpoint.</summary>
 internal sealed record StateEntries(IReadOnlyList<TensorEntry> Weights, IReadOnlyList<TensorEntry> Optimizer);
+
+internal sealed record CheckedState(bool IsFinite);
 
 internal sealed record SharedState(IReadOnlyList<TensorForm> Weights, IReadOnlyList<TensorForm> Optimizer);
 

@@ -51,13 +51,11 @@ internal sealed record TrainedSteps(IReadOnlyList<ChildRecord> Records, double D
 /// <param name="Norms">The gradient norm of each network.</param>
 /// <param name="Rates">The learning rate of each network that has an optimizer.</param>
 /// <param name="LossScale">Null unless the loop has used a scaler.</param>
-/// <param name="OptimizerSteps">Each of these can be skipped by itself.</param>
 internal sealed record ChildRecord(
     IReadOnlyDictionary<string, double> Curves,
     IReadOnlyDictionary<string, double> Norms,
     IReadOnlyDictionary<string, double> Rates,
-    double? LossScale,
-    IReadOnlyList<OptimizerStep> OptimizerSteps
+    double? LossScale
 )
 {
     /// <summary>The metrics of the validation that has ended the step. Null if it has had none.</summary>
@@ -71,14 +69,8 @@ internal sealed record ChildRecord(
                 .SelectMany(shard => shard.Curves)
                 .GroupBy(curve => curve.Key, curve => curve.Value)
                 .ToDictionary(curve => curve.Key, curve => curve.Sum() / curve.Count()),
-            OptimizerSteps = [.. shards.SelectMany(shard => shard.OptimizerSteps)],
         };
 }
-
-/// <summary>A loop's call of <c>optimizer.step()</c>.</summary>
-/// <param name="Networks">The networks whose weights the optimizer has.</param>
-/// <param name="HasOverflowed">True if the loop's own scaler has skipped it, and a lower scale may help.</param>
-internal sealed record OptimizerStep(IReadOnlyList<string> Networks, bool IsSkipped, bool HasOverflowed);
 
 /// <summary>A grid of the images that a validation has returned under one name.</summary>
 /// <param name="Low">The value that is drawn black.</param>

@@ -17,12 +17,14 @@ internal sealed class Deadline(TimeSpan limit, CancellationToken abort)
 
     /// <exception cref="ExaminationException">The time is up.</exception>
     /// <exception cref="OperationCanceledException">The run has ended.</exception>
-    public void Check()
+    /// <param name="finiteStep">The last step after which the state is known to be finite, for the message.</param>
+    public void Check(int? finiteStep = null)
     {
         abort.ThrowIfCancellationRequested();
         if (Left <= TimeSpan.Zero)
         {
-            throw new ExaminationException($"it has reached its time limit of {limit.TotalSeconds:0} s");
+            var known = finiteStep is null ? "" : $"the state was finite up to step {finiteStep}, but ";
+            throw new ExaminationException($"{known}it has reached its time limit of {limit.TotalSeconds:0} s");
         }
     }
 }

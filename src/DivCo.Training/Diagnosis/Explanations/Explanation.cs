@@ -18,7 +18,7 @@ internal static class Explanation
         [
             DescribeDamage(finding, trial),
             .. DescribeOrigin(finding.Fault?.Origin),
-            DescribeLoss(finding),
+            DescribeLoss(finding, trial),
             DescribeCause(finding, badRows, trial.Call, trial.HasOwnCode),
             finding.Blocker is null ? null : $"The examination is incomplete: {finding.Blocker}.",
             ChooseCure(finding, badRows, trial, isFatal),
@@ -37,28 +37,19 @@ internal static class Explanation
     {
         var (step, update, cause) = finding;
         var target = finding.Fault?.Target;
-        var skipped = trial.HasOwnCode ? $"the optimizer step of {update}" : $"the update {update}";
-        return cause switch
+        if (trial.HasOwnCode)
         {
-            FaultCause.Optimizer when update == "" => $"Step {step} spoiled {target}.",
-            FaultCause.Optimizer => $"In step {step}, applying {skipped} spoiled {target ?? "the state"}.",
-            FaultCause.Loop => $"In step {step}, {update}() spoiled {target ?? "the state"}.",
-            FaultCause.Unknown
-            or FaultCause.NotRepeated
-            or FaultCause.Rows
-            or FaultCause.Chance
-            or FaultCause.Step
-            or FaultCause.Weights
-            or FaultCause.Code => DescribeSkip(),
-        };
+            var applied = finding.AppliedIn is { } later ? $", and step {later} applied it" : "";
+            return $"Step {step} left a NaN or an infinity in {target ?? "the state"}{applied}.";
+        }
 
-        string DescribeSkip() =>
-            (finding.SkippedIn, target) switch
-            {
-                ({ } later, _) => $"Step {later} skipped {skipped}, because {target} wasn't finite since step {step}.",
-                (null, null) => $"Step {step} skipped {skipped}.",
-                _ => $"Step {step} skipped {skipped}, because {target} wasn't finite.",
-            };
+        if (cause == FaultCause.Optimizer)
+        {
+            return $"Step {step} spoiled {target}.";
+        }
+
+        var reason = target is null ? "" : $", because {target} wasn't finite";
+        return $"Step {step} skipped the update {update}{reason}.";
     }
 
     private static IEnumerable<string> DescribeOrigin(FaultOrigin? origin)
@@ -72,14 +63,14 @@ internal static class Explanation
         return [$"It began{pass}: {origin.Event}.", .. origin.Places.Select(place => $"  {place}")];
     }
 
-    private static string? DescribeLoss(Finding finding) =>
+    private static string? DescribeLoss(Finding finding, TrialFacts trial) =>
         finding switch
         {
-            { Cause: FaultCause.Optimizer or FaultCause.Loop } or { Fault: null } => null,
+            { Cause: FaultCause.Optimizer } or { Fault: null } => null,
             { Fault.Terms: [var term] } => $"The loss term {term} wasn't finite either.",
             { Fault.Terms: [_, ..] terms } => $"The loss terms {CountText.List(terms)} weren't finite either.",
-            { Fault.Origin.Kind: FaultKind.Undefined or FaultKind.Data, Fault.IsGradient: true } =>
-                "The loss was finite. The backward pass also goes through values that torch.where, a mask or nan_to_num discards.",
+            { Fault.Origin.Kind: FaultKind.Undefined or FaultKind.Data } when trial.HasOwnCode =>
+                "The loss was finite. Buffers and the backward pass may also get values that torch.where, a mask or nan_to_num discards.",
             _ => "The loss was finite.",
         };
 
@@ -91,14 +82,13 @@ internal static class Explanation
     ) =>
         finding.Cause switch
         {
-            FaultCause.NotRepeated when hasOwnCode =>
-                $"The {call} was finite when it was computed again, with the present weights and the next step's number. In Python, trial.replay({finding.Step}) repeats it exactly.",
+            FaultCause.NotRepeated when hasOwnCode => "The step was finite when it was computed again.",
             FaultCause.NotRepeated =>
                 $"The {call} was finite when it was computed again. Later {call}s may have moved the weights, or the device may be faulty.",
             FaultCause.Rows when badRows is [var row] =>
                 $"The cause is {row}: with other examples, the {call} is finite.",
             FaultCause.Rows when badRows.Count > 1 =>
-                $"The causes {(finding.BadPositions.Count < SkipExperiments.MaxBadRows ? "are" : "include")} {string.Join(", ", badRows)}: with other examples, the {call} is finite.",
+                $"The causes {(finding.BadPositions.Count < FaultExperiments.MaxBadRows ? "are" : "include")} {string.Join(", ", badRows)}: with other examples, the {call} is finite.",
             FaultCause.Rows when finding is { Blocker: null, BadPositions: [] } =>
                 $"The cause is this combination of examples: the {call} is finite with other examples, and no example fails alone.",
             FaultCause.Rows => $"The cause is among the step's examples: with other examples, the {call} is finite.",
@@ -112,8 +102,6 @@ internal static class Explanation
             FaultCause.Code when finding.Fault?.Origin?.Kind == FaultKind.Initial =>
                 "No example is to blame: that tensor had such a value before the training.",
             FaultCause.Code => $"The {call} has never been finite, and no other examples help.",
-            FaultCause.Loop =>
-                "A skip only leaves out an optimizer's step. It can't undo what the loop writes to buffers, pools or averages.",
             FaultCause.Unknown or FaultCause.Optimizer => null,
         };
 
@@ -125,14 +113,16 @@ internal static class Explanation
         var rows = badRows.Count == 1 ? "this example" : "these examples";
         var lowerRate = $"lower {DescribeRates(trial)}{DescribeFork(finding.Step, trial)}";
         var otherwise = guard is null ? "" : $" Or {guard}.";
+
+        // One batch ends a loop, but a built-in task only ends after many skips.
+        var isFrequent = isFatal && !trial.HasOwnCode;
         var clip = trial.HasOwnCode ? "clip it" : "set optimizer.max_grad_norm";
         return finding.Cause switch
         {
-            FaultCause.Loop when isOverflow => $"{Capitalize(lowerRate)}{otherwise}",
-            FaultCause.Loop => Capitalize(guard),
-            FaultCause.Rows when isFatal && isOverflow =>
+            FaultCause.Code when isOverflow && trial.HasOwnCode => $"{Capitalize(lowerRate)}{otherwise}",
+            FaultCause.Rows when isFrequent && isOverflow =>
                 $"Too many batches overflow. Unless their examples have extreme values, {lowerRate}.{otherwise}",
-            FaultCause.Rows when isFatal =>
+            FaultCause.Rows when isFrequent =>
                 $"Too many batches have such examples. Fix or remove all of them.{otherwise}",
             FaultCause.Rows when badRows.Count == 0 => Capitalize(guard),
             FaultCause.Rows when isOverflow =>

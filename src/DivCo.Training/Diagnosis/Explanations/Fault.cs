@@ -4,11 +4,7 @@ namespace DivCo.Training.Diagnosis;
 /// <param name="Target">The tensor that it has spoiled, such as "the gradient of G.0.weight" or "the buffer D.1.running_var".</param>
 /// <param name="Terms">The terms of the loss that aren't finite.</param>
 /// <param name="Origin">Null if it's unknown.</param>
-internal sealed record Fault(string Target, IReadOnlyList<string> Terms, FaultOrigin? Origin)
-{
-    /// <summary>True if the target is a gradient of a user's step, or its norm.</summary>
-    public bool IsGradient { get; init; }
-}
+internal sealed record Fault(string Target, IReadOnlyList<string> Terms, FaultOrigin? Origin);
 
 /// <summary>The first NaN or infinity of those that have reached a gradient or the state.</summary>
 /// <param name="Event">A clause such as "aten.div made a NaN from 0 / 0".</param>
@@ -34,7 +30,7 @@ internal enum FaultKind
     /// <summary>A tensor of the batch already has the value.</summary>
     Data,
 
-    /// <summary>A weight or a buffer already has the value.</summary>
+    /// <summary>An earlier step has left the value: in a weight or a buffer of a built-in task, or in a gradient of a loop.</summary>
     State,
 
     /// <summary>A weight or a buffer has had such a value since the step was constructed.</summary>

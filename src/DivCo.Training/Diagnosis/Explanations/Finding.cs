@@ -8,8 +8,8 @@ internal sealed record Finding(int Step, string Update, FaultCause Cause)
     /// <summary>Null if the update didn't fail again, or if the examination ended early.</summary>
     public Fault? Fault { get; init; }
 
-    /// <summary>The later step that was skipped, because it has accumulated this step's gradient. Otherwise null.</summary>
-    public int? SkippedIn { get; init; }
+    /// <summary>The later step of a loop that has applied this step's gradient, and so has spoiled the state. Otherwise null.</summary>
+    public int? AppliedIn { get; init; }
 
     /// <summary>Positions of the guilty rows in the step's whole batch.</summary>
     public IReadOnlyList<int> BadPositions { get; init; } = [];
@@ -44,7 +44,4 @@ internal enum FaultCause
 
     /// <summary>The gradient was finite, but applying it has spoiled the state.</summary>
     Optimizer,
-
-    /// <summary>A user's loop has spoiled the state, with or without a skip.</summary>
-    Loop,
 }

@@ -9,6 +9,7 @@ public sealed record RecentLoss(IReadOnlyList<LossBlock> Blocks)
 {
     internal static RecentLoss Empty { get; } = new([]);
 
+    /// <summary>The mean of the finite values. NaN if there is none.</summary>
     internal double Mean => Blocks.Sum(block => block.Sum) / Blocks.Sum(block => (double)block.Count);
 
     /// <param name="step">The loss's step, counted from 1.</param>
@@ -17,13 +18,14 @@ public sealed record RecentLoss(IReadOnlyList<LossBlock> Blocks)
         var first = RoundDown((int)(step * 9L / 10));
         var blocks = Blocks.SkipWhile(block => block.Start < first).ToList();
         var start = RoundDown(step - 1);
+        var (sum, count) = double.IsFinite(loss) ? (loss, 1) : (0, 0);
         if (blocks is [.., var last] && last.Start == start)
         {
-            blocks[^1] = new(start, last.Sum + loss, last.Count + 1);
+            blocks[^1] = new(start, last.Sum + sum, last.Count + count);
         }
         else
         {
-            blocks.Add(new(start, loss, Count: 1));
+            blocks.Add(new(start, sum, count));
         }
 
         return new(blocks);
@@ -34,5 +36,5 @@ public sealed record RecentLoss(IReadOnlyList<LossBlock> Blocks)
 
 /// <summary>The sum of a loss over consecutive steps.</summary>
 /// <param name="Start">Number of steps before them.</param>
-/// <param name="Count">Number of them in which the update was applied.</param>
+/// <param name="Count">Number of them in which the loss was finite.</param>
 public sealed record LossBlock(int Start, double Sum, int Count);

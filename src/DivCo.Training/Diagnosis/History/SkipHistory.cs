@@ -21,7 +21,7 @@ public sealed record SkipHistory(
     /// <param name="step">The update's step, counted from 1.</param>
     internal SkipHistory Add(int step, string update, UpdateOutcome outcome)
     {
-        if (outcome == UpdateOutcome.ScaleLowered || (outcome == UpdateOutcome.Applied && !Streaks.ContainsKey(update)))
+        if (outcome == UpdateOutcome.Applied && !Streaks.ContainsKey(update))
         {
             return this;
         }

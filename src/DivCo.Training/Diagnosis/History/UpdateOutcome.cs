@@ -16,8 +16,4 @@ public enum UpdateOutcome
     /// <summary>Skipped, because a buffer would get a NaN or an infinity. The gradient is finite.</summary>
     [JsonStringEnumMemberName("bad_buffers")]
     BadBuffers,
-
-    /// <summary>Skipped by a loop's GradScaler, because the scaled gradient of a finite loss has overflowed. That only lowers the scale, and doesn't count.</summary>
-    [JsonStringEnumMemberName("scale_lowered")]
-    ScaleLowered,
 }

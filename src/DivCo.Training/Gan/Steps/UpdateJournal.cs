@@ -34,7 +34,7 @@ internal sealed class UpdateJournal : IDisposable
         _ring = task.Device.IsCpu ? null : task.Device.Zeros([_rows, Width], float64).DetachFromDisposeScope();
     }
 
-    /// <inheritdoc cref="Replica.KnownSkips"/>
+    /// <inheritdoc cref="BuiltInReplica.KnownSkips"/>
     public SkipHistory KnownSkips => _history.Skips;
 
     /// <summary>Adds an update whose kernels were launched. A GPU waits only if nobody has read the history for too long.</summary>

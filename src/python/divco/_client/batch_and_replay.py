@@ -55,7 +55,6 @@ class Replay:
         step: The step's number, counted from 1.
         module: Your loop, with the weights after it.
         losses: The values that the replayed shard has returned, by their names. A single one is called "loss".
-        is_skipped: True if an optimizer's step was skipped, because its gradient wasn't finite.
         is_exact: True if the state after the step has the bits that the trial had.
         difference: Why it doesn't, or why nobody can tell. None if `is_exact`.
     """
@@ -63,7 +62,6 @@ class Replay:
     step: int
     module: Module = dataclasses.field(repr=False)
     losses: dict[str, float]
-    is_skipped: bool
     is_exact: bool
     difference: str | None
 

@@ -26,14 +26,13 @@ class Replayer(LocalWorker):
     """A worker that reads its rows itself, so that a debugger stops in the Dataset too.
 
     Attributes:
-        losses, is_skipped: See `divco.Replay`.
+        losses: See `divco.Replay`.
     """
 
     def __init__(self, using: Any, shard: int):
         super().__init__(using)
         self._shard = shard
         self.losses: dict[str, float] = {}
-        self.is_skipped = False
 
     def run(self, recorded: list[messages.RecordedMessage], before: Callable[[nn.Module], object] | None) -> None:
         """Handles the messages. Calls `before` when the step has its state. An exception of the step passes through."""
@@ -88,35 +87,33 @@ class Replayer(LocalWorker):
         self.collectives.link = None
         [record] = trained["records"]
         self.losses = record["curves"]
-        skips = [one for one in record["optimizer_steps"] if one["is_skipped"]]
-        self.is_skipped = bool(skips)
-        if not skips:
+        if not self.state.live.find_spoiled():
             return
 
         # Undo the step for a moment, so that it can run with its own number again.
         after = self.checks.rehearsals.save()
         try:
             start.restore()
-            write_notice(self._explain_skip(step, "+".join(skips[0]["networks"]), batches))
+            write_notice(self._explain_spoiled(step, batches))
         finally:
             after.restore()
 
-    def _explain_skip(self, step: int, networks: str, batches: dict[str, list[messages.DatasetBatch]]) -> str:
-        """Computes the shards of the skipped step again under the tracer, until one of them shows the fault."""
-        start = f"step {step + 1} skipped the optimizer step of {networks}"
+    def _explain_spoiled(self, step: int, batches: dict[str, list[messages.DatasetBatch]]) -> str:
+        """Computes the shards of the step again under the tracer, until one of them shows the fault."""
+        start = f"step {step + 1} left a NaN or an infinity in"
         for shard, [batch, *_] in batches.items():
             found = self.checks.examine(
-                step=step, shard=int(shard), batch=batch, redraw=0, seconds=_EXAMINATION_SECONDS, next_step=step
+                step=step, shard=int(shard), batch=batch, redraw=0, seconds=_EXAMINATION_SECONDS, checks_gradients=False
             )
             if found["blocker"]:
-                return f"{start}; the examination is incomplete: {found['blocker']}"
+                return f"{start} the state; the examination is incomplete: {found['blocker']}"
             if fault := found["fault"]:
-                lines = [f"{start}, because {fault['target']} wasn't finite in shard {shard}"]
+                lines = [f"{start} {fault['target']} in shard {shard}"]
                 if origin := fault["origin"]:
                     lines.append(f"it began{' in the backward pass' * origin['is_backward']}: {origin['event']}")
                     lines += [f"  {place}" for place in origin["places"]]
                 return "\n".join(lines)
-        return f"{start}, although each shard is finite alone and without a loss scale"
+        return f"{start} the state, although each shard is finite alone"
 
     def _open_rows(
         self,

@@ -424,7 +424,7 @@ class Trial:
             difference = find_difference(replayer, recorded)
         write_notice(f"replayed step {at_step} of {self.id}: {difference or 'it has the bits that the trial had'}")
         return Replay(
-            at_step, replayer.step.module, replayer.losses, replayer.is_skipped, difference is None, difference
+            at_step, replayer.step.module, replayer.losses, difference is None, difference
         )
 
     def _export(

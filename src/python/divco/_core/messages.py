@@ -19,9 +19,7 @@ Name = Literal[
     "probe",
     "prove",
     "prove_trained",
-    "read_watched_state",
     "validate",
-    "watch_state",
     "list_batches",
     "name_rows",
     "write_batches",
@@ -43,6 +41,7 @@ Name = Literal[
     "read_again",
     "spare_files",
     "test_gpu",
+    "check_finite",
     "compare_state",
     "gather_shards",
     "inspect_state",
@@ -116,18 +115,11 @@ class CarriedState(TypedDict):
     warning: str
 
 
-class OptimizerStep(TypedDict):
-    networks: list[str]
-    is_skipped: bool
-    has_overflowed: bool
-
-
 class ChildRecord(TypedDict):
     curves: dict[str, float]
     norms: dict[str, float]
     rates: dict[str, float]
     loss_scale: float | None
-    optimizer_steps: list[OptimizerStep]
     validation: dict[str, float] | None
 
 
@@ -150,7 +142,6 @@ class FaultOrigin(TypedDict):
 
 class ChildFinding(TypedDict):
     target: str
-    is_gradient: bool
     terms: list[str]
     origin: FaultOrigin | None
 
@@ -196,10 +187,6 @@ class ProbeResult(TypedDict):
     optimizer: list[TensorForm]
 
 
-class WatchedState(TypedDict):
-    fault: ChildFinding | None
-
-
 class ChecksRole(Protocol):
     def audit(self, *, step: int, batch: DatasetBatch, may_train: bool) -> AuditResult: ...
 
@@ -211,7 +198,7 @@ class ChecksRole(Protocol):
         batch: DatasetBatch,
         redraw: int,
         seconds: float | None,
-        next_step: int,
+        checks_gradients: bool,
     ) -> ExaminedShard: ...
 
     def lend_originals(self, *, file: File, entries: list[TensorEntry], is_empty: bool) -> None: ...
@@ -226,11 +213,7 @@ class ChecksRole(Protocol):
 
     def prove_trained(self, *, batch: DatasetBatch) -> StateProof: ...
 
-    def read_watched_state(self) -> WatchedState: ...
-
     def validate(self, *, step: int) -> dict[str, float]: ...
-
-    def watch_state(self) -> None: ...
 
 
 class DatasetRole(Protocol):
@@ -389,6 +372,10 @@ class SetupRole(Protocol):
     def test_gpu(self) -> None: ...
 
 
+class CheckedState(TypedDict):
+    is_finite: bool
+
+
 class StateEntries(TypedDict):
     weights: list[TensorEntry]
     optimizer: list[TensorEntry]
@@ -421,6 +408,8 @@ class ListedState(TypedDict):
 
 
 class StateRole(Protocol):
+    def check_finite(self) -> CheckedState: ...
+
     def compare_state(self, *, weights_file: File, optimizer_file: File, entries: StateEntries) -> ComparedState: ...
 
     def gather_shards(self) -> None: ...
@@ -514,9 +503,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "probe": lambda child: child.checks.probe,
     "prove": lambda child: child.checks.prove,
     "prove_trained": lambda child: child.checks.prove_trained,
-    "read_watched_state": lambda child: child.checks.read_watched_state,
     "validate": lambda child: child.checks.validate,
-    "watch_state": lambda child: child.checks.watch_state,
     "list_batches": lambda child: child.dataset.list_batches,
     "name_rows": lambda child: child.dataset.name_rows,
     "write_batches": lambda child: child.dataset.write_batches,
@@ -538,6 +525,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "read_again": lambda child: child.read_again,
     "spare_files": lambda child: child.spare_files,
     "test_gpu": lambda child: child.test_gpu,
+    "check_finite": lambda child: child.state.check_finite,
     "compare_state": lambda child: child.state.compare_state,
     "gather_shards": lambda child: child.state.gather_shards,
     "inspect_state": lambda child: child.state.inspect_state,

@@ -44,7 +44,7 @@ public sealed class ExplanationTests
     {
         foreach (var cause in new[] { FaultCause.Chance, FaultCause.Step, FaultCause.Code })
         {
-            foreach (var kind in Enum.GetValues<FaultKind>())
+            foreach (var kind in new[] { FaultKind.Undefined, FaultKind.Data, FaultKind.State, FaultKind.Initial })
             {
                 Assert.DoesNotContain("optimizers.G.lr", Write(cause, kind, step: 233), StringComparison.Ordinal);
             }
@@ -52,24 +52,21 @@ public sealed class ExplanationTests
     }
 
     [Fact]
-    public void A_skip_that_does_not_repeat_points_to_a_replay() =>
+    public void A_fault_that_does_not_repeat_points_to_a_replay() =>
         Assert.Mentions(
             Explanation.Write(new(233, "g", FaultCause.NotRepeated), [], _trial, isFatal: false),
             "trial.replay(233)"
         );
 
     [Theory]
-    [InlineData("the gradient of G.0.weight", true)]
-    [InlineData("the buffer G.gradient_mean", false)]
-    public void Only_a_bad_gradient_of_a_finite_loss_gets_the_hint_about_discarded_values(
-        string target,
-        bool isGradient
-    )
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Only_a_loop_with_a_finite_loss_gets_the_hint_about_discarded_values(bool hasOwnCode)
     {
         var origin = new FaultOrigin(FaultKind.Undefined, "aten.div made a NaN", IsBackward: false, Places: []);
-        var fault = new Fault(target, Terms: [], origin) { IsGradient = isGradient };
-        var text = Explanation.Write(new(2, "g", FaultCause.Rows) { Fault = fault }, [], _trial, isFatal: false);
-        Assert.Equal(isGradient, text.Contains("torch.where, a mask", StringComparison.Ordinal));
+        var finding = new Finding(2, "g", FaultCause.Rows) { Fault = new("G.0.weight", Terms: [], origin) };
+        var text = Explanation.Write(finding, [], _trial with { HasOwnCode = hasOwnCode }, isFatal: false);
+        Assert.Equal(hasOwnCode, text.Contains("torch.where, a mask", StringComparison.Ordinal));
     }
 
     private static string Write(FaultCause cause, FaultKind kind, int step, params string[] badRows)

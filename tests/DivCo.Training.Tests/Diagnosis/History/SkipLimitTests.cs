@@ -73,13 +73,6 @@ public sealed class SkipLimitTests
         Assert.Equal(fails, SkipLimit.FindExcess(skips, steps) is not null);
     }
 
-    [Fact]
-    public void A_lowered_scale_neither_counts_nor_ends_a_streak()
-    {
-        var skips = Train(3, _ => true);
-        Assert.Same(skips, skips.Add(4, "g", UpdateOutcome.ScaleLowered));
-    }
-
     private static SkipHistory Train(int steps, Func<int, bool> isBad) =>
         Enumerable
             .Range(1, steps)

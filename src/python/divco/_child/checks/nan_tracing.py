@@ -32,10 +32,7 @@ from divco._core.compiled import name_layers
 from divco._core.errors import PRIVATE_FILES
 from divco._core.tensors import as_real
 
-HUGE = 1e14
-"""A gradient with such values may be finite and still have an infinite norm."""
-
-_ORDINARY, _HUGE, _MINUS_INFINITY, _INFINITY, _NAN = range(5)
+_ORDINARY, _MINUS_INFINITY, _INFINITY, _NAN = range(4)
 """The levels of a tensor. A result inherits from its worst input. Masks are negative, so they come last."""
 
 _TORCH = os.path.dirname(torch.__file__) + os.sep
@@ -152,22 +149,22 @@ class Tracer(TorchDispatchMode):
             for tensor in _list_tensors(value):
                 self._name(tensor, "data", f'batch["{name}"]', may_be_mask=False)
 
-    def name_state(self, tensors: Mapping[str, Tensor], buffers: Container[str], spoiled: Container[str]) -> None:
-        """Makes weights and buffers the origins of the values that they already have.
+    def name_state(
+        self, tensors: Mapping[str, Tensor], buffers: Container[str], gradients: Mapping[str, Tensor]
+    ) -> None:
+        """Makes weights, buffers and gradients the origins of the values that they already have.
 
-        Args:
-            spoiled: The tensors that have got a NaN or an infinity in the training. Other buffers may be masks.
+        The training must not have spoiled any of the `tensors` yet. So a buffer's infinities may be a mask.
         """
         for name, tensor in tensors.items():
-            if not _is_traced(tensor):
-                continue
-            if name in spoiled:
-                self._name(tensor, "state", name, may_be_mask=False)
-            else:
+            if _is_traced(tensor):
                 self._name(tensor, "initial", name, may_be_mask=name in buffers)
+        for name, gradient in gradients.items():
+            if _is_traced(gradient):
+                self._name(gradient, "state", name, may_be_mask=False)
 
     def find_origin(self, tensor: Tensor) -> Origin | None:
-        """Returns the origin of a tensor's NaNs, infinities or huge values. None if it has none, or it's unknown."""
+        """Returns the origin of a tensor's NaNs or infinities. None if it has none, or it's unknown."""
         return self._read(tensor).origin if _is_traced(tensor) else None
 
     def __torch_dispatch__(
@@ -191,15 +188,15 @@ class Tracer(TorchDispatchMode):
         has_zero = name in _DOMAINS and _has_zero([arguments, keywords])
         result = operator(*arguments, **keywords)
         for tensor in _list_results(operator, name, arguments, keywords, result):
-            level, largest = _measure(tensor)
+            level, _ = _measure(tensor)
             if level == _ORDINARY:
                 continue
             origin = _inherit(level, inputs)
             if origin is None:
-                is_mask = level < _NAN and _asks_for_mask([arguments, keywords], level, inputs)
-                kind, event = _describe(name, tensor, level, largest, inputs, has_zero)
+                is_mask = level < _NAN and _asks_for_mask([arguments, keywords], inputs)
+                kind, event = _describe(name, tensor, level, inputs, has_zero)
                 if is_mask:
-                    kind, event = "undefined", f"was given {_describe_level(level, largest)}"
+                    kind, event = "undefined", f"was given {_describe_level(level)}"
                 subject = f"{operator.overloadpacket} of {node.name()}" if is_backward else operator.overloadpacket
                 origin = Origin(kind, f"{subject} {event}", is_backward, place.describe(), is_mask)
             elif not origin.places and not origin.is_mask:
@@ -208,11 +205,9 @@ class Tracer(TorchDispatchMode):
         return result
 
     def _name(self, tensor: Tensor, kind: messages.FaultKind, name: str, may_be_mask: bool) -> None:
-        level, largest = _measure(tensor)
+        level, _ = _measure(tensor)
         if level != _ORDINARY:
-            is_grown = kind != "data" and level == _HUGE
-            event = f"{name} already had {_describe_level(level, largest)}"
-            origin = Origin("overflow" if is_grown else kind, event, is_mask=may_be_mask and level < _NAN)
+            origin = Origin(kind, f"{name} already had {_describe_level(level)}", is_mask=may_be_mask and level < _NAN)
             self._origins[tensor.untyped_storage()] = origin
 
     def _read(self, tensor: Tensor) -> _Input:
@@ -298,7 +293,7 @@ def _measure(tensor: Tensor) -> tuple[int, float]:
         return _NAN, math.nan
     if math.isinf(largest):
         return (_INFINITY if high == math.inf else _MINUS_INFINITY), largest
-    return (_HUGE if largest >= HUGE else _ORDINARY), largest
+    return _ORDINARY, largest
 
 
 def _has_zero(arguments: object) -> bool:
@@ -308,8 +303,7 @@ def _has_zero(arguments: object) -> bool:
 
 def _inherit(level: int, inputs: list[_Input]) -> Origin | None:
     """Returns the origin that a result takes from an input. None if the operator itself is to blame."""
-    least = _HUGE if level == _HUGE else _MINUS_INFINITY
-    known = [one for one in inputs if one.origin is not None and one.level >= least]
+    known = [one for one in inputs if one.origin is not None]
     faulty = [one for one in known if one.origin and not one.origin.is_mask]
     if faulty:
         return max(faulty, key=lambda one: one.level).origin
@@ -318,32 +312,29 @@ def _inherit(level: int, inputs: list[_Input]) -> Origin | None:
     return next((one.origin for one in known if level <= one.level), None)
 
 
-def _asks_for_mask(arguments: object, level: int, inputs: list[_Input]) -> bool:
-    """Returns True if an operator only passes on an infinity or finfo.min, from an argument or from a constant."""
-    least = 1e38 if level == _HUGE else math.inf
-    has_number = any(isinstance(leaf, float) and abs(leaf) >= least for leaf in tree_leaves(arguments))
+def _asks_for_mask(arguments: object, inputs: list[_Input]) -> bool:
+    """Returns True if an operator only passes on an infinity, from an argument or from a constant."""
+    has_number = any(isinstance(leaf, float) and math.isinf(leaf) for leaf in tree_leaves(arguments))
     return has_number or any(one.origin is None and one.level == _MINUS_INFINITY for one in inputs)
 
 
-def _describe_level(level: int, largest: float) -> str:
-    return {_NAN: "a NaN", _HUGE: f"values up to {largest:.1e}"}.get(level, "an infinity")
+def _describe_level(level: int) -> str:
+    return "a NaN" if level == _NAN else "an infinity"
 
 
 def _describe(
-    name: str, result: Tensor, level: int, largest: float, inputs: list[_Input], has_zero: bool
+    name: str, result: Tensor, level: int, inputs: list[_Input], has_zero: bool
 ) -> tuple[messages.FaultKind, str]:
     """Returns the kind of a new origin, and the predicate of its event."""
-    value = _describe_level(level, largest)
-    if any(one.level > _HUGE and one.origin is None for one in inputs):
+    value = _describe_level(level)
+    if any(one.level > _ORDINARY and one.origin is None for one in inputs):
         return "undefined", f"got {value} from a constant, or from code outside of PyTorch"
     if any(one.level == _INFINITY for one in inputs):
         return "undefined", f"made {value} from an infinity that earlier code has filled in"
-    if any(one.level > _HUGE for one in inputs):
+    if any(one.level > _ORDINARY for one in inputs):
         return "undefined", f"made {value} from the infinities of a mask, which may cover a whole row"
 
     size = max((one.largest for one in inputs), default=0.0)
-    if level == _HUGE:
-        return "overflow", f"made {value} from values up to {size:.1e}, too large for the gradient's norm"
     of_nan, of_infinity = _DOMAINS.get(name, (None, None))
     if level == _NAN and of_nan:
         return "undefined", f"made a NaN from {of_nan}"

@@ -9,7 +9,7 @@ import torch
 from divco._child.checks import step_summary
 from divco._child.checks.audit import Audit
 from divco._child.checks.made_up_steps import MadeUpSteps
-from divco._child.checks.nan_experiments import StateWatch, examine_step, redrawing
+from divco._child.checks.nan_experiments import examine_step, redrawing
 from divco._child.checks.nan_tracing import TimeLimitError
 from divco._child.checks.rehearsals import Plan, Rehearsals
 from divco._child.checks.spared_files import sparing_files
@@ -23,7 +23,7 @@ from divco._child.training.results import Record
 from divco._child.training.state import whole_files
 from divco._child.training.state.state import State, StoredFile
 from divco._core import messages, tensors
-from divco._core.errors import LostStateError, StepError, require, summarize
+from divco._core.errors import LostStateError, StepError, summarize
 from divco._state.object_graph import find_view
 
 
@@ -132,7 +132,6 @@ class Checks(messages.ChecksRole):
         self.trainer.check_steps()
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
-        may_train = may_train and not self.trainer.watch  # that only traces the trainer's steps
         may_train = may_train and self._has_valid_rates(step)
         plan = self._plan(step, batch)
         collectives = self.trainer.collectives
@@ -163,7 +162,7 @@ class Checks(messages.ChecksRole):
         batch: messages.DatasetBatch,
         redraw: int,
         seconds: float | None,
-        next_step: int,
+        checks_gradients: bool,
     ) -> messages.ExaminedShard:
         trainer = self.trainer
         training = trainer.training
@@ -172,7 +171,7 @@ class Checks(messages.ChecksRole):
         def compute(limit: float | None) -> messages.ChildFinding | None:
             rows = trainer.dataset.read(batch)
             with redrawing(training, redraw):
-                return examine_step(training, self.rehearsals, step, next_step, shard, rows, limit)
+                return examine_step(self.rehearsals, step, shard, rows, limit, checks_gradients)
 
         with self.device.checking(), trainer.collectives.rehearsing() as transcript, sparing_files():
             try:
@@ -189,13 +188,6 @@ class Checks(messages.ChecksRole):
                 trainer.dataset.forget(batch)
                 self.device.release_host_memory()
         return {"fault": fault, "blocker": blocker, "finite_calls": transcript.finite_calls}
-
-    def watch_state(self) -> None:
-        if self.trainer.watch is None:
-            self.trainer.watch = StateWatch(self.trainer.training, self.state, self.rehearsals)
-
-    def read_watched_state(self) -> messages.WatchedState:
-        return require(self.trainer.watch, after="watch_state").found
 
     def _has_valid_rates(self, step: int) -> bool:
         """Leaves the error to the step itself, because a checkpoint may be waiting for this audit."""

@@ -44,6 +44,9 @@ class StateFiles(messages.StateRole):
             "non_finite": self.live.list_non_finite(weights | optimizer),
         }
 
+    def check_finite(self) -> messages.CheckedState:
+        return {"is_finite": not self.live.find_spoiled()}
+
     def gather_shards(self) -> None:
         files = self.live.list_files()[:2]
         gather_parts = functools.partial(require(self._comparison, after="inspect_state").gather_parts, files)

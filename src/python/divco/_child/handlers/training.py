@@ -2,16 +2,14 @@
 
 import os
 import time
-from typing import Any
 
-from divco._child.checks.nan_experiments import StateWatch
 from divco._child.handlers.dataset import OwnDataset
 from divco._child.process import breakpoints
 from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
 from divco._child.training.exchange.direct_route import Route
 from divco._child.training.loop.runner import Runner
-from divco._child.training.results import Record, download_records
+from divco._child.training.results import download_records
 from divco._core import messages
 
 
@@ -20,7 +18,6 @@ class Trainer(messages.TrainingRole):
 
     Attributes:
         route: None while the collectives travel through the server.
-        watch: None unless the server looks for the step that spoils the state.
     """
 
     def __init__(self, training: Runner, dataset: OwnDataset, device: Device):
@@ -28,7 +25,6 @@ class Trainer(messages.TrainingRole):
         self.training = training
         self.dataset = dataset
         self.route: Route | None = None
-        self.watch: StateWatch | None = None
         self._recompilations = Recompilations()
         self._device = device
         self._has_unchecked_steps = False
@@ -56,7 +52,8 @@ class Trainer(messages.TrainingRole):
             rows = next(coming)
             seconds += time.perf_counter() - start
             calls = self.collectives.count_calls()
-            records.append(self._run(current, rows))
+            self.training.draw_for(current, shard)
+            records.append(self.training.run(current, rows))
             del rows  # the device needn't hold two batches
             self._recompilations.check(current)
             if current + 1 == end or records[-1].validation is not None:
@@ -99,16 +96,6 @@ class Trainer(messages.TrainingRole):
         self.route = route
         if self.collectives.link:
             self.collectives.link.route = route
-
-    def _run(self, step: int, rows: dict[str, Any]) -> Record:
-        def train() -> Record:
-            self.training.draw_for(step, self.collectives.shard)
-            return self.training.run(step, rows)
-
-        if self.watch is None:
-            return train()
-        with self.collectives.rehearsing():
-            return self.watch.run(rows, train)
 
 
 def _must_end(span_file: int) -> bool:

@@ -8,7 +8,7 @@ from typing import Any
 import torch
 from torch import Tensor
 from torch.optim import Optimizer
-from torch.optim.lr_scheduler import LRScheduler, ReduceLROnPlateau
+from torch.optim.lr_scheduler import LRScheduler
 
 from divco._child.training import loop_objects
 from divco._child.training.step import Step, group_by_network
@@ -57,13 +57,6 @@ class Entry:
         tables = ("_optimizer_step_pre_hooks", "_optimizer_step_post_hooks")
         has_hooks = any(getattr(self.optimizer, table, None) for table in tables)
         return type(self.optimizer).__module__.startswith("torch.optim.") and not has_hooks
-
-    @property
-    def can_skip_on_device(self) -> bool:
-        """True for a fused Adam, which reads from the device whether to skip, unless a scheduler needs the loss."""
-        is_adam = self.is_plain and isinstance(self.optimizer, torch.optim.Adam)
-        needs_loss = any(isinstance(scheduler, ReduceLROnPlateau) for scheduler in self.schedulers)
-        return is_adam and not needs_loss and all(group["fused"] for group in self.optimizer.param_groups)
 
     def read_rates(self) -> dict[str, Tensor | float]:
         """Returns the present rate of each of the `parts`."""
@@ -162,16 +155,6 @@ class Optimizers:
                 # Adagrad creates its state at once, before the step has its device. Loading moves that.
                 if optimizer.state and self._step.device != "cpu":
                     optimizer.load_state_dict(optimizer.state_dict())
-
-
-@contextlib.contextmanager
-def skipping(optimizer: Optimizer, is_skipped: Tensor) -> Iterator[None]:
-    """Lets a fused optimizer skip its step on the device, as torch.amp.GradScaler does."""
-    vars(optimizer)["found_inf"] = is_skipped.float()
-    try:
-        yield
-    finally:
-        del vars(optimizer)["found_inf"]
 
 
 @contextlib.contextmanager

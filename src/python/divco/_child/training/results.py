@@ -28,7 +28,6 @@ class Record:
     norms: Mapping[str, Tensor | float]
     rates: Mapping[str, Tensor | float]
     loss_scale: Tensor | float | None
-    optimizer_steps: list[dict[str, Any]]
     validation: dict[str, float] | None = None
 
     def describe(self) -> messages.ChildRecord:
@@ -38,7 +37,6 @@ class Record:
             "norms": _to_floats(self.norms),
             "rates": _to_floats(self.rates),
             "loss_scale": None if self.loss_scale is None else float(self.loss_scale),
-            "optimizer_steps": read_numbers(self.optimizer_steps),
             "validation": self.validation,
         }
 

@@ -1,8 +1,7 @@
 """Runs a loop's body on this process's shard, as it's written."""
 
-import contextlib
 import dataclasses
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 import torch
@@ -12,7 +11,7 @@ from divco._child.process.backend_flags import Switches
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.loop.buffer_broadcast import BufferBroadcast
 from divco._child.training.loop.gradient_mean import GradientMean
-from divco._child.training.loop.guarded_steps import GuardedSteps
+from divco._child.training.loop.measured_steps import MeasuredSteps
 from divco._child.training.loop.step_calls import OnStep, StepCalls
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.positions import Positions
@@ -64,8 +63,8 @@ class Runner:
 
     def run(self, step: int, rows: Mapping[str, Any]) -> Record:
         """Trains one step with the random numbers that `draw_for` has chosen, and validates if that's due."""
-        steps = GuardedSteps(self.step.split, self.collectives)
-        with self._stepping():
+        steps = MeasuredSteps(self.step.split, self.collectives)
+        with self.collectives.stepping(), interruption.allowed():
             record = steps.create_record(self._train(step, rows, steps))
             record.validation = self.validation.follow(step + 1)
             if record.validation is not None:
@@ -83,22 +82,6 @@ class Runner:
         self.positions.find(step)  # it may run a sampler, which must not draw after this
         self.validation.prepare_step()
         self.generators.seed_step(self.seed, step, shard)
-
-    def call(self, step: int, rows: Mapping[str, Any], on_step: OnStep) -> Curves:
-        """Calls the loop's body, without a validation.
-
-        Args:
-            step: The number that the function gets. It may save its model under that number, so the weights must not
-                have had this step yet.
-            on_step: Gets each step of an optimizer.
-        """
-        with self._stepping():
-            return self._train(step, rows, on_step)
-
-    @contextlib.contextmanager
-    def _stepping(self) -> Iterator[None]:
-        with self.collectives.stepping(), interruption.allowed():
-            yield
 
     def _train(self, step: int, rows: Mapping[str, Any], on_step: OnStep) -> Curves:
         position = self.positions.find(step)

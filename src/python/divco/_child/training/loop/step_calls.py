@@ -53,7 +53,7 @@ class StepCalls:
             if not is_wrapper(entry.optimizer):
                 self._replace_step(entry.optimizer)
 
-                # Schedulers warn without these marks, which pickle and checkpoints drop, and a skip wouldn't set.
+                # Schedulers warn without these marks, which pickle and checkpoints drop.
                 vars(entry.optimizer)["_opt_called"] = True
                 vars(entry.optimizer.step)["_wrapped_by_lr_sched"] = True
         for scaler in optimizers.scalers:
@@ -108,14 +108,8 @@ class StepCalls:
     def _note(self, optimizer: Optimizer, *_: object) -> None:
         if torch.compiler.is_compiling() or is_container(optimizer):
             return
-        entry = self._entries.get(id(optimizer))
-        if entry is None:
+        if id(optimizer) not in self._entries:
             self._unknown.add(optimizer)
-        elif self._on_step is not None and not is_wrapper(optimizer):
-            raise StepError(
-                f"{self._step.body} steps the optimizer of {entry.name} through a method that it has stored "
-                "earlier, so divco can't check its gradient; call optimizer.step() itself"
-            )
 
     def _check_unknown(self) -> None:
         """An optimizer that ends with the step, such as that of an inner loop, has nothing to save."""

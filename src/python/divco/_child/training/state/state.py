@@ -169,13 +169,18 @@ class State:
     def list_non_finite(self, stored: Mapping[str, Tensor]) -> list[str]:
         """Returns the tensors of `list_files` that have a NaN or an infinity, unless they were created with one.
 
-        Pending gradients don't count. Each skip leaves such values there, and no optimizer will apply them.
-        Nor does the found state, which may have the loss of a skipped step.
+        Pending gradients don't count, because a GradScaler or the loop itself may discard them.
+        Nor does the found state, which may have the loss of such a step.
         """
         pending = (f"{LEFTOVERS}.{GRADIENTS}.", FOUND)
         changing = {name: one for name, one in stored.items() if not name.startswith(pending)}
         grades = finite.read_grades(changing).items()
         return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
+
+    def find_spoiled(self) -> dict[str, Tensor]:
+        """Like `list_non_finite`, but with the tensors, and without the cost of `list_files`."""
+        live = self.mutable | self.capture().tensors
+        return {name: live[name] for name in self.list_non_finite(live)}
 
     def list_frozen(self) -> dict[str, str]:
         """Returns the checksums of the tensors that still have the values that the step's code has given them.

@@ -3,11 +3,12 @@ using DivCo.Training.Settings;
 namespace DivCo.Training.Diagnosis;
 
 /// <summary>
-/// The experiments that tell a bad row from a divergence. Each computes a skipped update again with the present weights, and with some of its rows
+/// The experiments that tell a bad row from a divergence. Each computes a failed update again with the present weights, and with some of its rows
 /// replaced by those of another step. Steps count from 1.
 /// </summary>
-/// <param name="skips">All known skips, so that no experiment takes its replacements from one of them.</param>
-internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, TrainingConfig config, Deadline deadline)
+/// <param name="failedStep">The step in which the update has failed.</param>
+/// <param name="update">The update of a built-in task, or the body of a loop.</param>
+internal abstract class FaultExperiments(int failedStep, string update, TrainingConfig config, Deadline deadline)
 {
     /// <summary>The search ends after this many guilty rows.</summary>
     public const int MaxBadRows = 8;
@@ -19,19 +20,21 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
 
     private readonly List<int> _badPositions = [];
     private bool _hasClearedRow;
-    private Finding _finding = new(skip.Step, skip.Update, FaultCause.Unknown);
+    private Finding _finding = new(failedStep, update, FaultCause.Unknown);
 
-    protected SkippedUpdate Skip => skip;
+    protected int FailedStep => failedStep;
+
+    protected string Update => update;
 
     protected Deadline Deadline => deadline;
 
     /// <summary>The first step that this trial has trained itself.</summary>
     protected int FirstStep => StartFields.GetFirstStep(config.Spec) + 1;
 
-    /// <summary>False if no update of the trial came before the skipped one.</summary>
-    protected virtual bool HasTrained => skip.Step > FirstStep;
+    /// <summary>False if no update of the trial came before the failed one.</summary>
+    protected virtual bool HasTrained => failedStep > FirstStep;
 
-    /// <summary>Number of rows in the skipped step.</summary>
+    /// <summary>Number of rows in the failed step.</summary>
     protected virtual int Rows => config.BatchSize;
 
     /// <summary>Runs the experiments. If one can't be made, returns what the earlier ones have shown.</summary>
@@ -53,9 +56,12 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
     }
 
     /// <summary>Returns true if the update runs in a step.</summary>
-    protected abstract bool IsDue(int step);
+    protected virtual bool IsDue(int step) => true;
 
-    /// <summary>Computes the update, and returns true if it would be skipped. Leaves the state as it is.</summary>
+    /// <summary>Returns true if the update has failed in an earlier step too, so that its rows are no replacements.</summary>
+    protected virtual bool HasFailed(int step) => false;
+
+    /// <summary>Computes the update, and returns true if it fails. Leaves the state as it is.</summary>
     /// <param name="step">The step whose number and random numbers the update gets.</param>
     /// <param name="sources">For each position in the whole batch, the step from whose batch that row comes.</param>
     /// <param name="redraw">Above 0, selects other random numbers than the step's.</param>
@@ -68,7 +74,7 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
 
     private void FindCause()
     {
-        if (!FailsWithAll(skip.Step, source: skip.Step))
+        if (!FailsWithAll(failedStep, source: failedStep))
         {
             _finding = _finding with { Cause = FaultCause.NotRepeated };
             return;
@@ -93,7 +99,7 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
             return;
         }
 
-        if (others.Find(other => !FailsWithAll(skip.Step, source: other)) is > 0 and var harmless)
+        if (others.Find(other => !FailsWithAll(failedStep, source: other)) is > 0 and var harmless)
         {
             ExamineRows(harmless);
             return;
@@ -113,7 +119,7 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
     /// <summary>Tells bad rows from ordinary ones that have met unlucky random numbers.</summary>
     private void ExamineRows(int harmless)
     {
-        if (!FailsWithAnyDraws([.. Enumerable.Repeat(skip.Step, Rows)]))
+        if (!FailsWithAnyDraws([.. Enumerable.Repeat(failedStep, Rows)]))
         {
             _finding = _finding with { Cause = FaultCause.Chance };
             return;
@@ -127,15 +133,14 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
         }
     }
 
-    /// <summary>Returns the nearest steps before or after the skip in which the update runs, and isn't known to fail.</summary>
+    /// <summary>Returns the nearest steps before or after the failure in which the update runs, and isn't known to fail.</summary>
     private List<int> ListCleanSteps(int direction)
     {
         List<int> found = [];
-        var skipped = skips.Recent.Where(other => other.Update == skip.Update).Select(other => other.Step).ToHashSet();
-        for (var step = skip.Step + direction; step >= FirstStep && step <= config.Steps; step += direction)
+        for (var step = failedStep + direction; step >= FirstStep && step <= config.Steps; step += direction)
         {
             // A later step is worth a try even if it has failed: nothing else would show that every batch does.
-            if (IsDue(step) && (direction > 0 || !skipped.Contains(step)))
+            if (IsDue(step) && (direction > 0 || !HasFailed(step)))
             {
                 found.Add(step);
             }
@@ -169,23 +174,23 @@ internal abstract class SkipExperiments(SkippedUpdate skip, SkipHistory skips, T
         var middle = (start + end) / 2;
         foreach (var (low, high) in new[] { (start, middle), (middle, end) })
         {
-            if (_badPositions.Count < MaxBadRows && FailsInTime(skip.Step, Isolate(other, low..high)))
+            if (_badPositions.Count < MaxBadRows && FailsInTime(failedStep, Isolate(other, low..high)))
             {
                 Bisect(other, low, high);
             }
         }
     }
 
-    /// <summary>Returns the sources that put some rows of the skipped step among those of another one.</summary>
+    /// <summary>Returns the sources that put some rows of the failed step among those of another one.</summary>
     private int[] Isolate(int other, Range rows)
     {
         var sources = Enumerable.Repeat(other, Rows).ToArray();
-        sources.AsSpan(rows).Fill(skip.Step);
+        sources.AsSpan(rows).Fill(failedStep);
         return sources;
     }
 
     private bool FailsWithAnyDraws(int[] sources) =>
-        Enumerable.Range(1, Redraws).All(redraw => FailsInTime(skip.Step, sources, redraw));
+        Enumerable.Range(1, Redraws).All(redraw => FailsInTime(failedStep, sources, redraw));
 
     private bool FailsWithAll(int step, int source) => FailsInTime(step, [.. Enumerable.Repeat(source, Rows)]);
 

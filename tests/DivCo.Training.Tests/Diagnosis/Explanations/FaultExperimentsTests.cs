@@ -2,7 +2,7 @@ using DivCo.Training.Diagnosis;
 
 namespace DivCo.Training.Tests.Diagnosis;
 
-public sealed class SkipExperimentsTests
+public sealed class FaultExperimentsTests
 {
     private delegate bool Failure(int step, IReadOnlyList<int> sources, int redraw);
 
@@ -63,9 +63,9 @@ public sealed class SkipExperimentsTests
     private static Finding Run(int skipped, Failure fails) => new Scripted(skipped, TimeSpan.FromDays(1), fails).Run();
 
     private sealed class Scripted(int skipped, TimeSpan limit, Failure fails)
-        : SkipExperiments(
-            new(skipped, "g", UpdateOutcome.BadGradient, Streak: 1),
-            SkipHistory.None,
+        : FaultExperiments(
+            skipped,
+            "g",
             TestTrials.Config() with
             {
                 BatchSize = 16,
