@@ -42,12 +42,9 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
         {
             FaultCause.Rows when FirstSkip is null => "a batch has spoiled the training",
             FaultCause.Rows => "too many batches have bad examples",
-            FaultCause.Chance or FaultCause.Step or FaultCause.Code =>
-                "the training computes NaNs or infinities",
-            FaultCause.Unknown
-            or FaultCause.NotRepeated
-            or FaultCause.Weights
-            or FaultCause.Optimizer => "the training has diverged",
+            FaultCause.Chance or FaultCause.Step or FaultCause.Code => "the training computes NaNs or infinities",
+            FaultCause.Unknown or FaultCause.NotRepeated or FaultCause.Weights or FaultCause.Optimizer =>
+                "the training has diverged",
         };
         return new($"{verdict}: {Reason}\n{explanation}");
     }

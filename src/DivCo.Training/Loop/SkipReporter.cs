@@ -62,7 +62,9 @@ internal sealed class SkipReporter(
             var finding = IsWorthExamining(run, skip, rows, deadline) ? Examine(run, skip, deadline) : null;
             var guilty = finding is null ? [] : Explainer.ListBadRows(finding, rows);
             _badRows.UnionWith(guilty);
-            var text = finding is null ? null : Explanation.Write(finding, guilty, Explainer.Describe(run), isFatal: false);
+            var text = finding is null
+                ? null
+                : Explanation.Write(finding, guilty, Explainer.Describe(run), isFatal: false);
             List<string> bad = [.. rows.Where(_badRows.Contains).Distinct().Take(SkipReport.MaxRows)];
             run.Skipped(new(skip.Step, skip.Update, [.. rows.Take(SkipReport.MaxRows)], bad, text));
             _reported.Add(skip);

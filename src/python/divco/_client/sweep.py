@@ -423,9 +423,7 @@ class Trial:
             replayer.run(recorded["messages"], before)
             difference = find_difference(replayer, recorded)
         write_notice(f"replayed step {at_step} of {self.id}: {difference or 'it has the bits that the trial had'}")
-        return Replay(
-            at_step, replayer.step.module, replayer.losses, difference is None, difference
-        )
+        return Replay(at_step, replayer.step.module, replayer.losses, difference is None, difference)
 
     def _export(
         self, folder: AnyPath, at_step: int | str | None, inexact: bool, trust_code: bool
