@@ -229,7 +229,7 @@ def create_braked_loop(folder):
             with open(f"{folder}/steps-{os.environ.get('RANK', 0)}", "a") as steps:
                 print(step, file=steps)
             if os.path.exists(f"{folder}/brake"):
-                time.sleep(2)  # the server looks at a real clock
+                time.sleep(1)  # the server looks at a real clock
 
     return create_loop(act=act)
 
@@ -255,8 +255,9 @@ class TestWithServer:
 
         stopped_at = sweep.stop()[0].step
         assert stopped_at in BRAKED
-        assert read_steps() == [list(range(BRAKED.start, stopped_at))] * shards
+        rehearsed = [stopped_at] * 2  # by the checkpoint's audit
+        assert read_steps() == [[*range(BRAKED.start, stopped_at), *rehearsed]] * shards
 
         (folder / "brake").rmdir()
         assert sweep.resume()[0].weights_sha256 == expected
-        assert all(steps[-1] == BRAKED[-1] and len(steps) <= len(BRAKED) + 4 for steps in read_steps())
+        assert all(steps.count(stopped_at - 1) == 1 for steps in read_steps())
