@@ -55,7 +55,7 @@ internal sealed record BenchTrial(TrialSpec Spec, TrainingConfig Config, Dataset
                 DatasetCatalog.Open(
                     config,
                     Split.Train,
-                    Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable)
+                    Environment.GetEnvironmentVariable(KnownDataset.RootVariable)
                 )
             );
         }

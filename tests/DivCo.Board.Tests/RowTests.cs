@@ -27,7 +27,7 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         WriteSweep("photos", DrawSamples);
-        WriteSweep("loop", level => PictureSheet.EncodePng([(DrawSamples(level), ["samples"])]));
+        WriteSweep("loop", level => PictureSheet.EncodePng([(StoredPicture.Decode(DrawSamples(level)), ["samples"])]));
         _board = await BoardInBrowser.Serve(new ResultsReader(_folder), sessions: null, _folder);
     }
 

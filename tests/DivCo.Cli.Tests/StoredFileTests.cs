@@ -86,7 +86,7 @@ public sealed class StoredFileTests : IDisposable
                 BatchSource.For(FolderReport.Open(Request with { Path = list }).Images).ReadRow(0)
             );
             Assert.Mentions(refusal.Message, file, "submit the sweep file again");
-            Assert.False(StoredFile.IsIntact(file));
+            Assert.False(UploadContent.IsIntact(file));
         }
     }
 

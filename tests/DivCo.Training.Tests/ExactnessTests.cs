@@ -70,7 +70,7 @@ public sealed class ExactnessTests
     [Fact]
     public void Every_objective_changes_the_state_and_does_so_equally_on_any_number_of_workers()
     {
-        foreach (var objective in Declarations.Objectives)
+        foreach (var objective in Objectives.All)
         {
             var trial = SweepDefaults.Apply(new SweepSpec { Trial = new() { DiversityLoss = objective.Name } }).Trial;
             var config = TestTrials.Config(2) with { Steps = 1, Spec = trial, Terms = [new(objective.Name, 0.5)] };

@@ -3,6 +3,7 @@ using DivCo.Collectives;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
+using DivCo.Training.Evaluation;
 using DivCo.Training.Gan;
 using DivCo.Training.Loop;
 using DivCo.Training.Settings;
@@ -93,6 +94,13 @@ internal sealed class TrainingFolder : IDisposable
         }
 
         return replica;
+    }
+
+    /// <summary>Returns a run whose checkpoints are evaluated.</summary>
+    public TrainingRun Rank(BuiltInReplica replica, Communicator communicator, TrialEvaluation evaluation)
+    {
+        replica.Measurement = new() { Evaluation = evaluation };
+        return Rank(replica, communicator);
     }
 
     public TrainingRun Rank(BuiltInReplica replica, Communicator communicator) =>

@@ -18,10 +18,10 @@ internal static class CacheCommand
         var folder = CacheFolder.Root;
         if (arguments.GetValue(Clear))
         {
-            CacheFolder.Clear(folder);
+            CacheContents.Clear(folder);
         }
 
-        var items = CacheFolder.List(folder).Where(item => item.Bytes > 0).ToList();
+        var items = CacheContents.List(folder).Where(item => item.Bytes > 0).ToList();
         var lines = items.Select(item =>
             $"\n{CountText.FormatBytes(item.Bytes), 9}  {item.Content}"
             + (item.IsData ? $"; never cleared, because its source files are gone: {item.Path}" : "")

@@ -33,7 +33,7 @@ internal static class CompareCommand
         }
 
         using var connection = NearestServer.Connect(arguments, cancel);
-        List<(byte[], string[])> pictures = [];
+        List<(byte[] Png, string[] Caption)> pictures = [];
         foreach (var id in ids)
         {
             pictures.Add(await ReadPictureAsync(connection, id));
@@ -41,7 +41,7 @@ internal static class CompareCommand
 
         try
         {
-            var png = PictureSheet.EncodePng(pictures);
+            var png = PictureSheet.EncodePng(pictures.Select(one => (StoredPicture.Decode(one.Png), one.Caption)));
             Directory.CreateDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
             AtomicFile.Write(path, file => file.Write(png));
         }

@@ -1,6 +1,7 @@
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Packs;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Connection;
@@ -39,7 +40,7 @@ internal static class BundleStore
     /// <exception cref="CommandException">The bundle is missing or damaged.</exception>
     public static void Import(string step, string folder)
     {
-        if (StoredFile.IsIntact(GetPath(step)))
+        if (UploadContent.IsIntact(GetPath(step)))
         {
             return;
         }
@@ -56,7 +57,7 @@ internal static class BundleStore
     /// <summary>Returns the path of a bundle that a command is about to run.</summary>
     /// <exception cref="CommandException">The store doesn't have it, or it's damaged.</exception>
     public static string LocateCode(string step) =>
-        Find(step) is { } path && StoredFile.IsIntact(path)
+        Find(step) is { } path && UploadContent.IsIntact(path)
             ? path
             : throw new CommandException(
                 ExitCode.Usage,

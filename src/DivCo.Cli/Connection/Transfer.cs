@@ -4,6 +4,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Packs;
 using DivCo.Training.Python;
 using DivCo.Training.Settings;
 using Google.Protobuf;
@@ -101,7 +102,7 @@ internal sealed class Transfer : ClusterFiles
         return sweep;
     }
 
-    protected override string ComputeHash(Stream file, string name) => StoredFile.ComputeHash(file, name);
+    protected override string ComputeHash(Stream file, string name) => UploadContent.ComputeHash(file, name);
 
     /// <summary>Makes hard links instead of copies, because packs are large.</summary>
     protected override void AddUploads(SweepFolder sweep, string results, IEnumerable<string> uploads) =>

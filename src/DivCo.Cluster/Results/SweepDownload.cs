@@ -2,6 +2,7 @@ using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Packs;
 
 namespace DivCo.Cluster.Results;
 
@@ -67,7 +68,7 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
                 continue;
             }
 
-            using var file = StoredFile.IsIntact(path) ? TryOpen(path) : null;
+            using var file = UploadContent.IsIntact(path) ? TryOpen(path) : null;
             if (file is null)
             {
                 yield return Lose(
@@ -77,7 +78,7 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
                 continue;
             }
 
-            foreach (var pack in StoredFile.ListPacks(path))
+            foreach (var pack in UploadContent.ListPacks(path))
             {
                 next.Enqueue(pack);
             }
@@ -245,7 +246,7 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
 
     private DownloadItem Hash(FileStream file)
     {
-        var sha256 = StoredFile.ComputeHash(file, file.Name);
+        var sha256 = UploadContent.ComputeHash(file, file.Name);
         return Send(file, sha256, size: file.Position); // a log may have grown since
     }
 

@@ -73,7 +73,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
         }
 
         File.SetLastWriteTimeUtc(path, time.GetUtcNow().UtcDateTime);
-        return await StoredFile
+        return await UploadContent
             .ListPacks(path)
             .ToAsyncEnumerable()
             .AllAsync(async (pack, stop) => await Renew(pack, stop), cancel);
@@ -132,12 +132,12 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
     {
         var named = ListNamed(given ?? new()).Select(one => one.Name).Where(UploadName.IsFileName);
         var used = FindUsed([sweep.Root]).Union(named).Select(PathOf).Where(File.Exists).ToList();
-        var lists = used.Where(path => Path.GetExtension(path) == UploadedImages.Ending && StoredFile.IsIntact(path));
-        var packs = lists.SelectMany(StoredFile.ListPacks).Select(PathOf);
+        var lists = used.Where(path => Path.GetExtension(path) == UploadedImages.Ending && UploadContent.IsIntact(path));
+        var packs = lists.SelectMany(UploadContent.ListPacks).Select(PathOf);
         foreach (var path in packs.Union(used).Where(path => !FolderBounds.IsIrregular(path)))
         {
             var own = sweep.GetUpload(Path.GetFileName(path));
-            if (FileVersion.Of(own) != FileVersion.Of(path) && !StoredFile.IsIntact(own))
+            if (FileVersion.Of(own) != FileVersion.Of(path) && !UploadContent.IsIntact(own))
             {
                 claim.Write(own, pinned => DurableFiles.ReplaceWithLink(path, pinned));
             }
@@ -160,7 +160,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
             old.Count == 0
                 ? []
                 : FindUsed(Directory.GetDirectories(results).Where(one => Path.GetFileName(one) != "lost+found"));
-        used.UnionWith([.. used.Select(PathOf).SelectMany(StoredFile.ListPacks)]);
+        used.UnionWith([.. used.Select(PathOf).SelectMany(UploadContent.ListPacks)]);
         foreach (var (file, match) in old.Where(file => !used.Contains(file.Info.Name)))
         {
             using var locked = await Lock(match.Groups["name"].Value, seconds: 0, cancel);

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Hardware;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Children;
 
@@ -41,7 +42,7 @@ public static class ChildEnvironment
     ];
 
     /// <summary>Variables of this program that hold no secret, and that a step or a test may need.</summary>
-    private static readonly string[] _kept = [DatasetCatalog.DataRootVariable, CacheFolder.Variable, "DIVCO_SCENARIO"];
+    private static readonly string[] _kept = [KnownDataset.RootVariable, CacheFolder.Variable, "DIVCO_SCENARIO"];
 
     private static string? _chosenPython;
 

@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Globalization;
 using DivCo.Protocol;
+using DivCo.Training.Data;
 
 namespace DivCo.Training.Children;
 
@@ -58,7 +59,7 @@ public sealed record ChildUser(string Name, uint Id, uint Group, string Home)
 
     /// <summary>Returns true for the variables that point to caches and settings of the server's user.</summary>
     private static bool NamesOwnFolder(string variable) =>
-        variable == Data.CacheFolder.Variable || variable.StartsWith("XDG_", StringComparison.Ordinal);
+        variable == CacheFolder.Variable || variable.StartsWith("XDG_", StringComparison.Ordinal);
 
     private static uint ParseId(string text) => uint.Parse(text, CultureInfo.InvariantCulture);
 

@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Checkpoints;
 using DivCo.Training.Data.Packs;
 using DivCo.Training.Settings;
 
@@ -65,6 +66,9 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
 
     /// <summary>The stored images. Null for data sets that compute their images.</summary>
     private protected virtual PackedImages? Packed => null;
+
+    /// <summary>Returns what a checkpoint stores about these images.</summary>
+    public TrainedData Describe() => new(Name, Sha256, PixelsSha256, (this as LabelledImages)?.ClassNames, Preparation);
 
     /// <summary>Casts this data set to the kind that a task needs.</summary>
     /// <exception cref="TrainingConfigException">The data set is of another kind. The message lists the data sets that fit the task.</exception>

@@ -10,9 +10,6 @@ namespace DivCo.Training.Data;
 /// <summary>Opens data sets by name. All devices of a process share an open set.</summary>
 public static class DatasetCatalog
 {
-    /// <summary>Environment variable with the folder of data sets, for <see cref="DatasetRequest.DataRoot"/>.</summary>
-    public const string DataRootVariable = "DIVCO_DATA";
-
     /// <summary>Number of data sets that stay open for the next trial, although no trial uses them.</summary>
     private const int MaxKept = 4;
 

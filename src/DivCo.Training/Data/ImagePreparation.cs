@@ -2,7 +2,7 @@ using DivCo.Training.Settings;
 
 namespace DivCo.Training.Data;
 
-/// <summary>Settings with which the images of a folder were prepared. <see cref="Dataset.Sha256"/> doesn't depend on them.</summary>
+/// <summary>Settings with which the images of a folder were prepared. The hash of the data set doesn't depend on them.</summary>
 /// <param name="LoadSize">Height after resizing, before a window of the model's size is cropped. For patches, their height.</param>
 /// <param name="Crop">True if only the centre of each image is used.</param>
 /// <param name="Format">Format of the images that the model generates. Null for ordinary images, grey or in colour.</param>

@@ -8,21 +8,13 @@ namespace DivCo.Training.Evaluation;
 /// <summary>Settings of an evaluation. Metrics can only be compared if they come from the same settings and data set.</summary>
 public sealed record EvaluationSettings
 {
-    public const int MinSamples = 100;
+    public const int MinSamples = EvaluationFields.MinSamples;
     public const int UsualSamples = 10_000;
 
     /// <summary>The features of this many images still fit into one array, with the longest features that are allowed.</summary>
     public const int MaxSamples = 100_000;
 
     /// <summary>Number of images to generate, and the maximum number of real images to compare them with.</summary>
-    [Setting(
-        "evaluation.samples",
-        "Number of images that are generated and compared with the validation images.",
-        Min = MinSamples,
-        Max = 50_000,
-        Default = 2000,
-        When = nameof(FieldConditions.Evaluation)
-    )]
     public int Samples { get; init; } = UsualSamples;
 
     /// <summary>Names of the metrics to compute, from <see cref="MetricNames.Evaluated"/>.</summary>

@@ -25,13 +25,17 @@ public sealed class BuiltInReplica : Replica
         : base(config)
     {
         Dataset = dataset;
+        Data = dataset.Describe();
         Device = device.WithPrecision(config.Precision);
         TorchRuntime.Initialise();
         TorchRuntime.EnterThread();
         _state = new TrainingState(TaskCatalog.CreateBlank(config, dataset, Device));
     }
 
-    public override Dataset Dataset { get; }
+    public Dataset Dataset { get; }
+
+    /// <summary>The inputs of the checkpoints' metrics. Set them before the first run.</summary>
+    public MeasurementInputs Measurement { get; set; } = new();
 
     /// <summary>The device with the replica's tensors.</summary>
     public ComputeDevice Device { get; }

@@ -28,7 +28,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         var model = config.Model;
         var weights = CountWeights(config);
         var averaged = config.GetOptimizer(TrainedNetworks.Generator).EmaDecay > 0 ? weights[0] : 0;
-        var contrasts = config.Terms.Any(term => term.Name == ContrastiveTerm.Name);
+        var contrasts = config.Terms.Any(term => term.Name == Objectives.Contrastive.Name);
         var secondCode = config.ExtraCode ? SecondCode.Judged : SecondCode.None;
         var grid = new ShardGrid(config.DataShards, config.NegativeShards);
         var images = new ShardLatents(config, grid, contrasts, secondCode).RowsAt(0, 0).Count;

@@ -43,11 +43,11 @@ internal sealed class CheckpointRecorder : IDisposable
             run.Replica.HardwareClass,
             metrics,
             run.Trial,
-            run.Replica.Dataset?.Sha256,
-            (run.Replica.Dataset as LabelledImages)?.ClassNames,
+            run.Replica.Data?.Sha256,
+            run.Replica.Data?.ClassNames,
             run.Replica.IsInexact,
             copy.Files,
-            run.Replica.Dataset?.Preparation
+            run.Replica.Data?.Preparation
         )
         {
             Skips = history.Skips.Total > 0 ? history.Skips : null,
@@ -57,7 +57,7 @@ internal sealed class CheckpointRecorder : IDisposable
             Validation = history.Validation,
             EarlierPicture = run.Replica.IsValidated ? run.FindEarlierPicture(run.Replica.Step) : null,
             Proofs = run.Replica.Proofs is [_, ..] proofs ? proofs : null,
-            PixelsSha256 = run.Replica.Dataset?.PixelsSha256,
+            PixelsSha256 = run.Replica.Data?.PixelsSha256,
             Trust = run.Replica.Config.Step?.Trust,
         };
 

@@ -26,8 +26,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <remarks>In a check, the step's own data may still change its steps and its batch size.</remarks>
     public TrainingConfig Config { get; private protected set; } = config;
 
-    /// <summary>The training data. Null if a user's step reads its own Dataset.</summary>
-    public abstract Dataset? Dataset { get; }
+    /// <summary>The training images of a built-in task. Null for a loop, which reads its own data.</summary>
+    public TrainedData? Data { get; private protected init; }
 
     /// <summary>The class of the replica's device. Devices of one class compute the same bits.</summary>
     public abstract string HardwareClass { get; }
@@ -146,12 +146,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     )
     {
         var manifest = checkpoints.ReadManifest(path, trialHash);
-        if (manifest is { KeptFrom: null, DatasetSha256: { } trainedOn } && trainedOn != Dataset?.Sha256)
+        if (manifest is { KeptFrom: null, DatasetSha256: { } trainedOn } && trainedOn != Data?.Sha256)
         {
             throw new CheckpointException(
                 CheckpointFault.Foreign,
                 path,
-                $"was trained on {Dataset?.Name} with SHA-256 {trainedOn}, but on this machine the data set has SHA-256 {Dataset?.Sha256}: its files were changed; "
+                $"was trained on {Data?.Name} with SHA-256 {trainedOn}, but on this machine the data set has SHA-256 {Data?.Sha256}: its files were changed; "
                     + "restore the original files, or start a new trial"
             );
         }
@@ -321,8 +321,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Returns the name of each row in the whole batch of a step, such as its file.</summary>
     /// <param name="step">Counted from 1.</param>
-    internal virtual IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
-        BatchSource.NameRows(Dataset!, Config, step - 1);
+    internal abstract IReadOnlyList<string> NameRows(int step, Deadline deadline);
 
     /// <summary>Finds out why an update was skipped, with <see cref="SkipExperiments"/>. Call it between two steps. The state stays the same.</summary>
     internal abstract Finding Examine(SkippedUpdate skip, Deadline deadline);
@@ -355,7 +354,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Returns the error for a checkpoint that was just loaded, if the training no longer computes what it did. Otherwise null.</summary>
     private protected virtual Exception? FindChange(string folder, CheckpointManifest manifest) =>
-        manifest.KeptFrom is not null && manifest.DatasetSha256 != Dataset?.Sha256
+        manifest.KeptFrom is not null && manifest.DatasetSha256 != Data?.Sha256
             ? new TrainingConfigException(DescribeChange(manifest, "the training images have changed", fits: true))
             : null;
 

@@ -56,22 +56,6 @@ public sealed record TrainingRun
     /// <summary>Blocks rank 0 while its output can't be written.</summary>
     public OutputGate Output { get; init; } = new();
 
-    /// <summary>
-    /// The settings of the trial's evaluation, which don't affect the weights. Must be the same on all ranks. Null if the trial isn't evaluated.
-    /// </summary>
-    public TrialEvaluation? Evaluation { get; init; }
-
-    /// <summary>
-    /// Returns the test split, for the pictures and the metrics of checkpoints, or null to use the training data. Called on any thread,
-    /// for each checkpoint. It must always return the same.
-    /// </summary>
-    public Func<CancellationToken, Dataset?> GetHeldOut { get; init; } = _ => null;
-
-    /// <summary>
-    /// The reason why checkpoints get no metrics although the trial asks for them. Null if they get metrics, or if the trial doesn't ask for any.
-    /// </summary>
-    public string? NotEvaluated { get; init; }
-
     /// <summary>Checkpoints up to this step get no further results, because those keep failing. Must be the same on all ranks. 0 to measure all.</summary>
     public int UnmeasuredUntil { get; init; }
 
@@ -82,9 +66,6 @@ public sealed record TrainingRun
     /// Called on rank 0 with the metrics of the trial's initial weights, before those of any checkpoint. Null on all ranks to leave them unmeasured.
     /// </summary>
     public Action<StepReport>? StartMeasured { get; init; }
-
-    /// <summary>Null to share no results with other trials.</summary>
-    public SweepMemo? Memo { get; init; }
 
     /// <summary>
     /// Called on rank 0 for each skipped update that counts, on the training thread. Must not block. A later run may report a skip again.

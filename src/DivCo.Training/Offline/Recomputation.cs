@@ -23,6 +23,8 @@ public sealed class Recomputation(
     CancellationToken abort
 )
 {
+    public Replica Replica => replica;
+
     public required string TrialId { get; init; }
 
     /// <inheritdoc cref="TrainingRun.TrialHash"/>
@@ -45,14 +47,14 @@ public sealed class Recomputation(
             : $"it was trained on another hardware class ({trained.HardwareClass}) than this device has ({hardwareClass})";
 
     /// <summary>Returns true if a checkpoint was trained on other data.</summary>
-    public static bool HasOtherData(CheckpointManifest trained, Dataset? dataset) =>
-        trained.DatasetSha256 != dataset?.Sha256 || trained.PixelsSha256 != dataset?.PixelsSha256;
+    public static bool HasOtherData(CheckpointManifest trained, TrainedData? data) =>
+        trained.DatasetSha256 != data?.Sha256 || trained.PixelsSha256 != data?.PixelsSha256;
 
     /// <summary>If another build has trained a checkpoint, checks that this one computes the same bits. Call it before all else.</summary>
     /// <param name="source">The folder and the origin for <see cref="StartFrom"/>. Null if there is none.</param>
     public void CheckBuild(WrittenCheckpoint trained, (string Folder, string Origin)? source)
     {
-        if (!trained.Manifest.IsOfOtherBuild || HasOtherData(trained.Manifest, replica.Dataset))
+        if (!trained.Manifest.IsOfOtherBuild || HasOtherData(trained.Manifest, replica.Data))
         {
             return;
         }
@@ -74,7 +76,7 @@ public sealed class Recomputation(
     /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
     public void Load(WrittenCheckpoint checkpoint)
     {
-        if (HasOtherData(checkpoint.Manifest, replica.Dataset) || !TryLoad(checkpoint))
+        if (HasOtherData(checkpoint.Manifest, replica.Data) || !TryLoad(checkpoint))
         {
             StartFrom(checkpoint.Path, SourceCheckpoint.OriginOf(checkpoint.Manifest));
         }
@@ -123,20 +125,6 @@ public sealed class Recomputation(
         }
     }
 
-    /// <summary>Runs the next step of a <see cref="PythonReplica"/> whose child reports to <paramref name="recording"/>, and ends that.</summary>
-    public void Record(StepRecording recording)
-    {
-        try
-        {
-            Run(replica.Step + 1, _ => recording.End(((PythonReplica)replica).FetchFiles()));
-        }
-        catch (ChildException e) when (e.IsCodeError && recording.IsInStep)
-        {
-            // The user's process will raise the same error, where a debugger can stop.
-            recording.End(result: null);
-        }
-    }
-
     private bool TryLoad(WrittenCheckpoint checkpoint)
     {
         try
@@ -144,15 +132,16 @@ public sealed class Recomputation(
             replica.Load(new CheckpointFolder(Path.GetDirectoryName(checkpoint.Path)!), checkpoint.Name, TrialHash);
             return true;
         }
-        catch (Exception e) when (e.InnerException is ChildException { Fault: ChildFault.Changed } change)
+        catch (Exception e) when (e.InnerException is ChangedTrainingException change)
         {
             differs($"its module has changed: {change.Message}");
             return false;
         }
     }
 
+    /// <summary>Trains up to a step, and then on to the trial's next report.</summary>
     /// <param name="reached">Called when the replica has the state after <paramref name="step"/>.</param>
-    private void Run(int step, Action<TrainingRun> reached)
+    public void Run(int step, Action<TrainingRun> reached)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(step, replica.Step);
         var quorum = new Quorum(TrialId, epoch: 1, ["recomputation"], [new Uri("http://localhost")]);

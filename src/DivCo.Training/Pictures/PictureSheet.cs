@@ -9,23 +9,20 @@ public static class PictureSheet
 {
     private const int Gap = 24;
     private const int Margin = 8;
+    private const int MaxPixels = 64 << 20;
 
     /// <summary>Draws the sheet, and returns it as PNG.</summary>
-    /// <param name="pictures">PNG files, each with the lines of its caption.</param>
-    /// <exception cref="InvalidDataException">A picture is damaged or too large.</exception>
-    public static byte[] EncodePng(IReadOnlyList<(byte[] Png, string[] Caption)> pictures) =>
-        EncodePng(pictures.Select(picture => (ImageDecoder.Decode(picture.Png), picture.Caption)));
-
+    /// <param name="pictures">The pictures, each with the lines of its caption.</param>
     /// <exception cref="InvalidDataException">The pictures are too large.</exception>
-    internal static byte[] EncodePng(IEnumerable<(Pixels Pixels, string[] Caption)> pictures)
+    public static byte[] EncodePng(IEnumerable<(SheetPicture Picture, string[] Caption)> pictures)
     {
         var panels = pictures
-            .Select(picture => new Panel(picture.Pixels, new(picture.Caption, mostLetters: 80)))
+            .Select(picture => new Panel(picture.Picture, new(picture.Caption, mostLetters: 80)))
             .ToList();
-        var top = (panels.Max(panel => panel.Caption.Count) * SamplePicture.LineHeight) + (2 * Margin);
+        var top = (panels.Max(panel => panel.Caption.Count) * RowNames.LineHeight) + (2 * Margin);
         var width = panels.Sum(panel => panel.Width + Gap) - Gap;
         var height = top + panels.Max(panel => panel.Picture.Height);
-        if ((long)width * height > ImageLimits.MaxPixels)
+        if ((long)width * height > MaxPixels)
         {
             throw new InvalidDataException($"would make the sheet too large, with {width} x {height} pixels");
         }
@@ -35,17 +32,17 @@ public static class PictureSheet
         var left = 0;
         foreach (var panel in panels)
         {
-            SamplePicture.Write(sheet, panel.Caption, left, Margin);
+            panel.Caption.Write(sheet, left, Margin);
             Paint(panel.Picture, sheet.GetPixelSpan(left, top), sheet.RowBytes);
             left += panel.Width + Gap;
         }
 
-        return SampleGrid.Encode(sheet);
+        return Png.Encode(sheet);
     }
 
-    private static void Paint(Pixels picture, Span<byte> rgba, int stride)
+    private static void Paint(SheetPicture picture, Span<byte> rgba, int stride)
     {
-        var count = picture.Size.Pixels;
+        var count = picture.Width * picture.Height;
         for (var colour = 0; colour < 3; colour++)
         {
             var levels = picture.Levels.AsSpan(colour % picture.Channels * count, count);
@@ -57,8 +54,12 @@ public static class PictureSheet
         }
     }
 
-    private sealed record Panel(Pixels Picture, RowNames Caption)
+    private sealed record Panel(SheetPicture Picture, RowNames Caption)
     {
         public int Width => Math.Max(Picture.Width, Caption.Width);
     }
 }
+
+/// <summary>A picture for a <see cref="PictureSheet"/>, grey or in colour.</summary>
+/// <param name="Levels">The bytes of [channels, height, width].</param>
+public sealed record SheetPicture(int Width, int Height, int Channels, ArraySegment<byte> Levels);

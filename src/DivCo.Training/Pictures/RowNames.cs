@@ -1,3 +1,5 @@
+using SkiaSharp;
+
 namespace DivCo.Training.Pictures;
 
 /// <summary>
@@ -7,6 +9,7 @@ namespace DivCo.Training.Pictures;
 internal sealed class RowNames
 {
     public const int Height = 9 * Scale;
+    public const int LineHeight = Height + 2;
 
     private const int Scale = 2;
     private const int Advance = 6 * Scale;
@@ -45,6 +48,17 @@ internal sealed class RowNames
 
     /// <summary>Width in pixels of the area for names at the left of the picture.</summary>
     public int Width => _names.Length == 0 ? 0 : Margin + (_names.Max(name => name.Length) * Advance);
+
+    /// <summary>Draws all names, one below the other.</summary>
+    public void Write(SKBitmap bitmap, int left, int top)
+    {
+        var pixels = bitmap.GetPixelSpan()[(left * bitmap.BytesPerPixel)..];
+        for (var line = 0; line < Count; line++)
+        {
+            var middle = top + (line * LineHeight) + (LineHeight / 2);
+            Write(line, pixels, bitmap.RowBytes, bitmap.BytesPerPixel, middle);
+        }
+    }
 
     /// <summary>Draws the name of a row.</summary>
     /// <param name="picture">The pixels, in rows of <paramref name="stride"/> bytes.</param>

@@ -13,7 +13,6 @@ public static class SampleGrid
     private const int LegibleSize = 96; // Smaller images are enlarged by an integer factor to at least this many pixels.
     private const int MaxSide = 16_384;
     private const int OverviewSide = 4608;
-    private const int ZlibLevel = 3;
 
     private static readonly TimeSpan _frameTime = TimeSpan.FromMilliseconds(80);
 
@@ -33,20 +32,7 @@ public static class SampleGrid
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(size.Shorter, 1, nameof(size));
         using var bitmap = Draw(images, rows, columns, channels, size, new RowNames(names ?? []));
-        return Encode(bitmap);
-    }
-
-    internal static byte[] Encode(SKBitmap bitmap)
-    {
-        using var pixels = bitmap.PeekPixels();
-
-        // This filter stores the difference between each row of pixels and the row above. The difference is mostly zero, because enlarged images
-        // repeat each row. Trying all filters would take most of the encoding time.
-        using var png = pixels.Encode(new SKPngEncoderOptions(SKPngEncoderFilterFlags.Up, ZlibLevel))
-            ?? throw new InvalidOperationException(
-                $"failed to encode a picture of {bitmap.Width} x {bitmap.Height} pixels as PNG"
-            );
-        return png.ToArray();
+        return Png.Encode(bitmap);
     }
 
     /// <summary>Encodes grids as one animated WebP that plays forwards and backwards in a loop.</summary>

@@ -8,8 +8,8 @@ namespace DivCo.Training.Pictures;
 internal sealed class SamplePicture
 {
     public const int MostDraws = 8;
-    public const int LineHeight = RowNames.Height + Gutter;
 
+    private const int LineHeight = RowNames.LineHeight;
     private const int LeastDraws = 2;
     private const int Gutter = SampleGrid.Gutter;
     private const int Gap = 12; // between two columns
@@ -60,14 +60,14 @@ internal sealed class SamplePicture
         bitmap.GetPixelSpan().Fill(SampleGrid.GutterLevel);
         foreach (var (row, label) in labels.Index())
         {
-            Write(bitmap, label, left: 0, tops[row] + ((pitches[row] - (label.Count * LineHeight)) / 2));
+            label.Write(bitmap, left: 0, tops[row] + ((pitches[row] - (label.Count * LineHeight)) / 2));
         }
 
         var layout = _rows.ConvertAll(_ => new List<PictureCell>());
         foreach (var column in columns)
         {
             left += Gap;
-            Write(bitmap, column.Heading, left, Gutter);
+            column.Heading.Write(bitmap, left, Gutter);
             foreach (var (row, cells) in column.Rows.Index())
             {
                 foreach (var (draw, cell) in cells.Index())
@@ -90,19 +90,9 @@ internal sealed class SamplePicture
         }
 
         var rows = _rows.Zip(layout, (row, cells) => new PictureRow($"{row.Caption} {row.File}".Trim(), cells));
-        return PictureFile.Encode(SampleGrid.Encode(bitmap), [.. rows]);
+        return PictureFile.Encode(Png.Encode(bitmap), [.. rows]);
 
         int MeasureWidth(Column column) => Math.Max(column.Heading.Width, column.Rows[0].Count * (size.Width + Gutter));
-    }
-
-    public static void Write(SKBitmap bitmap, RowNames lines, int left, int top)
-    {
-        var pixels = bitmap.GetPixelSpan()[(left * bitmap.BytesPerPixel)..];
-        for (var line = 0; line < lines.Count; line++)
-        {
-            var middle = top + (line * LineHeight) + (LineHeight / 2);
-            lines.Write(line, pixels, bitmap.RowBytes, bitmap.BytesPerPixel, middle);
-        }
     }
 
     /// <summary>Reduces a large image, in its proportions.</summary>

@@ -6,6 +6,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
+using DivCo.Training.Offline;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
@@ -41,8 +42,6 @@ public sealed class PythonReplica : Replica
         _fingerprint = _state.Fingerprint;
         Config = _state.Config;
     }
-
-    public override Dataset? Dataset => null;
 
     public override string HardwareClass => _host.HardwareClass;
 
@@ -126,6 +125,20 @@ public sealed class PythonReplica : Replica
         );
 
     public override string Sha256() => _state.Sha256();
+
+    /// <summary>Recomputes the next step, which the child reports to <paramref name="recording"/>, and ends the recording.</summary>
+    public void RecordStep(Recomputation recomputation, StepRecording recording)
+    {
+        try
+        {
+            recomputation.Run(Step + 1, _ => recording.End(FetchFiles()));
+        }
+        catch (ChildException e) when (e.IsCodeError && recording.IsInStep)
+        {
+            // The user's process will raise the same error, where a debugger can stop.
+            recording.End(result: null);
+        }
+    }
 
     /// <inheritdoc cref="CheckedStep.Keep"/>
     public void KeepForFirstTrial() => CheckedStep.Keep(_state, _host);
@@ -502,8 +515,7 @@ public sealed class PythonReplica : Replica
             ? "divco, or a file that the module reads,"
             : "a file that the module reads";
         var guess = manifest.KeptFrom is { } old ? $"compared with {old}" : $"{suspect} may have changed";
-        var cause = new ChildException(
-            ChildFault.Changed,
+        var cause = new ChangedTrainingException(
             $"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})"
         );
         if (fits && manifest is { IsOfOtherBuild: true, KeptFrom: null })

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.Json;
 using DivCo.Protocol;
 using DivCo.Training.Checkpoints;
@@ -173,5 +174,5 @@ public static class PythonStepInputs
         return Hash(causes);
     }
 
-    private static string Hash(object? value) => $"{Digest.Of(JsonSerializer.Serialize(value, ChildRequest.Json))}";
+    private static string Hash(object? value) => Convert.ToHexStringLower(SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(value, ChildRequest.Json)));
 }

@@ -23,7 +23,7 @@ internal static class ValidationPictures
     private static string[] Describe(ValidationPicture grid) =>
         [ChildFinding.Clean(grid.Name), $"{grid.Low:g3} to {grid.High:g3}"];
 
-    private static Pixels Decode(ValidationPicture grid)
+    private static SheetPicture Decode(ValidationPicture grid)
     {
         var isPossible = grid is { Channels: 1 or 3, Height: > 0 and <= MostSide, Width: > 0 and <= MostSide };
         var levels = new byte[isPossible ? grid.Channels * grid.Height * grid.Width : 0];

@@ -1,4 +1,5 @@
 using DivCo.Training.Data;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Data;
 
@@ -10,7 +11,7 @@ internal static class DataRoot
     /// </summary>
     public static string? OfFashionMnist()
     {
-        var root = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+        var root = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
         var file = Path.Combine(
             root is null ? "/usr/share/datasets/fashion-mnist" : Path.Combine(root, "fashion-mnist"),
             "train-images-idx3-ubyte.gz"

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.IO.Compression;
 using DivCo.Training.Data;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Data;
 
@@ -172,7 +173,7 @@ public sealed class FashionMnistTests
     /// </summary>
     private static string? SystemRoot()
     {
-        string? root = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+        string? root = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
         Assert.SkipUnless(
             File.Exists(GzipOf(ImagesFile)),
             $"Fashion-MNIST is not at {GzipOf(ImagesFile)}: install dataset-fashion-mnist"
@@ -182,7 +183,7 @@ public sealed class FashionMnistTests
 
     private static string GzipOf(string file) =>
         Path.Combine(
-            Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable) is { } root
+            Environment.GetEnvironmentVariable(KnownDataset.RootVariable) is { } root
                 ? Path.Combine(root, "fashion-mnist")
                 : "/usr/share/datasets/fashion-mnist",
             file + ".gz"

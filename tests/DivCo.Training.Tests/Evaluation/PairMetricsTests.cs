@@ -105,10 +105,7 @@ public sealed class PairMetricsTests : IDisposable
                         }
                     );
                     return TrainingLoop.Run(
-                        folder.Rank(replica, communicator) with
-                        {
-                            Evaluation = evaluation,
-                        },
+                        folder.Rank(replica, communicator, evaluation),
                         TestContext.Current.CancellationToken
                     );
                 });

@@ -75,9 +75,8 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
             communicator =>
                 Record.Exception(() =>
                     TrainingLoop.Run(
-                        folder.Rank(replica, communicator) with
+                        folder.Rank(replica, communicator, _evaluation) with
                         {
-                            Evaluation = _evaluation,
                             StopRequested = StopInStepFive,
                             CheckpointWritten = HoldBackStepFour,
                         },
@@ -149,9 +148,8 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         var told = new List<(int Step, bool IsJudged)>();
         Ranks.Run(1, communicator =>
             TrainingLoop.Run(
-                folder.Rank(replica, communicator) with
+                folder.Rank(replica, communicator, _evaluation) with
                 {
-                    Evaluation = _evaluation,
                     CheckpointWritten = written => told.Add((written.Manifest.Step, written.Evaluation is not null)),
                 },
                 TestContext.Current.CancellationToken
@@ -198,9 +196,8 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
                     waiting.Attach();
                 }
 
-                var run = folder.Rank(replica, communicator) with
+                var run = folder.Rank(replica, communicator, _evaluation) with
                 {
-                    Evaluation = _evaluation,
                     CheckpointWritten = HoldBackEvaluation,
                     StopRequested = CheckStep,
                 };
@@ -235,10 +232,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         {
             using var replica = folder.Replica(_config);
             return TrainingLoop.Run(
-                folder.Rank(replica, communicator) with
-                {
-                    Evaluation = _evaluation with { Test = new FewImages(_test, 4) },
-                },
+                folder.Rank(replica, communicator, _evaluation with { Test = new FewImages(_test, 4) }),
                 TestContext.Current.CancellationToken
             );
         });
@@ -271,10 +265,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
         {
             using var replica = folder.Replica(_config);
             return TrainingLoop.Run(
-                folder.Rank(replica, communicator) with
-                {
-                    Evaluation = _evaluation,
-                },
+                folder.Rank(replica, communicator, _evaluation),
                 TestContext.Current.CancellationToken
             );
         });
@@ -286,10 +277,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
             _ => TestContext.Current.CancellationToken,
             communicator =>
                 TrainingLoop.Run(
-                    folder.Rank(replica, communicator) with
-                    {
-                        Evaluation = _evaluation,
-                    },
+                    folder.Rank(replica, communicator, _evaluation),
                     TestContext.Current.CancellationToken
                 )
         );

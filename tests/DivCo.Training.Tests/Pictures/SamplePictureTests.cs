@@ -37,7 +37,7 @@ public sealed class SamplePictureTests
         using var wide = new SKBitmap(2000, 100, isOpaque: true);
         wide.Erase(SKColors.Black);
         wide.Erase(SKColors.White, SKRectI.Create(200, 100));
-        var picture = PictureFile.Parse(SampleGrid.Encode(wide));
+        var picture = PictureFile.Parse(Png.Encode(wide));
 
         Assert.Empty(picture.Rows);
         using var card = SKBitmap.Decode(Thumbnail.Create(picture));

@@ -187,7 +187,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
     }
 
     private static DatasetRequest CreateRequest(TrialSpec trial, Split split) =>
-        DatasetRequest.For(trial, split, Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable));
+        DatasetRequest.For(trial, split, Environment.GetEnvironmentVariable(KnownDataset.RootVariable));
 
     /// <param name="Rows">Null if there are no test images.</param>
     /// <param name="Report">Null if they need no description.</param>

@@ -63,7 +63,7 @@ internal static class MetricCheck
     {
         var config = PythonStepCheck.Parse(trial);
         var module = ModuleFile.Parse(value, BundleStore.LocateTrusted);
-        var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+        var dataRoot = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
         var program = typeof(ModuleTest).Module.ModuleVersionId;
         var key = $"{path} {TrialHash.CanonicalText(trial)}\n{ChildEnvironment.Python} {program}";
 

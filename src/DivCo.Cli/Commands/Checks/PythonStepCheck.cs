@@ -41,7 +41,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     /// <summary>True if a server of this command will train the sweep. Its first trial then continues in the check's child.</summary>
     public bool KeepsChild { get; init; }
 
-    private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+    private static string? DataRoot => Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
 
     /// <summary>Returns the settings of a trial whose code this user trusts.</summary>
     /// <exception cref="CommandException">The step's bundle is damaged.</exception>

@@ -60,7 +60,7 @@ internal static class StartCheck
     private static string Describe(TrialSpec trial, string source)
     {
         var config = TrainingConfig.Parse(trial, path => path);
-        var dataRoot = Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+        var dataRoot = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
         var dataset = DatasetCatalog.Open(config, Split.Train, dataRoot);
         return new BuiltInSource(source, trial.Origin, config, dataset).Describe();
     }

@@ -138,7 +138,7 @@ internal static class CallObserver
     private static NamedInput[] ObserveImages(SweepSpec spec)
     {
         var training = SweepDatasets
-            .ListSources(spec, Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable))
+            .ListSources(spec, Environment.GetEnvironmentVariable(KnownDataset.RootVariable))
             .Where(request => request.Name == KnownDataset.ImageFolder && DatasetPaths.Exists(request.Path!))
             .ToList();
         if (training.Count == 0)

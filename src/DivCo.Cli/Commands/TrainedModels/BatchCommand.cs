@@ -4,8 +4,10 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
+using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Offline;
+using DivCo.Training.Python;
 
 namespace DivCo.Cli.Commands;
 
@@ -51,7 +53,7 @@ internal static class BatchCommand
             using var file = File.Create(path);
             if (dataset is not null)
             {
-                return StepBatch.Write(file, config, dataset, step);
+                return TaskBatch.Write(file, config, dataset, step);
             }
 
             // The transforms compute with the instructions that the trial had.
@@ -64,7 +66,7 @@ internal static class BatchCommand
             {
                 Kill = cancel,
             };
-            return StepBatch.Write(file, config, host, step, trained, differences.Add);
+            return LoopBatch.Write(file, config, host, step, trained, differences.Add);
         }
     }
 }

@@ -26,7 +26,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <summary>Null unless <see cref="Config"/> has defaults in place of another version's settings.</summary>
     public string? VersionWarning { get; private init; }
 
-    private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+    private static string? DataRoot => Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
 
     /// <summary>The folder of the checkpoint's sweep, if the user has named its trial. Otherwise null.</summary>
     private SweepFolder? Sweep { get; init; }

@@ -48,7 +48,7 @@ internal sealed class OfflineTrial(
 
     public CancellationToken Cancel => cancel;
 
-    private static string? DataRoot => Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+    private static string? DataRoot => Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
 
     /// <exception cref="RpcException">There is no such trial.</exception>
     public static async Task<OfflineTrial> OpenAsync(
@@ -224,7 +224,7 @@ internal sealed class OfflineTrial(
         var dataset = await Computation.RunAsync(() => DatasetCatalog.Open(config, Split.Train, DataRoot), cancel);
         var hasChanged = trained is null
             ? await IsOtherThanRecordedAsync()
-            : Recomputation.HasOtherData(trained, dataset);
+            : Recomputation.HasOtherData(trained, dataset?.Describe());
         if (hasChanged)
         {
             differs($"the data in {config.Dataset.Path ?? dataset.Name} aren't those that it was trained on");

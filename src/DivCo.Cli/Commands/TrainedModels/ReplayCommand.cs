@@ -5,6 +5,7 @@ using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Training.Children;
 using DivCo.Training.Offline;
+using DivCo.Training.Python;
 
 namespace DivCo.Cli.Commands;
 
@@ -59,7 +60,7 @@ internal static class ReplayCommand
         bool Record(Recomputation recomputation)
         {
             recomputation.Load(before);
-            recomputation.Record(recording);
+            ((PythonReplica)recomputation.Replica).RecordStep(recomputation, recording);
             return true;
         }
     }

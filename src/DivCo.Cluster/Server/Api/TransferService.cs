@@ -41,7 +41,7 @@ internal sealed class TransferService(
         {
             // Check a stored file before taking its lock, so that other clients with the same file needn't wait.
             var path = uploads.PathOf(name);
-            var isIntact = await Task.Run(() => StoredFile.IsIntact(path), cancel);
+            var isIntact = await Task.Run(() => UploadContent.IsIntact(path), cancel);
             using (await uploads.Lock(name, seconds: 2, cancel) ?? throw Busy(name, header))
             {
                 if (!isIntact)
@@ -140,7 +140,7 @@ internal sealed class TransferService(
     /// <summary>Frees the room of a damaged file, whose lock the caller has. Another client may have repaired it just now.</summary>
     private void RemoveIfDamaged(string path)
     {
-        if (File.Exists(path) && !StoredFile.IsIntact(path))
+        if (File.Exists(path) && !UploadContent.IsIntact(path))
         {
             log.LogWarning("{Path} is damaged; a client sends it again", path);
             Deletion.Delete(new StoredUpload(path, IsNeeded: false));
@@ -192,7 +192,7 @@ internal sealed class TransferService(
             await using (var part = FileTransfer.OpenPart(path, isPrivate: true))
             {
                 await MakeRoom(isPack ? DiskRoom.FindReserve(path) : 0, cancel);
-                await FileTransfer.Receive(header, part, chunks, requests, StoredFile.ComputeHash, _ => { }, cancel);
+                await FileTransfer.Receive(header, part, chunks, requests, UploadContent.ComputeHash, _ => { }, cancel);
             }
 
             if (isList && !UploadedImages.ListPacks(path).All(pack => File.Exists(uploads.PathOf(pack))))

@@ -2,7 +2,10 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Collectives;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
+using DivCo.Training.Children;
 using DivCo.Training.Data;
+using DivCo.Training.Evaluation;
 using DivCo.Training.Gan;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
@@ -25,6 +28,8 @@ internal sealed class BuiltInTrial(
     ILogger<BuiltInTrial> log
 ) : DeviceTrial<BuiltInReplica>(ticket, owner, options, hub, grains, time, log)
 {
+    private readonly WorkerImages _images = new(ticket, options, log);
+
     /// <summary>True if the GPU had run short of memory before this trial got it.</summary>
     private bool _wasShortBefore;
 
@@ -35,6 +40,8 @@ internal sealed class BuiltInTrial(
     private WorkerFailure? _outOfMemory;
 
     public override bool MustRetire => _gpuError is not null || device.HasRunShort;
+
+    public override string? Reading => base.Reading ?? _images.Reading;
 
     public override void Preload(CancellationToken cancel)
     {
@@ -67,11 +74,23 @@ internal sealed class BuiltInTrial(
         restart.Request(cause);
     }
 
-    protected override BuiltInReplica CreateReplica(
-        TrainingConfig config,
-        Dataset? dataset,
-        CancellationToken cancel
-    ) => new(config, dataset!, device) { Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line) };
+    protected override BuiltInReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
+    {
+        var id = TrialId.Parse(Ticket.TrialId);
+        var dataset = _images.Open(trial, config, cancel);
+        CheckModules(config, dataset, cancel);
+        return new(config, dataset, device)
+        {
+            Printed = line => trialLog.WriteOutput(id, line),
+            Measurement = new()
+            {
+                Evaluation = _images.Evaluation,
+                GetHeldOut = _images.GetHeldOut,
+                NotEvaluated = _images.NotEvaluated,
+                Memo = new($"{id.Sweep} {Ticket.Identity}"),
+            },
+        };
+    }
 
     protected override void CheckMemory(TrainingConfig config, int workers) =>
         TrialMemory
@@ -134,9 +153,9 @@ internal sealed class BuiltInTrial(
             yield return $"the {gpu.Model} has no hardware for bf16, so it may be slower than float32; remove precision: bf16";
         }
 
-        foreach (var warning in base.FindWarnings())
+        if (Replica?.Dataset.Warning is { } reason)
         {
-            yield return warning;
+            yield return $"gets its images slowly: {reason}";
         }
     }
 
@@ -159,6 +178,22 @@ internal sealed class BuiltInTrial(
         if (Replica!.ReturnToCompleteStep())
         {
             SaveAlone(epoch);
+        }
+    }
+
+    /// <summary>Throws if this machine lacks something for the trial's metrics or networks for features. Any worker may become rank 0, which runs all of them.</summary>
+    private void CheckModules(TrainingConfig config, Dataset dataset, CancellationToken cancel)
+    {
+        var host = new ChildHost(HardwareClass: "");
+        var modules = ModuleTest.ListModules(config, _images.Evaluation?.Settings);
+        foreach (var (path, module) in modules.Where(one => !Owner.TestedModules.Contains((host.Python, one.Module))))
+        {
+            if (ModuleTest.FindLack(path, module, config, dataset, host, cancel) is { } lack)
+            {
+                throw ChildException.Missing(lack);
+            }
+
+            Owner.TestedModules.Add((host.Python, module));
         }
     }
 

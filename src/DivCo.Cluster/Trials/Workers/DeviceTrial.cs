@@ -33,7 +33,6 @@ internal abstract class DeviceTrial<TReplica>(
     /// <summary>The skips that this worker has reported. A lost peer ends its sender, which may not have delivered all of them.</summary>
     private IReadOnlyList<TrialSkip> _skips = [];
 
-    private readonly WorkerImages _images = new(ticket, options, log);
     private readonly TrialFolders _folders = options.GetTrialFolders(TrialId.Parse(ticket.TrialId));
     private readonly CheckpointFolder _checkpoints = new(
         options.GetTrialFolders(TrialId.Parse(ticket.TrialId)).Checkpoints,
@@ -66,7 +65,7 @@ internal abstract class DeviceTrial<TReplica>(
 
     public override long Updates => Replica?.Updates ?? 0;
 
-    public override string? Reading => _recomputing?.Describe(Time) ?? _images.Reading;
+    public override string? Reading => _recomputing?.Describe(Time);
 
     /// <summary>Null until an action needs it, and after a failure.</summary>
     protected TReplica? Replica { get; private set; }
@@ -167,7 +166,6 @@ internal abstract class DeviceTrial<TReplica>(
                 }
             },
             StartMeasured = Ticket.Trial.HasOrigin ? reports.EnqueueStep : null,
-            Memo = new($"{TrialId.Parse(Ticket.TrialId).Sweep} {Ticket.Identity}"),
             Skipped = report =>
             {
                 var skip = SkipList.ToMessage(report);
@@ -250,11 +248,8 @@ internal abstract class DeviceTrial<TReplica>(
     /// <summary>Like <see cref="Classify"/>, for a failure that the trial's settings and files don't explain.</summary>
     protected abstract (QuorumExit Exit, string Reason) ClassifyFault(Exception failure);
 
-    /// <param name="dataset">Null if the trial's step has its own Dataset.</param>
-    protected abstract TReplica CreateReplica(TrainingConfig config, Dataset? dataset, CancellationToken cancel);
-
-    /// <summary>Returns the place where the trial's code runs, without a device.</summary>
-    protected virtual ChildHost CreateHost() => new(HardwareClass: "");
+    /// <param name="trial">The settings from which <paramref name="config"/> was read.</param>
+    protected abstract TReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel);
 
     /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
     protected virtual void CheckMemory(TrainingConfig config, int workers) { }
@@ -309,13 +304,7 @@ internal abstract class DeviceTrial<TReplica>(
         }
     }
 
-    protected virtual IEnumerable<string> FindWarnings()
-    {
-        if (Replica?.Dataset?.Warning is { } reason)
-        {
-            yield return $"gets its images slowly: {reason}";
-        }
-    }
+    protected virtual IEnumerable<string> FindWarnings() => [];
 
     protected void SaveAlone(uint epoch)
     {
@@ -346,9 +335,6 @@ internal abstract class DeviceTrial<TReplica>(
             SamplesFolder = _folders.Samples,
             TrialHash = Ticket.TrialHash,
             Trial = TrialFile.Write(Ticket.Trial),
-            Evaluation = _images.Evaluation,
-            GetHeldOut = _images.GetHeldOut,
-            NotEvaluated = _images.NotEvaluated,
             UnmeasuredUntil = Latest.UnmeasuredUntil,
             Report = _ => { },
             CheckpointWritten = _ => { },
@@ -532,22 +518,6 @@ internal abstract class DeviceTrial<TReplica>(
         }
     }
 
-    /// <summary>Throws if this machine lacks something for the trial's metrics or networks for features. Any worker may become rank 0, which runs all of them.</summary>
-    private void CheckModules(TrainingConfig config, Dataset? dataset, CancellationToken cancel)
-    {
-        var host = CreateHost();
-        var modules = ModuleTest.ListModules(config, _images.Evaluation?.Settings);
-        foreach (var (path, module) in modules.Where(one => !owner.TestedModules.Contains((host.Python, one.Module))))
-        {
-            if (ModuleTest.FindLack(path, module, config, dataset!, host, cancel) is { } lack)
-            {
-                throw ChildException.Missing(lack);
-            }
-
-            owner.TestedModules.Add((host.Python, module));
-        }
-    }
-
     private TReplica GetOrCreateReplica(CancellationToken cancel)
     {
         if (Fitness?.Lack is { } lack)
@@ -576,9 +546,7 @@ internal abstract class DeviceTrial<TReplica>(
 
                 var config = TrainingConfig.Parse(trial, value => options.LocateUpload(sweep, value));
                 CheckMemory(config, workers: 1);
-                var dataset = _images.Open(trial, config, cancel);
-                CheckModules(config, dataset, cancel);
-                Replica = CreateReplica(config, dataset, cancel);
+                Replica = CreateReplica(trial, config, cancel);
             }
 
             return Replica;

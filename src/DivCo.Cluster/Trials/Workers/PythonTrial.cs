@@ -3,6 +3,7 @@ using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Protocol;
+using DivCo.Protocol.V1;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Hardware;
@@ -92,7 +93,7 @@ internal sealed class PythonTrial(
         spaces?.Leave(this);
     }
 
-    protected override ChildHost CreateHost() =>
+    private ChildHost CreateHost() =>
         new(Owner.StepHardwareClass)
         {
             Python = Ticket.Resources.HasPython ? Ticket.Resources.Python : ChildEnvironment.Python,
@@ -104,7 +105,7 @@ internal sealed class PythonTrial(
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure) =>
         _exhaustion is { } exhaustion ? (QuorumExit.Refused, exhaustion.Reason) : base.Classify(failure);
 
-    protected override PythonReplica CreateReplica(TrainingConfig config, Dataset? dataset, CancellationToken cancel)
+    protected override PythonReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
         // The child of Preload was killed.
         if ((_hang ?? _exhaustion?.Reason) is { } cause)

@@ -27,16 +27,11 @@ internal sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, I
     /// <summary>Why the trial isn't evaluated, although its settings ask for that. Otherwise null.</summary>
     public string? NotEvaluated { get; private set; }
 
-    /// <summary>Opens the training images and those of an evaluation, and returns the training images. Null if a step has its own Dataset.</summary>
-    public Dataset? Open(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
+    /// <summary>Opens the training images and those of an evaluation, and returns the training images.</summary>
+    public Dataset Open(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
         try
         {
-            if (trial.HasModule)
-            {
-                return null;
-            }
-
             using var progress = new ReadingScope(text => Reading = text, TimeSpan.FromSeconds(2), cancel);
             var dataset = _data.Open(config, Split.Train);
             ReadEvaluation(trial, () => _data.Open(config, Split.Test));

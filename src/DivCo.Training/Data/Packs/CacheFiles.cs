@@ -28,7 +28,7 @@ internal sealed record CacheFiles(string Root, string Key)
 
     /// <summary>Lists the files of all sources that a cache has seen.</summary>
     public static IEnumerable<CacheFiles> List(string root) =>
-        CacheFolder.ListFiles(FolderIn(root), "*.lock").Select(file => new CacheFiles(root, file.Name[..KeyLength]));
+        CacheContents.ListFiles(FolderIn(root), "*.lock").Select(file => new CacheFiles(root, file.Name[..KeyLength]));
 
     public string PathOfPack(string sha256) => $"{Folder}/{sha256}{Pack.Ending}";
 

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
 using DivCo.Training.Children;
 using DivCo.Training.Data;
+using DivCo.Training.Data.Packs;
 using DivCo.Training.Hardware;
 using DivCo.Training.Sampling;
 using DivCo.Training.Settings;
@@ -92,7 +93,7 @@ internal sealed class ChildFeatures : IFeatureNet
     private static string HashFile(string path)
     {
         using var file = StoredFile.OpenRead(path);
-        return StoredFile.ComputeHash(file, path);
+        return UploadContent.ComputeHash(file, path);
     }
 
     private int MeasureLength(int longest, string name)

@@ -9,35 +9,9 @@ namespace DivCo.Training.Gan;
 /// <param name="negatives">N: number of negatives for each query.</param>
 /// <param name="tau">The temperature.</param>
 /// <param name="every">n: the term is computed only for every n-th condition, and multiplied by n to make up for the conditions left out.</param>
-[Objective(
-    Name,
-    Weight = "lambda_contra",
-    WeightHelp = "Weight of the contrastive loss, introduced by DivCo.",
-    OtherNames = [
-        "lambda",
-        "lambda_c",
-        "lambda_con",
-        "lambda_contrast",
-        "lambda_contrastive",
-        "lambda_divco",
-        "contra",
-        "contra_weight",
-        "contrastive_weight",
-    ],
-    Paired = 0.3,
-    Metric = Metric,
-    MetricHelp = "contrastive loss: ln(negatives + 1) if images don't depend on their latents, lower if they do",
-    Order = 1
-)]
 internal sealed class ContrastiveTerm(double weight, int negatives, double tau, Reduction reduction, int every = 1)
     : IDisposable
 {
-    /// <summary>Name of the term in a trial's objective.</summary>
-    public const string Name = "divco";
-
-    /// <summary>Name of the term's metric in reports.</summary>
-    public const string Metric = "loss_contra";
-
     // Each shard normalizes its own features, before they are exchanged.
     private readonly Contrastive _loss = new(tau, negatives: negatives, normalize: false);
     private readonly Scalar _every = every.ToScalar();
@@ -56,7 +30,7 @@ internal sealed class ContrastiveTerm(double weight, int negatives, double tau, 
             Reduction.Mean => sum / queries,
             Reduction.Sum => sum,
         };
-        return new LossTerm(Metric, weight, reduced);
+        return new LossTerm(Objectives.Contrastive.Metric, weight, reduced);
     }
 
     public void Dispose() => _every.Dispose();

@@ -6,14 +6,20 @@ namespace DivCo.Training.Gan;
 
 /// <summary>
 /// The loss terms that make images of the same condition differ if their latents differ. The trial's config sets their names and weights. To add a
-/// term, write a class derived from <see cref="DiversityTerm"/>, with an <see cref="ObjectiveAttribute"/>. Tasks need no change.
+/// term, write a class derived from <see cref="DiversityTerm"/>, and declare it in <see cref="Objectives"/>. Tasks need no change.
 /// </summary>
 internal sealed class DiversityTerms : IDisposable
 {
+    private static readonly Dictionary<Objective, DiversityTerm> _terms = new()
+    {
+        [Objectives.ModeSeeking] = new ModeSeekingTerm(),
+        [Objectives.LatentRegression] = new LatentRegressionTerm(),
+    };
+
     /// <exception cref="TrainingConfigException">The config names an unknown term.</exception>
     public DiversityTerms(TrainingConfig config)
     {
-        var names = Declarations.Objectives.Select(objective => objective.Name).ToList();
+        var names = Objectives.All.Select(objective => objective.Name).ToList();
         if (config.Terms.FirstOrDefault(term => !names.Contains(term.Name)) is { } unknown)
         {
             throw new TrainingConfigException(
@@ -22,7 +28,7 @@ internal sealed class DiversityTerms : IDisposable
         }
 
         var weights = config.Terms.ToDictionary(term => term.Name, term => term.Weight);
-        Contrast = weights.TryGetValue(ContrastiveTerm.Name, out var weight)
+        Contrast = weights.TryGetValue(Objectives.Contrastive.Name, out var weight)
             ? new ContrastiveTerm(
                 weight,
                 config.Negatives,
@@ -33,9 +39,9 @@ internal sealed class DiversityTerms : IDisposable
             : null;
         SummedTerms =
         [
-            .. from objective in Declarations.Objectives
-            where objective.Name != ContrastiveTerm.Name && weights.ContainsKey(objective.Name)
-            select (objective, (DiversityTerm)TrialSettings.Read(objective.Term, config.Spec), weights[objective.Name]),
+            .. from objective in Objectives.All
+            where objective.Name != Objectives.Contrastive.Name && weights.ContainsKey(objective.Name)
+            select (objective, _terms[objective], weights[objective.Name]),
         ];
         var needed = SummedTerms.Any(term => term.Objective.ComparesCodes) ? SecondCode.Compared : SecondCode.None;
         SecondCode = config.ExtraCode ? SecondCode.Judged : needed;
@@ -45,7 +51,7 @@ internal sealed class DiversityTerms : IDisposable
     public ContrastiveTerm? Contrast { get; }
 
     /// <summary>The terms that are computed from sums over all samples, with their weights.</summary>
-    public IReadOnlyList<(ObjectiveAttribute Objective, DiversityTerm Term, double Weight)> SummedTerms { get; }
+    public IReadOnlyList<(Objective Objective, DiversityTerm Term, double Weight)> SummedTerms { get; }
 
     /// <summary>Samples have a second latent if <c>extra_code</c> is set, or if a term needs it.</summary>
     public SecondCode SecondCode { get; }
@@ -90,7 +96,7 @@ internal sealed class DiversityTerms : IDisposable
 
     public void Dispose() => Contrast?.Dispose();
 
-    private static string Qualify(string name, ObjectiveAttribute objective, int direction) =>
+    private static string Qualify(string name, Objective objective, int direction) =>
         $"{objective.Name}/{direction}/{name}";
 }
 

@@ -5,17 +5,6 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Gan;
 
 /// <summary><see cref="LatentRegression"/> as a term of the built-in tasks.</summary>
-[Objective(
-    "latent_regression",
-    Weight = "lambda_z",
-    WeightHelp = "Weight of the latent regression loss, the error of the latent that is recovered from an image.",
-    Default = 0.5,
-    Unpaired = 10,
-    Metric = "loss_latent",
-    MetricHelp = "error of a latent that is recovered from its image",
-    EstimatesLatents = true,
-    Order = 3
-)]
 internal sealed class LatentRegressionTerm : DiversityTerm
 {
     private const string Error = nameof(Error);

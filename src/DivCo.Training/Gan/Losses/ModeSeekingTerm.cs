@@ -5,16 +5,6 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Gan;
 
 /// <summary><see cref="ModeSeeking"/> as a term of the built-in tasks. Both distances are means over all shards.</summary>
-[Objective(
-    "mode_seeking",
-    Weight = "lambda_ms",
-    WeightHelp = "Weight of the mode-seeking loss, the distance between images divided by the distance between their latents.",
-    Paired = 0.01,
-    Metric = "loss_ms",
-    MetricHelp = "mode-seeking loss: lower if images of different latents differ more",
-    ComparesCodes = true,
-    Order = 2
-)]
 internal sealed class ModeSeekingTerm : DiversityTerm
 {
     private const string ImageDistance = nameof(ImageDistance);

@@ -17,7 +17,7 @@ internal sealed class CheckpointSamples(BuiltInReplica replica, TrainingRun run,
     private OwnMetrics? _ownMetrics;
 
     private Judge Judge =>
-        field ??= new(new(replica.Dataset), run.GetHeldOut(cancel) is { } heldOut ? new(heldOut) : null, cancel);
+        field ??= new(new(replica.Dataset), replica.Measurement.GetHeldOut(cancel) is { } heldOut ? new(heldOut) : null, cancel);
 
     /// <summary>Makes the samples of a saved checkpoint without the other ranks, on any thread.</summary>
     /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
@@ -52,7 +52,7 @@ internal sealed class CheckpointSamples(BuiltInReplica replica, TrainingRun run,
     /// <summary>Returns true if all ranks would make the same calls. A machine that has the training data may still lack held-out rows.</summary>
     private bool HaveSameRows(PauseExchange exchange)
     {
-        var own = SHA256.HashData(Encoding.UTF8.GetBytes(run.GetHeldOut(cancel)?.Sha256 ?? ""));
+        var own = SHA256.HashData(Encoding.UTF8.GetBytes(replica.Measurement.GetHeldOut(cancel)?.Sha256 ?? ""));
         return exchange.Gather(own).All(other => other.SequenceEqual(own));
     }
 

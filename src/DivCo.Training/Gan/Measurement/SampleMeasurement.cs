@@ -79,7 +79,7 @@ internal sealed class SampleMeasurement(
                 checkpoint = WriteSamples(checkpoint, made ?? _samples.MakeAlone(checkpoint));
             }
 
-            if (run.NotEvaluated is not { } reason || checkpoint.Evaluation is not null)
+            if (replica.Measurement.NotEvaluated is not { } reason || checkpoint.Evaluation is not null)
             {
                 return checkpoint;
             }
@@ -90,7 +90,7 @@ internal sealed class SampleMeasurement(
 
     private WrittenCheckpoint WriteSamples(WrittenCheckpoint checkpoint, FinishSamples finish)
     {
-        var test = run.GetHeldOut(results!.Leaving);
+        var test = replica.Measurement.GetHeldOut(results!.Leaving);
         var (png, sets) = finish();
         var badRows = sets.SelectMany(set => set.BadRows).ToDictionary();
         results.WritePicture(checkpoint.Manifest.Step, png);
@@ -111,7 +111,7 @@ internal sealed class SampleMeasurement(
                 checkpoint,
                 evaluated.Metrics,
                 evaluated.LeftOut,
-                run.Evaluation?.Test.PixelsSha256,
+                replica.Measurement.Evaluation?.Test.PixelsSha256,
                 run.Checkpoints.Claim
             )
         );

@@ -1,6 +1,7 @@
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Checkpoints;
 using DivCo.Training.Children;
+using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
@@ -34,7 +35,7 @@ internal sealed class ShardedEvaluation(
     /// <exception cref="EvaluationException">A setting is out of range, or a network can't be used.</exception>
     public static ShardedEvaluation? Open(BuiltInReplica replica, TrainingRun run, PauseExchange exchange)
     {
-        if (run.Evaluation is not { } wanted)
+        if (replica.Measurement.Evaluation is not { } wanted)
         {
             return null;
         }
@@ -48,7 +49,7 @@ internal sealed class ShardedEvaluation(
     }
 
     /// <summary>Returns true if the checkpoint of this step must be evaluated.</summary>
-    public bool IsDue(int step, bool isLast) => isLast || step % run.Evaluation!.Every == 0;
+    public bool IsDue(int step, bool isLast) => isLast || step % replica.Measurement.Evaluation!.Every == 0;
 
     /// <summary>Analyses the images of the current state. Returns a function with which rank 0 computes their metrics. All ranks must call it.</summary>
     /// <exception cref="PeerLostException">Another rank is lost.</exception>
@@ -130,7 +131,7 @@ internal sealed class ShardedEvaluation(
         EvaluatedMetrics LeaveOut(string reason) =>
             new(
                 new Dictionary<string, double>(),
-                run.Evaluation!.Settings.Metrics.ToDictionary(metric => metric, _ => reason)
+                replica.Measurement.Evaluation!.Settings.Metrics.ToDictionary(metric => metric, _ => reason)
             );
     }
 

@@ -30,7 +30,7 @@ internal sealed class StartMeasurement(
             return;
         }
 
-        var memo = results is null ? null : run.Memo;
+        var memo = results is null ? null : replica.Measurement.Memo;
         var key = memo is null ? default : ComputeKey();
         var known = memo?.Find<StartResult>(key);
         if (AllAgree(results is null || known is not null))
@@ -83,7 +83,7 @@ internal sealed class StartMeasurement(
             replica.Sha256(),
             replica.HardwareClass,
             replica.Dataset.Sha256,
-            run.GetHeldOut(abort)?.Sha256,
+            replica.Measurement.GetHeldOut(abort)?.Sha256,
         ];
         return Digest.Of(string.Join('\n', causes));
     }

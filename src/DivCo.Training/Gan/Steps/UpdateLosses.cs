@@ -1,3 +1,4 @@
+using DivCo.Training.Settings;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Gan;
@@ -32,7 +33,7 @@ internal sealed class UpdateLosses
         var values = stack([.. global.Select(term => term.Value.detach())]);
         if (HasContrast)
         {
-            _terms = [.. _terms, (ContrastiveTerm.Metric, contrast!.Weight, whole)];
+            _terms = [.. _terms, (Objectives.Contrastive.Metric, contrast!.Weight, whole)];
             values = cat([values, sliceSum!.to(float64)]);
         }
 
@@ -58,7 +59,7 @@ internal sealed class UpdateLosses
             var (name, weight, whole) = _terms[i];
             if (name != whole)
             {
-                losses[name] = HasContrast && name == ContrastiveTerm.Metric ? values[i] / _contrastShare : values[i];
+                losses[name] = HasContrast && name == Objectives.Contrastive.Metric ? values[i] / _contrastShare : values[i];
             }
 
             losses[whole] = losses.GetValueOrDefault(whole) + (weight * values[i]);

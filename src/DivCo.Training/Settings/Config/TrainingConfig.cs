@@ -363,7 +363,7 @@ public sealed record TrainingConfig
 public sealed record ObjectiveTerm(string Name, double Weight)
 {
     internal static FieldRule ObjectiveRule =>
-        new FieldRule.Names([.. Declarations.Objectives.Select(objective => objective.Name), "none"]);
+        new FieldRule.Names([.. Objectives.All.Select(objective => objective.Name), "none"]);
 
     [Setting(
         "diversity_loss",
@@ -373,7 +373,7 @@ public sealed record ObjectiveTerm(string Name, double Weight)
     )]
     internal static IReadOnlyList<ObjectiveTerm> ParseAll(TrialSpec trial) =>
         [
-            .. from objective in Declarations.Objectives
+            .. from objective in Objectives.All
             where objective.IsIn(trial)
             select new ObjectiveTerm(objective.Name, objective.WeightIn(trial)),
         ];

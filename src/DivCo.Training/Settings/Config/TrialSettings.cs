@@ -8,13 +8,11 @@ namespace DivCo.Training.Settings;
 /// <summary>Copies the values of a trial into the properties that declare them with <see cref="SettingAttribute"/>.</summary>
 internal static class TrialSettings
 {
-    public static T Read<T>(TrialSpec trial) => (T)Read(typeof(T), trial);
-
     /// <summary>Creates an object with the trial's settings. If the trial doesn't use a setting, its property keeps its initial value.</summary>
-    public static object Read(Type type, TrialSpec trial)
+    public static T Read<T>(TrialSpec trial)
     {
-        var settings = Activator.CreateInstance(type)!;
-        foreach (var property in type.GetProperties(Declarations.Members))
+        var settings = Activator.CreateInstance<T>();
+        foreach (var property in typeof(T).GetProperties(Declarations.Members))
         {
             if (
                 property.GetCustomAttribute<SettingAttribute>() is { Path: var path }

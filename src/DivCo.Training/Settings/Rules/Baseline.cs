@@ -13,5 +13,5 @@ public static class Baseline
             || (weights.Count > 0 && weights.TrueForAll(weight => weight.Value.Equals(Value.ForNumber(0))));
     }
 
-    private static bool IsWeight(string path) => Declarations.Objectives.Any(objective => objective.Weight == path);
+    private static bool IsWeight(string path) => Objectives.All.Any(objective => objective.Weight == path);
 }

@@ -39,7 +39,7 @@ internal static class CombinationRules
         }
 
         foreach (
-            var objective in Declarations.Objectives.Where(objective =>
+            var objective in Objectives.All.Where(objective =>
                 spec.Parameters.ContainsKey("diversity_loss")
                 && space.IsSet(objective.Weight)
                 && space.Texts("diversity_loss").Except([objective.Name, "none"]).Any()

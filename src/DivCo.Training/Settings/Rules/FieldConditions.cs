@@ -119,7 +119,7 @@ internal static class FieldConditions
         && (
             trial.DiversityLoss == "divco"
             || trial.LambdaContra > 0
-            || Declarations.Objectives.All(objective => objective.Name != trial.DiversityLoss)
+            || Objectives.All.All(objective => objective.Name != trial.DiversityLoss)
         );
 
     public static bool IsPix2Pix(TrialSpec trial) => BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.Pix2Pix;

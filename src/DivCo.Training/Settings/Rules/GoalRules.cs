@@ -12,7 +12,7 @@ public static class GoalRules
     /// <summary>Losses that only some trials report, each with its condition.</summary>
     private static readonly (string Metric, string When, Func<TrialSpec, bool> IsIn)[] _reported =
     [
-        .. from objective in Declarations.Objectives
+        .. from objective in Objectives.All
         select (
             objective.Metric,
             $"diversity_loss: {objective.Name}, or {objective.Weight} above 0",

@@ -3,11 +3,14 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.Training.Settings;
 
-/// <summary>A data set that trials can select by its name. This record has only what the rules need; DivCo.Training reads the images.</summary>
+/// <summary>A data set that trials can select by its name. This record has only what the rules need; the built-in tasks read the images.</summary>
 /// <param name="Images">Number of training images. For a data set with two domains, the number per domain. Null for the user's own images.</param>
 /// <param name="Tasks">Tasks that can train on the data set.</param>
 public sealed record KnownDataset(string Name, int? Images, params string[] Tasks)
 {
+    /// <summary>Environment variable with the folder of data sets.</summary>
+    public const string RootVariable = "DIVCO_DATA";
+
     public const string ImageFolder = "image-folder";
 
     /// <summary>The rows come from the step's Python: from its loop, or from the Dataset that <c>divco.run</c> got.</summary>

@@ -8,7 +8,7 @@ public static class KnownMetrics
 {
     /// <summary>Terms of the generator loss that make images of one condition differ.</summary>
     public static IReadOnlyList<string> DiversityTerms { get; } =
-    [.. Declarations.Objectives.Select(objective => objective.Metric)];
+    [.. Objectives.All.Select(objective => objective.Metric)];
 
     public static IReadOnlyList<string> All { get; } =
     [
@@ -86,6 +86,6 @@ public static class KnownMetrics
             TargetError => "distance between an image and its target",
             NearestError =>
                 "distance between the target and the nearest of 20 images; low only if the images vary as the targets do",
-            _ => Declarations.Objectives.FirstOrDefault(objective => objective.Metric == metric)?.MetricHelp ?? "",
+            _ => Objectives.All.FirstOrDefault(objective => objective.Metric == metric)?.MetricHelp ?? "",
         };
 }

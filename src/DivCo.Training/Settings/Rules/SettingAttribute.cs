@@ -77,7 +77,7 @@ internal sealed class SettingAttribute(string path, string help) : Attribute
         {
             Type = type,
             Default = Find<FieldDefault>(owner, DefaultFrom) ?? CreateDefault(type),
-            When = Find<FieldCondition>(owner, When) ?? owner.GetCustomAttribute<ObjectiveAttribute>()?.Condition,
+            When = Find<FieldCondition>(owner, When),
             OtherNames = OtherNames,
         };
     }

@@ -81,7 +81,7 @@ internal static class TaskRules
     {
         var isPix2Pix = FieldConditions.IsPix2Pix(trial);
         var isCycle = trial.Reconstruction == "cycle";
-        if (Declarations.Objectives.FirstOrDefault(one => one.EstimatesLatents && one.IsIn(trial)) is { } objective)
+        if (Objectives.All.FirstOrDefault(one => one.EstimatesLatents && one.IsIn(trial)) is { } objective)
         {
             var other = $"or another diversity_loss and no {objective.Weight}";
             if (isPix2Pix)

@@ -46,7 +46,7 @@ public static class VarietyAdvice
         }
 
         var settings = SweepDefaults.Resolve(SweepDefaults.Apply(spec), trial.Parameters);
-        return Declarations.Objectives.FirstOrDefault(objective => objective.IsIn(settings)) is { } term
+        return Objectives.All.FirstOrDefault(objective => objective.IsIn(settings)) is { } term
             ? $"raise {term.Weight} above {term.WeightIn(settings):G3}"
             : "set diversity_loss: divco, and search lambda_contra";
     }

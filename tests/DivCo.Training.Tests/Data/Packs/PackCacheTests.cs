@@ -183,7 +183,7 @@ public sealed class PackCacheTests : IDisposable
             using var scope = new ReadingScope(text => _ = text == "3 of 7" && shown.TrySetResult(), TimeSpan.Zero);
             second = Task.Run(() => Open());
             await shown.Task.WaitAsync(TimeSpan.FromMinutes(1), TestContext.Current.CancellationToken);
-            CacheFolder.Clear(_cache.Path);
+            CacheContents.Clear(_cache.Path);
             Assert.Equal((false, 1), (second.IsCompleted, Files("*.unfinished").Length));
         }
 
@@ -204,9 +204,9 @@ public sealed class PackCacheTests : IDisposable
         File.WriteAllText(_cache.File("features", "notes.txt"), "mine");
         var data = Files("*.pack").Except([cached]).Order().ToList();
 
-        CacheFolder.Clear(_cache.Path);
+        CacheContents.Clear(_cache.Path);
         Assert.Equal(data, Files("*.pack").Order());
-        Assert.Equal(data, CacheFolder.List(_cache.Path).Where(item => item.IsData).Select(item => item.Path));
+        Assert.Equal(data, CacheContents.List(_cache.Path).Where(item => item.IsData).Select(item => item.Path));
         Assert.Single(Files("*.entry"));
         Assert.Equal([_cache.File("features", "notes.txt")], Directory.GetFiles(_cache.File("features")));
         AssertIntact(images);
@@ -226,7 +226,7 @@ public sealed class PackCacheTests : IDisposable
         var whole = File.ReadAllBytes(Pack);
         Directory.Delete(_tree.File(".disk"), recursive: true);
         Assert.Throws<DatasetException>(() => Open());
-        CacheFolder.Clear(_cache.Path);
+        CacheContents.Clear(_cache.Path);
         Assert.Equal(whole, File.ReadAllBytes(Pack));
     }
 

@@ -2,6 +2,7 @@ using DivCo.Protocol;
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.Pictures;
+using DivCo.Training.Settings;
 using MathNet.Numerics.Statistics;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
@@ -42,7 +43,7 @@ public sealed class ImageDistanceTests
 
         Dataset Open(Split split)
         {
-            var root = folder is null ? null : Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable);
+            var root = folder is null ? null : Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
             var name = folder is null ? "fashion-mnist" : "image-folder";
             var request = new DatasetRequest(name, split, side, channels, root)
             {

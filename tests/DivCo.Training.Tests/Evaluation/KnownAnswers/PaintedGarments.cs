@@ -1,6 +1,7 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.RandomNumbers;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 
@@ -21,7 +22,7 @@ internal sealed class PaintedGarments
                 Split.Test,
                 Side,
                 1,
-                Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable)
+                Environment.GetEnvironmentVariable(KnownDataset.RootVariable)
             )
         );
 

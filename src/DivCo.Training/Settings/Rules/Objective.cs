@@ -3,16 +3,10 @@ using DivCo.Protocol.V1;
 
 namespace DivCo.Training.Settings;
 
-/// <summary>
-/// The declaration of an objective, on the class of its loss term. It adds a value of <c>diversity_loss</c>, a setting for the term's weight, and a metric.
-/// The class may declare more settings with <see cref="SettingAttribute"/>.
-/// </summary>
-/// <param name="name">Value of <c>diversity_loss</c> in a sweep file.</param>
-[AttributeUsage(AttributeTargets.Class)]
-internal sealed class ObjectiveAttribute(string name) : Attribute
+/// <summary>A value of <c>diversity_loss</c>. It adds a setting for the weight of its loss term, and a metric.</summary>
+/// <param name="Name">Value of <c>diversity_loss</c> in a sweep file.</param>
+internal sealed record Objective(string Name)
 {
-    public string Name => name;
-
     /// <summary>Path of the setting for the term's weight.</summary>
     public required string Weight { get; init; }
 
@@ -41,22 +35,6 @@ internal sealed class ObjectiveAttribute(string name) : Attribute
 
     /// <summary>True if the term needs a network that estimates latents from images.</summary>
     public bool EstimatesLatents { get; init; }
-
-    /// <summary>
-    /// Terms are added in this order, then in the order of their names. Another order rounds differently, and so changes the weights.
-    /// </summary>
-    public int Order { get; init; } = int.MaxValue;
-
-    /// <summary>The class of the term.</summary>
-    public Type Term { get; set; } = null!;
-
-    /// <summary>The condition of the term's own settings.</summary>
-    public FieldCondition Condition =>
-        new(
-            $"with diversity_loss: {Name}, or {Weight} above 0",
-            IsIn,
-            $"isn't used without the loss of {Name}; remove it, or use diversity_loss: {Name}, or another diversity_loss with {Weight} above 0"
-        );
 
     /// <summary>Returns true if a trial has the term: it names the objective, even with weight 0, or gives the term a positive weight.</summary>
     public bool IsIn(TrialSpec trial) =>

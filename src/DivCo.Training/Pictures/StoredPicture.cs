@@ -1,0 +1,14 @@
+using DivCo.Training.Data.Folders;
+
+namespace DivCo.Training.Pictures;
+
+/// <summary>Reader of the pictures in the results.</summary>
+public static class StoredPicture
+{
+    /// <exception cref="InvalidDataException">The picture is damaged or too large.</exception>
+    public static SheetPicture Decode(byte[] png)
+    {
+        var pixels = ImageDecoder.Decode(png);
+        return new(pixels.Width, pixels.Height, pixels.Channels, pixels.Levels);
+    }
+}
