@@ -52,11 +52,7 @@ internal sealed record BenchTrial(TrialSpec Spec, TrainingConfig Config, Dataset
             return new BenchTrial(
                 trial,
                 config,
-                DatasetCatalog.Open(
-                    config,
-                    Split.Train,
-                    Environment.GetEnvironmentVariable(KnownDataset.RootVariable)
-                )
+                DatasetCatalog.Open(config, Split.Train, Environment.GetEnvironmentVariable(KnownDataset.RootVariable))
             );
         }
         catch (Exception e) when (e is DatasetException or TrainingConfigException)

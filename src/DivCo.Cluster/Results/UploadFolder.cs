@@ -132,7 +132,9 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
     {
         var named = ListNamed(given ?? new()).Select(one => one.Name).Where(UploadName.IsFileName);
         var used = FindUsed([sweep.Root]).Union(named).Select(PathOf).Where(File.Exists).ToList();
-        var lists = used.Where(path => Path.GetExtension(path) == UploadedImages.Ending && UploadContent.IsIntact(path));
+        var lists = used.Where(path =>
+            Path.GetExtension(path) == UploadedImages.Ending && UploadContent.IsIntact(path)
+        );
         var packs = lists.SelectMany(UploadContent.ListPacks).Select(PathOf);
         foreach (var path in packs.Union(used).Where(path => !FolderBounds.IsIrregular(path)))
         {

@@ -60,7 +60,9 @@ public static class CacheContents
             });
         }
 
-        foreach (var file in ListFiles(CacheFolder.FeaturesIn(root), "*").Concat(ListFiles(CacheFolder.ChecksIn(root), "*")))
+        foreach (
+            var file in ListFiles(CacheFolder.FeaturesIn(root), "*").Concat(ListFiles(CacheFolder.ChecksIn(root), "*"))
+        )
         {
             Deletion.Delete(new WorkingFile(file.FullName));
         }
@@ -78,8 +80,11 @@ public static class CacheContents
         );
 
     private static DirectoryInfo[] ListTrials(string root) =>
-        Array.FindAll(Directory.Exists(CacheFolder.StepsIn(root)) ? new DirectoryInfo(CacheFolder.StepsIn(root)).GetDirectories() : [], trial =>
-            UploadName.IsHash(trial.Name)
+        Array.FindAll(
+            Directory.Exists(CacheFolder.StepsIn(root))
+                ? new DirectoryInfo(CacheFolder.StepsIn(root)).GetDirectories()
+                : [],
+            trial => UploadName.IsHash(trial.Name)
         );
 }
 

@@ -39,5 +39,4 @@ public sealed record TrialEvaluation(int Every, EvaluationSettings Settings, Dat
         ModuleFile? FileOf(string value) =>
             value is "" or UploadFields.BuiltIn ? null : ModuleFile.Parse(value, locate);
     }
-
 }

@@ -515,9 +515,7 @@ public sealed class PythonReplica : Replica
             ? "divco, or a file that the module reads,"
             : "a file that the module reads";
         var guess = manifest.KeptFrom is { } old ? $"compared with {old}" : $"{suspect} may have changed";
-        var cause = new ChangedTrainingException(
-            $"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})"
-        );
+        var cause = new ChangedTrainingException($"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})");
         if (fits && manifest is { IsOfOtherBuild: true, KeptFrom: null })
         {
             return BuildCheck.CreateRefusal(manifest, cause.Message, cause);

@@ -174,5 +174,6 @@ public static class PythonStepInputs
         return Hash(causes);
     }
 
-    private static string Hash(object? value) => Convert.ToHexStringLower(SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(value, ChildRequest.Json)));
+    private static string Hash(object? value) =>
+        Convert.ToHexStringLower(SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(value, ChildRequest.Json)));
 }

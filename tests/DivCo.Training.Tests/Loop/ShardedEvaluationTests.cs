@@ -276,10 +276,7 @@ public sealed class ShardedEvaluationTests : IClassFixture<ShardedEvaluationTest
             epoch,
             _ => TestContext.Current.CancellationToken,
             communicator =>
-                TrainingLoop.Run(
-                    folder.Rank(replica, communicator, _evaluation),
-                    TestContext.Current.CancellationToken
-                )
+                TrainingLoop.Run(folder.Rank(replica, communicator, _evaluation), TestContext.Current.CancellationToken)
         );
 
     /// <summary>The first images of a data set.</summary>

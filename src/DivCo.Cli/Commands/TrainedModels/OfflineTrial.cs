@@ -224,7 +224,7 @@ internal sealed class OfflineTrial(
         var dataset = await Computation.RunAsync(() => DatasetCatalog.Open(config, Split.Train, DataRoot), cancel);
         var hasChanged = trained is null
             ? await IsOtherThanRecordedAsync()
-            : Recomputation.HasOtherData(trained, dataset?.Describe());
+            : Recomputation.HasOtherData(trained, dataset.Describe());
         if (hasChanged)
         {
             differs($"the data in {config.Dataset.Path ?? dataset.Name} aren't those that it was trained on");

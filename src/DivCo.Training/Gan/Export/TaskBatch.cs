@@ -3,10 +3,9 @@ using DivCo.Training.Children;
 using DivCo.Training.Data;
 using DivCo.Training.Gan.Paired;
 using DivCo.Training.Gan.Unpaired;
+using DivCo.Training.Offline;
 using DivCo.Training.Python;
 using DivCo.Training.Settings;
-
-using DivCo.Training.Offline;
 
 namespace DivCo.Training.Gan;
 

@@ -17,7 +17,11 @@ internal sealed class CheckpointSamples(BuiltInReplica replica, TrainingRun run,
     private OwnMetrics? _ownMetrics;
 
     private Judge Judge =>
-        field ??= new(new(replica.Dataset), replica.Measurement.GetHeldOut(cancel) is { } heldOut ? new(heldOut) : null, cancel);
+        field ??= new(
+            new(replica.Dataset),
+            replica.Measurement.GetHeldOut(cancel) is { } heldOut ? new(heldOut) : null,
+            cancel
+        );
 
     /// <summary>Makes the samples of a saved checkpoint without the other ranks, on any thread.</summary>
     /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>

@@ -59,7 +59,8 @@ internal sealed class UpdateLosses
             var (name, weight, whole) = _terms[i];
             if (name != whole)
             {
-                losses[name] = HasContrast && name == Objectives.Contrastive.Metric ? values[i] / _contrastShare : values[i];
+                losses[name] =
+                    HasContrast && name == Objectives.Contrastive.Metric ? values[i] / _contrastShare : values[i];
             }
 
             losses[whole] = losses.GetValueOrDefault(whole) + (weight * values[i]);

@@ -31,5 +31,4 @@ public static class Declarations
                 .ThenBy(field => field.Path, StringComparer.Ordinal),
         ];
     }
-
 }

@@ -17,13 +17,7 @@ internal sealed class PaintedGarments
 
     private readonly LabelledImages _garments = (LabelledImages)
         DatasetCatalog.Open(
-            new(
-                "fashion-mnist",
-                Split.Test,
-                Side,
-                1,
-                Environment.GetEnvironmentVariable(KnownDataset.RootVariable)
-            )
+            new("fashion-mnist", Split.Test, Side, 1, Environment.GetEnvironmentVariable(KnownDataset.RootVariable))
         );
 
     /// <summary>The garments that the data don't have, by class.</summary>
