@@ -15,7 +15,7 @@ public sealed class TrialEvaluationTests
         var test = Modes.Create(32, 1, Split.Test);
         var evaluation = TrialEvaluation.Parse(trial, () => test, "/data/feature-nets", path => path)!;
         Assert.Equal(
-            (1000, 300, "/data/feature-nets"),
+            (200, 300, "/data/feature-nets"),
             (evaluation.Every, evaluation.Settings.Samples, evaluation.CacheFolder)
         );
         Assert.Same(test, evaluation.Test);
