@@ -396,6 +396,12 @@ class TestChanges:
                 read(dataset, [5])
         assert_mentions(refusal.value, name, "changes", "set_epoch")
 
+    def test_a_global_may_change_that_has_the_name_of_its_attribute(self):
+        with open_stream(Generated(lambda own: own.LEVELS, LEVELS=range(5))) as dataset:
+            for number in range(9):
+                LEVELS["steps"] += 1
+                assert read(dataset, [number])[0].item() == number % 5
+
     def test_its_own_cache_and_its_epoch_may_change(self):
         trainer = Curriculum()
         stream = Generated(lambda own: [own.epoch * 0 + row for row in trainer.read_cached(own)])

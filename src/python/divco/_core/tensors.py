@@ -127,11 +127,6 @@ def _quote(path: str) -> str:
     return urllib.parse.quote(path, safe="+'")[:_LONGEST_PATH]
 
 
-def to_tensor(value: Any) -> Tensor:
-    """Like torch.as_tensor, which would move even a tensor to the default device."""
-    return value if isinstance(value, Tensor) else torch.as_tensor(value, device="cpu")
-
-
 def is_expanded(tensor: Tensor) -> bool:
     """Returns True if several elements share their memory, so that nothing can write to the tensor."""
     return any(stride == 0 and size > 1 for size, stride in zip(tensor.shape, tensor.stride()))

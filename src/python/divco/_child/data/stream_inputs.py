@@ -5,6 +5,7 @@ those attributes and variables whose names the stream's code has.
 """
 
 import collections
+import dis
 import functools
 import inspect
 import itertools
@@ -22,8 +23,7 @@ from divco._state import object_graph, objects
 from divco._state.object_graph import Parts, Snapshot
 
 _CALLED = frozenset({"__call__", "__getitem__", "__iter__", "__len__", "__next__"})
-_SEQUENCES = (list, tuple, set, collections.deque, bytearray)
-_CODE = (types.CellType, types.FunctionType, functools.partial)
+_READ_WHOLE = (list, tuple, set, collections.deque, bytearray, types.CellType, functools.partial)
 _ENTERED_ITEMS = 100
 _MOST_COMPARED_VALUES = 1 << 20
 
@@ -63,12 +63,14 @@ class _ReadValues:
     """A snapshot of all that some roots reach through the names in their code.
 
     `_tables` has the id of each table of attributes, with those that `set_epoch` names. The step may call that too.
+    `_globals` has the id of each table of global variables, with those that the code reads.
     """
 
     def __init__(self, roots: dict[str, object]):
         self._names = set(_CALLED)
         self._method_owners: set[int] = set()
         self._tables: dict[int, tuple[str, ...]] = {}
+        self._globals: dict[int, set[str]] = collections.defaultdict(set)
 
         # Each new name may lead to more code.
         count = 0
@@ -90,12 +92,13 @@ class _ReadValues:
     def _is_read_whole(self, holder: Any) -> bool:
         """A dictionary is like an object if the code names one of its keys."""
         if not issubclass(type(holder), dict):
-            return issubclass(type(holder), (*_SEQUENCES, *_CODE))
+            return issubclass(type(holder), _READ_WHOLE)
         keys = itertools.islice(dict.keys(holder), _ENTERED_ITEMS)
         return id(holder) not in self._tables and self._names.isdisjoint(keys)
 
     def _is_named(self, holder: object, key: object) -> bool:
-        return key in self._names and key not in self._tables.get(id(holder), ())
+        names = self._globals.get(id(holder), self._names)
+        return key in names and key not in self._tables.get(id(holder), ())
 
     def _enter(self, path: str, value: Any) -> Parts:
         kind = type(value)
@@ -107,8 +110,12 @@ class _ReadValues:
             return [(f"{path}.{name}", weight) for name, weight in value.named_parameters()]
 
         parts = object_graph.list_parts(path, value)
-        if self._is_read_whole(value):
-            parts = parts if issubclass(kind, _CODE) else parts[:_ENTERED_ITEMS]
+        if kind is types.FunctionType:
+            unread = set(object_graph.list_names(value.__code__)) - self._globals[id(value.__globals__)]
+            paths = {f"{value.__module__}.{name}" for name in unread}
+            parts = [(name, part) for name, part in parts if name not in paths]
+        elif self._is_read_whole(value):
+            parts = parts[:_ENTERED_ITEMS]
         else:
             parts = [
                 (name, part)
@@ -127,7 +134,11 @@ class _ReadValues:
         if issubclass(kind, nn.Module):
             self._tables[id(value._parameters)] = ()
         if kind is types.FunctionType and object_graph.is_own_file(value.__code__.co_filename):
-            self._names.update(object_graph.list_names(value.__code__), _list_texts(value.__code__))
+            for operation, name in _list_operations(value.__code__):
+                names = self._globals[id(value.__globals__)] if operation == "LOAD_GLOBAL" else self._names
+                names.add(name)
+        if kind is types.ModuleType:
+            self._globals[id(vars(value))] |= self._names
 
         # A library's property, such as Lightning's current_epoch, stands for the attributes that it reads.
         for name in self._names.intersection(dir(kind)) if object_graph.has_attributes(value) else ():
@@ -159,13 +170,14 @@ def _runs_in_library(kind: type) -> bool:
     return has_code and not object_graph.is_own_class(kind)
 
 
-def _list_texts(code: types.CodeType) -> Iterator[str]:
-    """Yields the strings in a function, which may be the keys of a dictionary."""
-    for constant in code.co_consts:
-        if isinstance(constant, types.CodeType):
-            yield from _list_texts(constant)
-        elif isinstance(constant, str) and constant:
-            yield constant
+def _list_operations(code: types.CodeType) -> Iterator[tuple[str, str]]:
+    """Yields each instruction of a function that has a name or a string, which may be the key of a dictionary."""
+    for instruction in dis.get_instructions(code):
+        argument = instruction.argval
+        if isinstance(argument, types.CodeType):
+            yield from _list_operations(argument)
+        elif instruction.opcode in (*dis.hasname, *dis.hasconst) and isinstance(argument, str) and argument:
+            yield instruction.opname, argument
 
 
 def _thin_out(part: Any) -> Any:
