@@ -6,8 +6,6 @@ using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -33,6 +31,9 @@ internal sealed class CoordinatorGrain(
     private SweepReader _reader = null!;
     private CheckpointCleanup _removal = null!;
     private SweepFiles _files = null!;
+    private SubmissionFiles _submissions = null!;
+    private CodeTrust _trust = null!;
+    private SweepDeletion _deletion = null!;
     private SweepTimer _timer = null!;
     private bool _isBlocked;
 
@@ -92,7 +93,7 @@ internal sealed class CoordinatorGrain(
         // Only those who may change a sweep may say where its images are.
         if (submission.Given is { } given && (!submission.HasNewPlaces || submission.Requester.MayChange(State)))
         {
-            await SavePlaces(given);
+            await _submissions.SavePlaces(given);
         }
 
         var sweep = await Read(withTrials: false, changedAfter: 0);
@@ -113,7 +114,7 @@ internal sealed class CoordinatorGrain(
         }
 
         var call = submission.ParseCall()!;
-        if (await FindDistrust(State with { Spec = submission.Spec }, call) is { } distrust)
+        if (await _trust.FindRefusal(State with { Spec = submission.Spec }, call) is { } distrust)
         {
             return new SweepChange(null, $"{Id}: {distrust}");
         }
@@ -208,17 +209,15 @@ internal sealed class CoordinatorGrain(
     public async Task TrustCode()
     {
         await RequireFolder();
-        var folder = Folder;
-        var state = State;
-        await Task.Run(() =>
-            options.Trust.Add([.. state.ListCodeInputs(SweepCall.Read(folder)), .. PythonStepInputs.ListStored(folder)])
-        );
+        await _trust.Grant();
     }
 
-    public Task<SweepChange> Extend(ExtendRequest request, Requester requester)
+    public async Task<SweepChange> Extend(ExtendRequest request, SweepSpec given, Requester requester)
     {
+        await RequireFolder();
+        await _submissions.SavePlaces(given);
         int? priority = request.HasPriority ? request.Priority : null;
-        return Change(null, requester, new RequestId(nameof(Extend), request.RequestId), state =>
+        return await Change(null, requester, new RequestId(nameof(Extend), request.RequestId), state =>
             SweepExtension.Extend(state, request.Spec, request.MoreTrials, request.Limits, priority, request.Confirm)
         );
     }
@@ -226,33 +225,7 @@ internal sealed class CoordinatorGrain(
     public async Task<SweepChange> Delete()
     {
         await RequireFolder();
-        var folder = Folder;
-        if (State.Spec is null && await Task.Run(() => DecisionFile.FindFault(folder)) is not null)
-        {
-            return new SweepChange(null) { KeptFiles = await DeleteResults() };
-        }
-
-        if (State.Spec is null || !State.IsAtRest())
-        {
-            var phase = ClusterTelemetry.ToSnakeCase(State.Phase);
-            return new SweepChange(null, State.Spec is null ? null : $"{Id} is {phase}; stop it first, then delete it");
-        }
-
-        var last = _reader.GetLastKnown();
-        await _files.Flush();
-        return new SweepChange(last) { KeptFiles = await DeleteResults() };
-    }
-
-    public async Task SavePlaces(SweepSpec given)
-    {
-        await RequireFolder();
-        if (State.Spec is not null)
-        {
-            var folder = Folder;
-            var claim = _record.Claim;
-            await Task.Run(() => new DatasetPlaces(folder).Save(given, claim));
-            await Task.Run(() => new UploadFolder(options.Results, time).LinkInto(folder, given, claim));
-        }
+        return await _deletion.DeleteSweep();
     }
 
     public async Task<bool> FlushFiles()
@@ -265,25 +238,13 @@ internal sealed class CoordinatorGrain(
     public async Task<SweepChange> DeleteTrials(DeleteTrialsRequest request)
     {
         await RequireFolder();
-        if (request.Trials.Any(index => index < 0 || index >= State.Trials.Count))
+        var change = await _deletion.DeleteTrials(request);
+        if (change.Refusal is null)
         {
-            return new SweepChange(null, $"no such trial; {Id} has trials 0 to {State.Trials.Count - 1}");
+            UpdateFiles();
         }
 
-        if (
-            request.Trials.Select(index => State.Trials[index]).FirstOrDefault(trial => !trial.Phase.HasEnded()) is
-            { } live
-        )
-        {
-            return new SweepChange(null, $"{Id}/{live.Index} hasn't ended; stop it first, then delete it");
-        }
-
-        await _files.Flush();
-        var folder = Folder;
-        var deleted = await Task.Run(() => folder.DeleteTrials(request));
-        await NoteDeleted(request.Trials);
-        UpdateFiles();
-        return new SweepChange(new Sweep { Id = Id }) { KeptFiles = [.. deleted.KeptFiles], Bytes = deleted.Bytes };
+        return change;
     }
 
     public Task Notify(int trial)
@@ -339,7 +300,7 @@ internal sealed class CoordinatorGrain(
             return lost;
         }
 
-        if (_record.IsKnown || await IsLeftByEarlierRun())
+        if (_record.IsKnown || await _submissions.IsLeftByEarlierRun())
         {
             return lost with { Refusal = await Repeat(submission) };
         }
@@ -351,7 +312,7 @@ internal sealed class CoordinatorGrain(
     /// <summary>Saves the places and the resources of a repeated submission. Returns why that isn't allowed, or else null.</summary>
     private async Task<string?> Repeat(Submission submission)
     {
-        await SaveCall(submission.ParseCall());
+        await _submissions.SaveCall(submission.ParseCall());
         if (submission.Spec.Equals(State.Spec))
         {
             return null;
@@ -383,15 +344,14 @@ internal sealed class CoordinatorGrain(
 
         var call = submission.ParseCall();
         await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Add(Id);
-        if (!submitted.Phase.HasEnded() && await FindDistrust(submitted, call) is { } distrust)
+        if (!submitted.Phase.HasEnded() && await _trust.FindRefusal(submitted, call) is { } distrust)
         {
             return $"{Id}: {distrust}";
         }
 
-        var folder = Folder;
-        var owner = await Task.Run(() => SweepFiles.FindSubmitter(folder, (submitted.SubmittedBy, submitted.Team)));
+        var owner = await _submissions.FindOwner(submitted);
         await Start(submitted with { SubmittedBy = owner.Name, Team = owner.Team });
-        await SaveCall(call);
+        await _submissions.SaveCall(call);
         return null;
     }
 
@@ -417,14 +377,12 @@ internal sealed class CoordinatorGrain(
         _record = record;
         _reader = new SweepReader(Id, record, live, options, GrainFactory);
         _removal = new CheckpointCleanup(Id, options, () => record.Claim, time, log);
+        _submissions = new SubmissionFiles(Folder, record, options, time);
+        _trust = new CodeTrust(Folder, record, options.Trust);
+        _deletion = new SweepDeletion(Folder, record, _reader, _files, _timer, GrainFactory, Write, log);
         _onDisk = null;
-        if (Folder.IsBeingDeleted)
-        {
-            await Blocker.TryWrite(DeleteResults, log);
-        }
-
-        await Blocker.TryWrite(() => NoteDeleted(Enumerable.Range(0, State.Trials.Count)), log);
-        if (State is { Phase: SweepPhase.Running, Spec: not null } && await FindDistrust(State) is { } distrust)
+        await _deletion.CompleteInterrupted();
+        if (State is { Phase: SweepPhase.Running, Spec: not null } && await _trust.FindRefusal(State) is { } distrust)
         {
             await Blocker.TryWrite(() => Write(SweepControl.Stop(State, distrust)), log);
         }
@@ -433,24 +391,6 @@ internal sealed class CoordinatorGrain(
         if (!State.IsAtRest())
         {
             _timer.Start();
-        }
-    }
-
-    /// <summary>Returns why a sweep must not start. Its workers would refuse it too, but trial after trial would fail. Null if it may.</summary>
-    /// <param name="call">The record of a call that isn't saved yet. Null to read the sweep's.</param>
-    private async Task<string?> FindDistrust(CoordinatorState state, SweepCall? call = null)
-    {
-        var folder = Folder;
-        try
-        {
-            var canTell = _record.Unavailable is null && UploadFields.ListCode(state.Spec!).Any();
-            return canTell
-                ? await Task.Run(() => options.Trust.FindRefusal(state.ListCodeInputs(call ?? SweepCall.Read(folder))))
-                : null;
-        }
-        catch (IOException)
-        {
-            return null; // the workers report the file
         }
     }
 
@@ -474,93 +414,12 @@ internal sealed class CoordinatorGrain(
         }
     }
 
-    /// <summary>
-    /// Returns true if a submission must leave the sweep in the folder as it is. A run never has the record of an earlier one, and only
-    /// Resume continues that sweep. But if a kill came before the last sweep.json of a finished sweep, the submission completes it.
-    /// </summary>
-    private async Task<bool> IsLeftByEarlierRun()
-    {
-        var folder = Folder;
-        return options.Settings.Run is not null
-            && State.Spec is not null
-            && (State.Phase != SweepPhase.Succeeded || await Task.Run(() => SweepFiles.ShowSuccess(folder)));
-    }
-
-    private Task SaveCall(SweepCall? call)
-    {
-        var folder = Folder;
-        var claim = _record.Claim;
-        return Task.Run(() => call?.Write(folder, claim));
-    }
-
     private void UpdateFiles()
     {
         if (_record is { IsKnown: true, Unavailable: null })
         {
             // divco run ends with its sweep, even if old checkpoints are still being deleted.
             _files.Update(_reader.GetLastKnown, State.Phase.HasEnded());
-        }
-    }
-
-    /// <summary>Deletes the sweep's results and all its records. The results go first, so that a full disk has room for the record.</summary>
-    /// <returns>The files in the sweep's folder that divco didn't write. They stay.</returns>
-    private async Task<IReadOnlyList<string>> DeleteResults()
-    {
-        var folder = Folder;
-        await Task.Run(folder.BeginDeletion);
-        await DeleteTrialRecords();
-        if (State.Spec is not null)
-        {
-            await Write(new CoordinatorState { Phase = SweepPhase.Stopped, IsDeleted = true });
-        }
-
-        await _timer.Stop();
-        await GrainFactory.GetGrain<ISweepCatalogGrain>(0).Remove(Id);
-        await _record.DeleteJournal();
-        return await Task.Run(folder.EndDeletion);
-    }
-
-    private async Task DeleteTrialRecords()
-    {
-        const int Together = 32;
-        foreach (var trials in Enumerable.Range(0, _record.StoredTrials).Chunk(Together))
-        {
-            await Task.WhenAll(trials.Select(DeleteTrialRecord));
-        }
-
-        // An earlier sweep with this id may have had more trials.
-        var further = _record.StoredTrials;
-        while (await DeleteTrialRecord(further))
-        {
-            further++;
-        }
-    }
-
-    /// <summary>Returns true if the trial had a record. A damaged one stays, because it must not prevent the deletion.</summary>
-    private async Task<bool> DeleteTrialRecord(int index)
-    {
-        try
-        {
-            return await _reader.GetTrialGrain(index).DeleteRecord();
-        }
-        catch (Exception e) when (e is not TimeoutException && Blocker.FromException(e) is null)
-        {
-            log.LogWarning("{Sweep}: can't delete the record of trial {Index}: {Message}", Id, index, e.Message);
-            return false;
-        }
-    }
-
-    /// <summary>Updates those of the trials that are deleted according to the sweep's folder, but not according to its record.</summary>
-    private async Task NoteDeleted(IEnumerable<int> trials)
-    {
-        var folder = Folder;
-        var state = State;
-        var deleted = await Task.Run(() =>
-            trials.Distinct().Where(index => !state.Trials[index].IsDeleted && folder.IsDeleted(index)).ToList()
-        );
-        if (deleted.Count > 0)
-        {
-            await Write(SweepControl.MarkDeleted(State, deleted));
         }
     }
 
@@ -683,7 +542,7 @@ internal sealed class CoordinatorGrain(
         }
 
         var reopens = State.Phase.HasEnded() && !next.Phase.HasEnded();
-        if (reopens && (SweepControl.FindOutdatedMetrics(next, Id) ?? await FindDistrust(next)) is { } blocker)
+        if (reopens && (SweepControl.FindOutdatedMetrics(next, Id) ?? await _trust.FindRefusal(next)) is { } blocker)
         {
             return new SweepChange(null, $"{Id}: {blocker}");
         }

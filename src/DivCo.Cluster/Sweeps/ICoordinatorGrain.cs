@@ -65,10 +65,8 @@ public interface ICoordinatorGrain : ISweepReports
 
     /// <summary>Continues the sweep with a changed spec.</summary>
     /// <param name="request">Its spec, if it has one, must be complete and valid.</param>
-    Task<SweepChange> Extend(ExtendRequest request, Requester requester);
-
-    /// <summary>Saves where a user's spec has the sweep's images, and links its uploads into the folder. A gateway can't write the sweep's folder itself.</summary>
-    Task SavePlaces(SweepSpec given);
+    /// <param name="given">The spec with the present places of the sweep's images and code, which are saved first.</param>
+    Task<SweepChange> Extend(ExtendRequest request, SweepSpec given, Requester requester);
 
     /// <summary>Waits until the files that are being written to the sweep's folder are complete. Returns false if the sweep doesn't exist.</summary>
     Task<bool> FlushFiles();

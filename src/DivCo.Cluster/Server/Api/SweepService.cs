@@ -312,12 +312,11 @@ internal sealed class SweepService(
 
         var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
         var warnings = await _admission.CheckDemand(ReadDemand(request, spec, sweep), sweep.Status.SubmittedBy);
-        await GetCoordinator(sweep.Id).SavePlaces(spec ?? sweep.Spec);
         known = SweepCall.Read(options.GetSweepFolder(sweep.Id))?.WithKnownNames(known) ?? known;
         options.Trust.Admit(CodeInput.List(spec ?? new()));
         request.Spec = spec is null ? null : known;
         var change = await Change(sweep.Id, context, (coordinator, _) =>
-            coordinator.Extend(request, GetRequester(context))
+            coordinator.Extend(request, spec ?? sweep.Spec, GetRequester(context))
         );
         return new(change.Sweep) { SubmitNotice = string.Join('\n', warnings) };
     }
