@@ -69,11 +69,8 @@ internal static class ExtendCommand
         if (connection.Folder is not null)
         {
             var before = await connection.GetSweepAsync(request.Id!, cancellationToken: cancel);
-            return await new SweepAmendment(before, Plan(before.Spec, request), SendAsync).TrainAsync(
-                arguments,
-                terminal,
-                cancel
-            );
+            var amendment = new SweepAmendment(before, Plan(before.Spec, request), SendAsync);
+            return await RunCommand.TrainAsync(arguments, amendment, terminal, cancel);
         }
 
         SweepAmendment.MentionUnusedDevices(arguments, terminal);

@@ -1,7 +1,5 @@
-using System.CommandLine;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
-using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
@@ -15,12 +13,12 @@ namespace DivCo.Cli.Commands;
 internal sealed class ForegroundSweep(
     ChosenSweep chosen,
     SweepAmendment? amendment,
-    ParseResult arguments,
+    RunOptions options,
     Terminal terminal,
     CancellationToken cancel
 )
 {
-    private readonly NextCommands _commands = SweepLocation.CreateCommandsForResults(arguments);
+    private readonly NextCommands _commands = options.Commands;
 
     /// <summary>Called when the servers have accepted the sweep.</summary>
     public Action? Started { get; init; }
@@ -178,11 +176,7 @@ internal sealed class ForegroundSweep(
         return all.Where(one => SweepId.IsSnapshotOf(one.Id, chosen.Id)).MaxBy(one => one.Status.SubmittedAt)?.Id;
     }
 
-    private ClusterConnection OpenResults()
-    {
-        var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
-        return ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
-    }
+    private ClusterConnection OpenResults() => options.OpenResults(cancel);
 
     private async Task StopAsync(ServerGroup servers, string id, CancellationToken giveUp)
     {
@@ -210,8 +204,6 @@ internal sealed class ForegroundSweep(
             return _commands.Format($"resume {chosen.Id}");
         }
 
-        return arguments.GetValue(Arguments.NoResume)
-            ? "repeat the call without resume=False (--no-resume)"
-            : "repeat the same call";
+        return options.TrainsAnew ? "repeat the call without resume=False (--no-resume)" : "repeat the same call";
     }
 }

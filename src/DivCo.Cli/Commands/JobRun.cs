@@ -27,13 +27,11 @@ internal sealed class JobRun(
     SlurmJob job,
     ResultsFolder results,
     JobFolder folder,
-    ParseResult arguments,
+    RunCommand run,
     Terminal terminal,
-    SweepAmendment? amendment,
     CancellationTokenSource stop
 )
 {
-    private readonly RunCommand _run = new(arguments, terminal, stop.Token) { Amendment = amendment };
     private ServerGroup? _servers;
 
     /// <summary>The sweep's code. The followers learn it from the leader.</summary>
@@ -42,22 +40,24 @@ internal sealed class JobRun(
     public static async Task<ExitCode> RunAsync(
         SlurmJob job,
         ParseResult arguments,
-        Terminal terminal,
         SweepAmendment? amendment,
+        Terminal terminal,
         CancellationToken cancel
     )
     {
         await job.ThrowIfEndedAsync(cancel);
-        using var results = new ResultsFolder(arguments.GetValue(Arguments.Results)!, cancel, isFollower: job.Rank > 0);
-        var sweep = string.Join(' ', [arguments.GetValue(Arguments.Source), .. SweepSource.ListChanges(arguments)]);
-        using var folder = new JobFolder(job, results.Path, sweep);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        var run = new RunCommand(arguments, amendment, terminal, stop.Token);
+        using var results = new ResultsFolder(run.Options.Results, cancel, isFollower: job.Rank > 0);
+        var sweep = amendment?.Folder.SpecPath ?? DescribeSource(arguments);
+        using var folder = new JobFolder(job, results.Path, sweep);
         if (job.Rank > 0)
         {
-            return await new JobRun(job, results, folder, arguments, terminal, amendment, stop).FollowAsync();
+            return await new JobRun(job, results, folder, run, terminal, stop).FollowAsync();
         }
 
-        var path = JobCall.Locate(results.Layout, job, $"{sweep} {ResumeChoice.Read(arguments).Id}");
+        var named = amendment?.Folder.Id ?? ResumeChoice.Read(arguments).Id;
+        var path = JobCall.Locate(results.Layout, job, $"{sweep} {named}");
         var call = JobCall.Begin(JobCall.Read(path), job.Restarts);
         call.Write(path);
         var own = amendment is null ? call.FindSweep(results.Layout) : null;
@@ -67,12 +67,13 @@ internal sealed class JobRun(
                 $"job {job.Id} was requeued, and continues {own.Id} with its stored code and settings"
             );
             var request = new ResumeRequest { Id = own.Id, Inexact = arguments.GetValue(Arguments.Inexact) };
-            amendment = SweepAmendment.ForResuming(own, request);
-            arguments = amendment.CreateCommandLine(arguments);
+            var resuming = SweepAmendment.ForResuming(own, request);
+            resuming.RequireThisVersion();
+            run = new RunCommand(arguments, resuming, terminal, stop.Token);
         }
 
-        var run = new JobRun(job, results, folder, arguments, terminal, amendment, stop);
-        return await run.LeadAsync(started: id => (call with { SweepId = id }).Write(path));
+        var leader = new JobRun(job, results, folder, run, terminal, stop);
+        return await leader.LeadAsync(started: id => (call with { SweepId = id }).Write(path));
     }
 
     /// <summary>Gives each device to one of the tasks that see it, as evenly as possible.</summary>
@@ -112,6 +113,9 @@ internal sealed class JobRun(
                 + "which can take most of a step; give all GPUs and cores of a node to one task: "
                 + $"#SBATCH --nodes={nodes.Count} --ntasks-per-node=1 --gpus-per-node={divided.Sum()}";
     }
+
+    private static string DescribeSource(ParseResult arguments) =>
+        string.Join(' ', [arguments.GetValue(Arguments.Source), .. SweepSource.ListChanges(arguments)]);
 
     /// <summary>Returns true if a script has packed the code of a sweep with other places, such as a new copy of its data. The stored ones may be gone.</summary>
     private static bool HasOnlyMoved(ParseResult arguments, Sweep sweep)
@@ -167,7 +171,7 @@ internal sealed class JobRun(
 
     private async Task<ExitCode> TrainAsync(Action<string> started)
     {
-        if (arguments.GetValue(Arguments.Processes) is > 1 and var processes)
+        if (run.Options.Processes is > 1 and var processes)
         {
             throw new CommandException(
                 ExitCode.Usage,
@@ -181,9 +185,9 @@ internal sealed class JobRun(
         }
 
         // 1. Check the sweep, and divide the devices of all tasks.
-        var chosen = await _run.PrepareAsync(spec =>
+        var chosen = await run.PrepareAsync(spec =>
         {
-            _code = SweepCode.Of(spec).Add(amendment?.Planned);
+            _code = SweepCode.Of(spec).Add(run.Amendment?.Planned);
             folder.Write(note => note with { Code = _code });
             return ListDevicesAsync(stop.Token);
         });
@@ -237,7 +241,7 @@ internal sealed class JobRun(
         await WaitForAllAsync(note => note.IsReady);
 
         // 3. Train.
-        var sweep = new ForegroundSweep(chosen, amendment, arguments, terminal, stop.Token)
+        var sweep = new ForegroundSweep(chosen, run.Amendment, run.Options, terminal, stop.Token)
         {
             Started = () => started(chosen.Id),
         };
@@ -313,7 +317,7 @@ internal sealed class JobRun(
     {
         // A job that has GPUs must not spend its time on CPUs, for example with a PyTorch that was installed on a login node.
         var usual = job.HasGpus ? DeviceChoice.Parse("gpu")! : DeviceChoice.All;
-        var given = arguments.GetValue(Arguments.Devices) ?? usual;
+        var given = run.Options.Devices ?? usual;
         var found = await LocalMachine.ResolveForServersAsync(given, _code.Runtime, terminal, cancel);
         var cores = File.ReadLines("/proc/self/status")
             .FirstOrDefault(line => line.StartsWith("Cpus_allowed_list", StringComparison.Ordinal));
@@ -393,7 +397,7 @@ internal sealed class JobRun(
 
     private LocalServerOptions CreateServer(string devices, IPAddress address, params string[] more)
     {
-        var server = _run.CreateServer(results, NameOf(job.Rank), devices, job.Rank == 0);
+        var server = run.CreateServer(results, NameOf(job.Rank), devices, job.Rank == 0);
         string[] inJob = ["--job", Path.GetFileName(folder.Path), "--tls", folder.Path, "--listen", $"{address}"];
         return server with { Code = _code, ExtraArguments = [.. server.ExtraArguments, .. inJob, .. more] };
     }

@@ -1,4 +1,3 @@
-using System.CommandLine;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -13,31 +12,19 @@ using DivCo.Training.Settings;
 namespace DivCo.Cli.Commands;
 
 /// <summary><c>divco run</c> outside a job: chooses the devices of this machine, and starts their servers.</summary>
-internal sealed class MachineRun(
-    RunCommand run,
-    RunServers servers,
-    ParseResult arguments,
-    Terminal terminal,
-    CancellationToken cancel
-)
+internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal terminal, CancellationToken cancel)
 {
-    private readonly int _processes = arguments.GetValue(Arguments.Processes);
+    private readonly int _processes = run.Options.Processes;
     private readonly string? _usersInstructions = CpuInstructions.Wanted;
 
     /// <summary>The devices of each server. Empty until the servers begin to start.</summary>
     private IReadOnlyList<DeviceChoice> _devices = [];
-    private DeviceChoice _machine = arguments.GetValue(Arguments.Devices) ?? DeviceChoice.All;
+    private DeviceChoice _machine = run.Options.Devices ?? DeviceChoice.All;
 
-    public static async Task<ExitCode> RunAsync(
-        ParseResult arguments,
-        Terminal terminal,
-        SweepAmendment? amendment,
-        CancellationToken cancel
-    )
+    public static async Task<ExitCode> RunAsync(RunCommand run, Terminal terminal, CancellationToken cancel)
     {
-        var run = new RunCommand(arguments, terminal, cancel) { Amendment = amendment };
-        await using var servers = new RunServers(arguments.GetValue(Arguments.Results)!, terminal.WriteInfo, cancel);
-        return await new MachineRun(run, servers, arguments, terminal, cancel).TrainAsync();
+        await using var servers = new RunServers(run.Options.Results, terminal.WriteInfo, cancel);
+        return await new MachineRun(run, servers, terminal, cancel).TrainAsync();
     }
 
     private async Task<ExitCode> TrainAsync()
@@ -48,7 +35,7 @@ internal sealed class MachineRun(
         }
 
         var chosen = await run.PrepareAsync(CheckMachineAsync, StartEarlyAsync);
-        var sweep = new ForegroundSweep(chosen, run.Amendment, arguments, terminal, cancel);
+        var sweep = new ForegroundSweep(chosen, run.Amendment, run.Options, terminal, cancel);
         if (chosen.Finished is { } finished)
         {
             return await sweep.ShowFinishedAsync(finished);
@@ -153,7 +140,7 @@ internal sealed class MachineRun(
         }
     }
 
-    private bool ChoosesGpus => _machine.Gpus.Count > 0 && arguments.GetValue(Arguments.Devices) is null;
+    private bool ChoosesGpus => _machine.Gpus.Count > 0 && run.Options.Devices is null;
 
     /// <summary>Returns true if the server only gets the GPUs that it needs, so that it may need others after a fault.</summary>
     private bool ChoosesAtEachStart(SweepSpec planned) =>
@@ -190,7 +177,7 @@ internal sealed class MachineRun(
         var folder = Display.FormatPath(servers.Folder.Layout.GetSweep(id).Root);
         terminal.WriteInfo($"training {id} on {processes}{string.Join(" and ", choices)}{suffix}; results in {folder}");
 
-        var isDefinite = arguments.GetValue(Arguments.Devices) is { IsDefinite: true };
+        var isDefinite = run.Options.Devices is { IsDefinite: true };
         if (DeviceAssignment.ExplainIdle(planned, isDefinite ? devices : [_machine]) is { } idle)
         {
             terminal.WriteInfo(idle);
@@ -203,7 +190,7 @@ internal sealed class MachineRun(
     /// </summary>
     private IReadOnlyList<DeviceChoice> AssignDevices(SweepSpec complete, DeviceChoice machine)
     {
-        var given = arguments.GetValue(Arguments.Devices);
+        var given = run.Options.Devices;
         if (given is { IsDefinite: true })
         {
             return [.. Enumerable.Repeat(given, _processes)];

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -18,26 +17,38 @@ namespace DivCo.Cli.Commands;
 /// <c>divco run</c>: checks a sweep and chooses its id. <see cref="MachineRun"/> or <see cref="JobRun"/> starts its servers, and
 /// <see cref="ForegroundSweep"/> trains it.
 /// </summary>
-internal sealed class RunCommand(ParseResult arguments, Terminal terminal, CancellationToken cancel)
+/// <param name="arguments">The user's command line. Without an amendment, it describes the sweep.</param>
+/// <param name="amendment">The request that starts the training of an existing sweep. Null to submit the sweep.</param>
+internal sealed class RunCommand(
+    ParseResult arguments,
+    SweepAmendment? amendment,
+    Terminal terminal,
+    CancellationToken cancel
+)
 {
+    public RunOptions Options { get; } = RunOptions.Read(arguments, amendment?.Folder);
+
+    public SweepAmendment? Amendment => amendment;
+
     /// <summary>The CPU instructions that the servers will most likely get. If the check of a step has the same, PyTorch is only imported once.</summary>
     public string? Instructions { get; set; } = CpuInstructions.Wanted;
 
-    /// <summary>The request that starts the training of an existing sweep. Null to submit the sweep.</summary>
-    public SweepAmendment? Amendment { get; init; }
-
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
-        RunAsync(arguments, terminal, amendment: null, cancel);
+        TrainAsync(arguments, amendment: null, terminal, cancel);
 
-    public static Task<ExitCode> RunAsync(
+    /// <summary>Trains on this command's own servers. <c>resume</c> and <c>extend</c> call it with an amendment.</summary>
+    public static Task<ExitCode> TrainAsync(
         ParseResult arguments,
-        Terminal terminal,
         SweepAmendment? amendment,
+        Terminal terminal,
         CancellationToken cancel
-    ) =>
-        SlurmJob.Current is { } job
-            ? JobRun.RunAsync(job, arguments, terminal, amendment, cancel)
-            : MachineRun.RunAsync(arguments, terminal, amendment, cancel);
+    )
+    {
+        amendment?.RequireThisVersion();
+        return SlurmJob.Current is { } job
+            ? JobRun.RunAsync(job, arguments, amendment, terminal, cancel)
+            : MachineRun.RunAsync(new RunCommand(arguments, amendment, terminal, cancel), terminal, cancel);
+    }
 
     /// <summary>Checks the sweep, its code and its images, and finds its id.</summary>
     /// <param name="checkMachine">Gets the complete spec, and may refuse it before the slow checks begin.</param>
@@ -49,19 +60,56 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
     )
     {
         using var snapshot = new FolderSnapshot();
+        using var sweeps = Options.OpenResults(cancel);
+        if (amendment is { Folder: var stored })
+        {
+            var resumed = await CheckAsync(ReadStored(stored), checkMachine, beforeSlowCheck, RecallAsync);
+            return new(stored.Id, resumed.Spec, Call: null);
+        }
+
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel, () => ForkServer.Prepare(Instructions));
-        var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
-        var own = arguments.GetValue(Arguments.Id) is { } id ? new ResultsLayout(results).GetSweep(id) : null;
+        var results = new ResultsLayout(Path.GetFullPath(Options.Results));
+        var own = arguments.GetValue(Arguments.Id) is { } id ? results.GetSweep(id) : null;
         var isOwnSpec = own?.SpecPath == Path.GetFullPath(arguments.GetValue(Arguments.Source)!);
         var written = isOwnSpec ? Locate(source.Resolve(), own!) : source.Resolve();
-        using var sweeps = ClusterConnection.ToFolder(results, arguments.GetValue(Arguments.Server)!, cancel);
         var finder = new SweepFinder(source, sweeps, terminal, cancel);
+        var file = await CheckAsync(written, checkMachine, beforeSlowCheck, () => finder.PredictAsync(written));
+        return await finder.ChooseAsync(file);
+
+        async Task<RecordedSweep?> RecallAsync()
+        {
+            var before = amendment.Before;
+            var earlier = new RecordedSweep(before, await RecordedSweep.ReadCallAsync(sweeps, before.Id));
+            return earlier.IsFinished ? null : earlier;
+        }
+    }
+
+    /// <exception cref="CommandException">The sweep's spec.yaml can't be read, or isn't trusted.</exception>
+    private SweepFile ReadStored(SweepFolder sweep)
+    {
+        var draft = SweepTrust.ReadFile(sweep.SpecPath, sweep.Id, Options.TrustsCode);
+        if (draft.IsGiven(PythonStepFields.Path))
+        {
+            ForkServer.Prepare(Instructions);
+        }
+
+        return Locate(draft.Resolve().RequireFolders(), sweep);
+    }
+
+    /// <param name="findEarlier">Returns the sweep that the call might continue.</param>
+    private async Task<SweepFile> CheckAsync(
+        SweepFile written,
+        Func<SweepSpec, Task> checkMachine,
+        Func<SweepSpec, RecordedSweep?, Task>? beforeSlowCheck,
+        Func<Task<RecordedSweep?>> findEarlier
+    )
+    {
         if (written.Errors.Count == 0)
         {
             await checkMachine(DeviceAssignment.Complete(written.Spec));
             if (beforeSlowCheck is not null && LocalRuntime.Of(TrainingWay.Of(written.Spec)).HasSlowCheck)
             {
-                await beforeSlowCheck(written.Spec, await finder.PredictAsync(written));
+                await beforeSlowCheck(written.Spec, await findEarlier());
             }
         }
 
@@ -72,13 +120,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
             );
         }
 
-        var file = await CheckAsync(written);
-        if (Amendment is not null)
-        {
-            return new(own!.Id, file.Spec, Call: null);
-        }
-
-        return await finder.ChooseAsync(file);
+        return await CheckCodeAndImagesAsync(written);
     }
 
     /// <summary>Returns a sweep's own spec.yaml with the places of its latest call.</summary>
@@ -87,7 +129,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         var spec = SweepCall.Read(sweep)?.Locate(file.Spec) ?? file.Spec;
         if (file.Errors.Count == 0)
         {
-            SweepTrust.Require(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode));
+            SweepTrust.Require(spec, sweep, sweep.Root, Options.TrustsCode);
         }
 
         return file with
@@ -96,7 +138,7 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
         };
     }
 
-    private async Task<SweepFile> CheckAsync(SweepFile written)
+    private async Task<SweepFile> CheckCodeAndImagesAsync(SweepFile written)
     {
         // Check the images meanwhile, and even if the code has errors, to show all errors at once.
         var code = CheckCodeAsync(written);
@@ -110,12 +152,11 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
 
     private async Task<SweepFile> CheckCodeAsync(SweepFile written)
     {
-        var devices = arguments.GetValue(Arguments.Devices);
-        var check = new PythonStepCheck(devices ?? DeviceChoice.All, terminal, cancel)
+        var check = new PythonStepCheck(Options.Devices ?? DeviceChoice.All, terminal, cancel)
         {
             Instructions = Instructions,
             KeepsChild = SlurmJob.Current is not { Tasks: > 1 }, // otherwise, another task may get its GPU
-            Results = arguments.GetValue(Arguments.Results),
+            Results = Options.Results,
         };
         var file = await check.RunAsync(written);
         SpecInput.WriteFindings(file, terminal);
@@ -124,10 +165,10 @@ internal sealed class RunCommand(ParseResult arguments, Terminal terminal, Cance
 
     /// <param name="isFirst">True for the server that gets --port.</param>
     public LocalServerOptions CreateServer(ResultsFolder folder, string name, string devices, bool isFirst) =>
-        new(arguments.GetValue(Arguments.ServerPath), name, folder, devices)
+        new(Options.ServerPath, name, folder, devices)
         {
-            ApiPort = isFirst ? arguments.GetValue(Arguments.Port) ?? 0 : 0,
-            ExtraArguments = arguments.GetValue(Arguments.AllowedHosts) is { } hosts ? ["--allowed-hosts", hosts] : [],
+            ApiPort = isFirst ? Options.Port : 0,
+            ExtraArguments = Options.AllowedHosts is { } hosts ? ["--allowed-hosts", hosts] : [],
         };
 
     /// <exception cref="CommandException">No server has the cores for the threads of a worker.</exception>

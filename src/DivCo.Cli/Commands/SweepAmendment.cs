@@ -17,6 +17,8 @@ internal sealed record SweepAmendment(Sweep Before, SweepSpec Planned, Func<Clus
     /// <summary>False if the request itself says which of the stopped trials continue.</summary>
     public bool ResumesAll { get; init; } = true;
 
+    public SweepFolder Folder => new(Before.Status.Results);
+
     /// <summary>Returns true if a command may have to train by itself.</summary>
     public static bool MayTrain(ParseResult arguments) =>
         !Arguments.NamesServer(arguments) || arguments.IsGiven(Arguments.Results);
@@ -37,36 +39,13 @@ internal sealed record SweepAmendment(Sweep Before, SweepSpec Planned, Func<Clus
             ResumesAll = false,
         };
 
-    /// <summary>Runs the sweep's own spec.yaml, with this request in place of a submission.</summary>
-    public Task<ExitCode> TrainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
-        RunCommand.RunAsync(CreateCommandLine(arguments), terminal, this, cancel);
-
-    /// <summary>Returns the command that runs the sweep's own spec.yaml, with the user's options for this machine.</summary>
-    public ParseResult CreateCommandLine(ParseResult arguments)
+    /// <exception cref="CommandException">Only another version of divco can continue the sweep.</exception>
+    public void RequireThisVersion()
     {
-        var folder = new SweepFolder(Before.Status.Results);
-        if (OtherVersion.Explain(folder) is { } refusal)
+        if (OtherVersion.Explain(Folder) is { } refusal)
         {
             throw new CommandException(ExitCode.Failed, refusal);
         }
-
-        List<string> words = ["run", folder.SpecPath, "--id", folder.Id, "--results", folder.Results.Root];
-        foreach (
-            var option in (Option[])[Arguments.Devices, Arguments.Port, Arguments.AllowedHosts, Arguments.ServerPath]
-        )
-        {
-            if (arguments.GetResult(option) is { Tokens: [var value] })
-            {
-                words.AddRange(option.Name, value.Value);
-            }
-        }
-
-        if (arguments.GetValue(Arguments.TrustCode))
-        {
-            words.Add(Arguments.TrustCode.Name);
-        }
-
-        return arguments.RootCommandResult.Command.Parse(words);
     }
 
     /// <summary>Sends the request to the servers of the run.</summary>

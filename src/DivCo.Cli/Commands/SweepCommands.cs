@@ -203,7 +203,7 @@ internal static class SweepCommands
                 var amendment = SweepAmendment.ForResuming(sweep, request);
                 if (connection.Folder is not null)
                 {
-                    return await amendment.TrainAsync(arguments, terminal, cancel);
+                    return await RunCommand.TrainAsync(arguments, amendment, terminal, cancel);
                 }
 
                 SweepAmendment.MentionUnusedDevices(arguments, terminal);

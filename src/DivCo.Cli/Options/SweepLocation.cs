@@ -11,7 +11,7 @@ internal static class SweepLocation
     {
         if (arguments.IsGiven(Arguments.Results))
         {
-            return CreateCommandsForResults(arguments);
+            return CreateCommandsForResults(arguments.GetValue(Arguments.Results)!, arguments);
         }
 
         return arguments.IsGiven(Arguments.Server)
@@ -19,10 +19,10 @@ internal static class SweepLocation
             : new();
     }
 
-    /// <summary>Returns the commands for the results folder of a command line, even if a server is set.</summary>
-    public static NextCommands CreateCommandsForResults(ParseResult arguments)
+    /// <summary>Returns the commands for a results folder, even if a server is set.</summary>
+    public static NextCommands CreateCommandsForResults(string folder, ParseResult arguments)
     {
-        var results = Path.GetFullPath(arguments.GetValue(Arguments.Results)!);
+        var results = Path.GetFullPath(folder);
         var isDefault = results == Path.GetFullPath(Arguments.UsualResults) && !Arguments.NamesServer(arguments);
         return new(isDefault ? "" : $" --results {Display.QuoteForShell(Display.FormatPath(results))}");
     }

@@ -31,7 +31,7 @@ internal static class CodePacker
 
     /// <summary>Returns a copy of the draft that names its steps by their hashes, or that has the errors of the packing.</summary>
     /// <param name="file">The resolved draft. If it has errors, nothing is packed, unless the step could show that one is false.</param>
-    /// <remarks>Its arguments count as the user's own, so a file must come from <see cref="SweepTrust.ReadFile"/>.</remarks>
+    /// <remarks>Its arguments count as the user's own, so a file must come from <see cref="SweepTrust"/>.</remarks>
     public static async Task<SweepDraft> PackAsync(
         SweepDraft draft,
         SweepFile file,

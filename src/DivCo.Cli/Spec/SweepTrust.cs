@@ -20,17 +20,21 @@ internal static partial class SweepTrust
 
     /// <summary>Reads a sweep file. One that a person has written counts as a script, but the spec of a stored sweep needs trust.</summary>
     /// <exception cref="CommandException">The file can't be read, or isn't trusted.</exception>
-    public static SweepDraft ReadFile(string path, ParseResult arguments)
+    public static SweepDraft ReadFile(string path, ParseResult arguments) =>
+        ReadFile(path, arguments.GetValue(Arguments.Id), arguments.GetValue(Arguments.TrustCode));
+
+    /// <inheritdoc cref="ReadFile(string, ParseResult)"/>
+    /// <param name="id">The sweep that the command names. Null if it names none.</param>
+    public static SweepDraft ReadFile(string path, string? id, bool trustsCode)
     {
         var sweep = new SweepFolder(Path.GetDirectoryName(Path.GetFullPath(path))!);
         var hasNameOfSpec = sweep.SpecPath == Path.GetFullPath(path);
         var draft = SweepFile.ReadDraft(hasNameOfSpec ? FolderBounds.RequireRegular(path) : path);
         var spec = draft.Resolve().Spec;
-        var isOfSweep =
-            hasNameOfSpec && (sweep.Id == arguments.GetValue(Arguments.Id) || File.Exists(sweep.IdentityPath));
+        var isOfSweep = hasNameOfSpec && (sweep.Id == id || File.Exists(sweep.IdentityPath));
         if (isOfSweep || UploadFields.ListCode(spec).Any(code => UploadFields.IsUpload(code.Value)))
         {
-            Require(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode));
+            Require(spec, sweep, sweep.Root, trustsCode);
         }
 
         return draft;
