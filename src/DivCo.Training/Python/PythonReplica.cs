@@ -6,6 +6,7 @@ using DivCo.Training.Data;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Hardware;
 using DivCo.Training.Loop;
+using DivCo.Training.Offline;
 using DivCo.Training.Settings;
 
 namespace DivCo.Training.Python;
@@ -41,8 +42,6 @@ public sealed class PythonReplica : Replica
         _fingerprint = _state.Fingerprint;
         Config = _state.Config;
     }
-
-    public override Dataset? Dataset => null;
 
     public override string HardwareClass => _host.HardwareClass;
 
@@ -89,8 +88,6 @@ public sealed class PythonReplica : Replica
     /// <summary>The checksums of the rehearsal from the initial weights.</summary>
     internal StateProof FirstProof => _state.Probe.Proof;
 
-    internal override SkipHistory KnownSkips => _state.KnownSkips;
-
     internal override bool HasLargeState => Memory.HasLargeState;
 
     /// <remarks>On a CPU, the writer takes its time from the training anyway.</remarks>
@@ -127,6 +124,20 @@ public sealed class PythonReplica : Replica
 
     public override string Sha256() => _state.Sha256();
 
+    /// <summary>Recomputes the next step, which the child reports to <paramref name="recording"/>, and ends the recording.</summary>
+    public void RecordStep(Recomputation recomputation, StepRecording recording)
+    {
+        try
+        {
+            recomputation.Run(Step + 1, _ => recording.End(FetchFiles()));
+        }
+        catch (ChildException e) when (e.IsCodeError && recording.IsInStep)
+        {
+            // The user's process will raise the same error, where a debugger can stop.
+            recording.End(result: null);
+        }
+    }
+
     /// <inheritdoc cref="CheckedStep.Keep"/>
     public void KeepForFirstTrial() => CheckedStep.Keep(_state, _host);
 
@@ -157,18 +168,6 @@ public sealed class PythonReplica : Replica
         && PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest) is { Proof: not null, IsLast: false };
 
     internal override void PrepareCheckpoint() => _state.PrepareCheckpoint();
-
-    internal override void ExamineTogether(bool isFirstRank, Action examine)
-    {
-        if (Python.Group.Seat?.Communicator is null)
-        {
-            base.ExamineTogether(isFirstRank, examine);
-            return;
-        }
-
-        using var loan = Python.Borrow(CancellationToken.None);
-        PythonStepExperiments.RunTogether(_state, examine);
-    }
 
     internal override void Audit(bool isLast, CancellationToken abort)
     {
@@ -205,28 +204,18 @@ public sealed class PythonReplica : Replica
         return [.. names.Take(batches.Sum(batch => batch.Indexes.Count)).Select(ChildFinding.Clean)];
     }
 
-    internal override Finding Examine(SkippedUpdate skip, Deadline deadline)
+    /// <remarks>Not every NaN in the state shows in a loss or a norm, and the next checkpoint may be hours away.</remarks>
+    internal override bool MayBeSpoiled()
     {
-        using var loan = Python.Borrow(deadline.Abort);
-        return PythonStepExperiments.Examine(_state, skip, deadline);
+        var history = ReadHistory();
+        var hasSign = !history.Losses.Values.Concat(history.Gauges.Values).All(double.IsFinite);
+        return (hasSign || Step % DueWork.CheckEvery == 0) && !_state.IsFinite();
     }
 
-    /// <remarks>The child keeps watching its steps afterwards, so the replica must be discarded.</remarks>
-    internal override Finding? WatchStep(Action runStep)
+    internal override Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline)
     {
-        using var loan = Python.Borrow(CancellationToken.None);
-        Python.Group.CallEach(new ChecksRole.WatchState());
-        runStep();
-        var shards = Python.Group.CallAll(_ => new ChecksRole.ReadWatchedState());
-        var (shard, watched) = shards
-            .Index()
-            .MaxBy(one => (one.Item.Fault?.Origin is not null, one.Item.Fault is not null));
-        return watched.Fault is { } fault
-            ? new Finding(Step, _state.Definition.Body, FaultCause.Loop)
-            {
-                Fault = fault.ToFault(_state.IsSharded ? shard : null),
-            }
-            : null;
+        using var loan = Python.Borrow(deadline.Abort);
+        return PythonStepExperiments.FindSpoilingStep(_state, steps, end, deadline);
     }
 
     internal override IReadOnlyDictionary<string, double> ListRates() =>
@@ -348,8 +337,7 @@ public sealed class PythonReplica : Replica
     private protected override string TakeTensors(string folder, string origin)
     {
         var manifest = CheckpointReader.ReadManifest(folder, trialHash: null, anyName: true).Manifest;
-        var history = new TrainingHistory { Skips = manifest.Skips ?? SkipHistory.None };
-        LoadTensors(new(Path.GetDirectoryName(folder)!), folder, manifest, history);
+        LoadTensors(new(Path.GetDirectoryName(folder)!), folder, manifest, TrainingHistory.Empty);
         return $"takes the state of step {manifest.Step}";
     }
 
@@ -502,10 +490,7 @@ public sealed class PythonReplica : Replica
             ? "divco, or a file that the module reads,"
             : "a file that the module reads";
         var guess = manifest.KeptFrom is { } old ? $"compared with {old}" : $"{suspect} may have changed";
-        var cause = new ChildException(
-            ChildFault.Changed,
-            $"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})"
-        );
+        var cause = new ChangedTrainingException($"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})");
         if (fits && manifest is { IsOfOtherBuild: true, KeptFrom: null })
         {
             return BuildCheck.CreateRefusal(manifest, cause.Message, cause);
