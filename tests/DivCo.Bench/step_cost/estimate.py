@@ -6,14 +6,14 @@ deterministic kernels are as fast as others.
 
 import collections
 import dataclasses
-import statistics
+import itertools
 
-from plan import TIMELINE
+from plan import WINDOW_STEPS
 
 LAUNCH = "L"
 WAIT = "W"
 MESSAGE = "M"
-YARDSTICK = "Y"
+STEP = "S"
 
 QUEUE_LENGTH = 1024
 """The host waits if so many launches are unfinished."""
@@ -21,35 +21,28 @@ QUEUE_LENGTH = 1024
 
 @dataclasses.dataclass(frozen=True)
 class Timeline:
-    """The steps of one process.
+    """A window of the steps of one process.
 
     Attributes:
         events: The kind of each event, and the processor seconds before it.
-        yardstick: The seconds that a fixed piece of work took meanwhile.
     """
 
     events: list[tuple[str, float]]
-    yardstick: float
 
     @staticmethod
-    def read(path):
+    def read_windows(path):
         events = [(kind, float(seconds)) for kind, seconds in map(str.split, path.read_text().splitlines())]
-        yardstick = statistics.median(seconds for kind, seconds in events if kind == YARDSTICK)
-        return Timeline([event for event in events if event[0] != YARDSTICK], yardstick)
+        starts = [position + 1 for position, (kind, _) in enumerate(events) if kind == STEP]
+        return [Timeline(events[start:end]) for start, end in itertools.pairwise(starts[::WINDOW_STEPS])]
 
     @property
     def host_seconds(self):
         """The processor time of a step."""
-        return sum(seconds for _, seconds in self.events) / len(TIMELINE)
+        return sum(seconds for _, seconds in self.events) / WINDOW_STEPS
 
     def count(self, kind):
         """Returns how many events of a kind a step has."""
-        return sum(event[0] == kind for event in self.events) / len(TIMELINE)
-
-    def scale_to(self, other):
-        """Returns the timeline as it would have been while the machine was as fast as during another one."""
-        factor = other.yardstick / self.yardstick
-        return Timeline([(kind, seconds * factor) for kind, seconds in self.events], other.yardstick)
+        return sum(event[0] == kind for event in self.events) / WINDOW_STEPS
 
     def estimate(self, gpu_seconds, message_seconds):
         """Returns the time of a step on a GPU that needs `gpu_seconds` for its kernels.
@@ -73,4 +66,4 @@ class Timeline:
                 elif kind == MESSAGE:
                     host += message_seconds
             ends.append(max(host, gpu))
-        return (ends[-1] - ends[-2]) / len(TIMELINE)
+        return (ends[-1] - ends[-2]) / WINDOW_STEPS

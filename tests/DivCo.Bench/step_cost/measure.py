@@ -74,26 +74,31 @@ class Bench:
         return pathlib.Path(folder)
 
 
-def measure_gpus(bench, gpus):
-    ours = bench.train_on_gpus("with_divco.py", "gpus", gpus)
+def measure_gpus(bench, gpus, rounds):
+    ours = [bench.train_on_gpus("with_divco.py", "gpus", gpus) for _ in range(rounds)]
     reference = "script" if gpus == 1 else "DDP"
     header = [f"{gpus} GPUs" if gpus > 1 else "1 GPU", "waits", f"waits, {reference}", "messages"]
     header += ["host time, ms", f"host time, {reference}", "ratio"]
     header += [f"estimated ratio at {milliseconds} ms" for milliseconds in GPU_MILLISECONDS]
     rows = []
     for model, title in plan.MODELS.items():
-        [plain] = read_timelines(bench.train_on_gpus("without_divco.py", "gpus", gpus, model), model, count=1)
-        shards = [shard.scale_to(plain) for shard in read_timelines(ours, model, count=gpus)]
+        theirs = [bench.train_on_gpus("without_divco.py", "gpus", gpus, model) for _ in range(rounds)]
+        plain = find_fastest(theirs, model, shard=0)
+        shards = [find_fastest(ours, model, shard) for shard in range(gpus)]
         figures = zip(*(compare(shard, plain, MESSAGE_SECONDS[gpus]) for shard in shards))
         rows.append([title, *(f"{statistics.mean(figure):.2f}" for figure in figures)])
     print_table(header, rows)
 
 
-def read_timelines(folder, model, count):
-    paths = sorted(folder.glob(f"{model}-*.timeline"))
-    if len(paths) != count:
-        sys.exit(f"expected {count} timelines of {model}, found {len(paths)}:\n{(folder / 'output.txt').read_text()}")
-    return list(map(Timeline.read, paths))
+def find_fastest(folders, model, shard):
+    """Returns the window with the least processor time. Other work on the machine only adds to that time."""
+    windows = []
+    for folder in folders:
+        path = folder / f"{model}-{shard}.timeline"
+        if not path.exists():
+            sys.exit(f"shard {shard} of {model} has left no timeline:\n{(folder / 'output.txt').read_text()}")
+        windows += Timeline.read_windows(path)
+    return min(windows, key=lambda window: window.host_seconds)
 
 
 def compare(shard, plain, message_seconds):
@@ -151,13 +156,17 @@ def main():
     parser.add_argument("checkout", nargs="?", default=REPOSITORY, type=pathlib.Path, help="a clone that is built")
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS)
     parser.add_argument("--width", type=int, default=1184, help="of the checkpoint's GPT; a multiple of 32")
+    parser.add_argument("--rounds", type=int, default=2, help="how often each side trains on the GPUs")
     options = parser.parse_args()
+
+    # Two hardware threads may share a core. Our shards would then slow each other, which DDP's only rank can't.
+    os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
     with tempfile.TemporaryDirectory(prefix="step-cost-") as scratch:
         bench = Bench(options.checkout.resolve(), pathlib.Path(scratch))
         if "one-gpu" in options.only:
-            measure_gpus(bench, gpus=1)
+            measure_gpus(bench, gpus=1, rounds=options.rounds)
         if "four-gpus" in options.only:
-            measure_gpus(bench, gpus=4)
+            measure_gpus(bench, gpus=4, rounds=options.rounds)
         if "small-loop" in options.only:
             measure_small_loop(bench)
         if "checkpoint" in options.only:

@@ -25,9 +25,6 @@ def record_step(name, step):
     if step == TIMELINE.stop:
         native.nullgpu_set(b"trace", b"0")
         native.timeline_save(os.fsencode(_locate(f"{name}-{os.environ.get('RANK', 0)}.timeline")))
-        return
-    _run_yardstick()
-    native.timeline_add(ord("Y"))
 
 
 def record_processes(name):
@@ -69,15 +66,6 @@ def drop_values_in_child():
         return call(child, name, *fields)
 
     channel.call = call_without_values
-
-
-def _run_yardstick():
-    """Does the same work in each step of each side, to show how fast the machine is at that moment.
-
-    It creates few containers, because those would start the garbage collector.
-    """
-    words = {f"word {number}": number for number in range(2000)}
-    sorted(words, key=lambda word: word[::-1])
 
 
 def _find_clock(process):

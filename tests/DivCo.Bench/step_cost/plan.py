@@ -3,9 +3,10 @@
 MODELS = {"dcgan": "DCGAN", "gpt": "GPT", "lightning": "GPT in Lightning"}
 REPORT_EVERY = 10
 
-# The steps of a timeline have two reports, but no audit or checkpoint.
-TIMELINE = range(33, 53)
-GPU_STEPS = 56
+# The steps of a timeline have no audit or checkpoint. Each window of them has two reports.
+TIMELINE = range(129, 249)
+WINDOW_STEPS = 20
+GPU_STEPS = 252
 
 # These have neither an audit nor a checkpoint.
 SMALL_WINDOW = range(1025, 1995)
