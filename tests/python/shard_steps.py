@@ -606,6 +606,14 @@ class MeanTeacher(Single):
             average.copy_(0.5 * average + 0.5 * value)
 
 
+class TeacherInDictionary(MeanTeacher):
+    """Its teacher shares a container with the trained network."""
+
+    def prepare(self):
+        super().prepare()
+        self.nets = nn.ModuleDict({"student": self.G, "teacher": self.teacher})
+
+
 class WritesToCache(Single):
     def prepare(self):
         self.register_buffer("center", torch.zeros(()), persistent=False)

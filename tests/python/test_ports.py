@@ -234,6 +234,10 @@ class TestBlocks:
         message = find_refusal("return divco.Loop(lambda x: model(x))", f"def once(): yield\n@{block}")
         assert_mentions(message, "main", "decorator", "train_step")
 
+    def test_a_block_around_the_run_would_not_reach_the_workers(self):
+        with torch.autocast("cpu"), pytest.raises(ValueError, match=r"inside torch\.autocast.*train_step"):
+            divco.run(lambda: None, steps=1)
+
     def test_blocks_of_the_setup_and_of_the_body_are_fine(self):
         body = """
         with torch.no_grad():

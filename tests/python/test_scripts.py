@@ -363,6 +363,15 @@ class TestVariables:
         names = [name for name, _ in script().named_parameters() if not name.endswith("bias")]
         assert sorted(names) == ["model.0.weight", "offset", "teachers_all_0.weight", "trainer_ema.0.weight"]
 
+    def test_a_network_keeps_its_name_if_another_function_has_a_variable_for_it_too(self):
+        def wrap(model):
+            return lambda x: model(x)
+
+        model = nn.Linear(4, 4)
+        predict = wrap(model)
+        loop = divco.Loop(lambda x: (predict(x), model))
+        assert list(loop.state_dict()) == ["model.weight", "model.bias"]
+
     def test_a_variable_never_hides_an_attribute_of_a_step(self):
         training, validate, validate_every, device, step = 1, nn.Linear(1, 1), 3, 4, 5
         loop = divco.Loop(lambda batch: (training, validate, validate_every, device, step))

@@ -48,6 +48,7 @@ VARIANTS = [
     steps.LocalSgd,
     steps.WrapsAndAveragesInFirst,
     steps.MeanTeacher,
+    steps.TeacherInDictionary,
 ]
 CODEBOOKS = [
     steps.Codebook,
@@ -237,6 +238,19 @@ def start_through_function():
         start_group()
 
 
+def start_as_pickled():
+    """A pickle finds what its script has imported by name in the module that defines it."""
+    if not distributed.distributed_c10d.is_initialized():
+        distributed.init_process_group("gloo")
+
+
+def start_with_mesh():
+    distributed.device_mesh.init_device_mesh("cpu", (2,))
+
+
+STARTS = [start_group, start_once, start_unless_distributed, start_through_function, start_as_pickled, start_with_mesh]
+
+
 class TestDrift:
     @pytest.mark.parametrize(
         ("kind", "words"),
@@ -290,7 +304,7 @@ class TestDrift:
 
         assert_mentions(find_drift(Thawing), "late")
 
-    @pytest.mark.parametrize("start", [start_group, start_once, start_unless_distributed, start_through_function])
+    @pytest.mark.parametrize("start", STARTS)
     def test_nothing_is_averaged_after_init_process_group(self, start):
         kind = type("Unwrapped", (steps.Single,), {"prepare": lambda _: start()})
         assert_mentions(find_drift(kind), "G.weight", "init_process_group", "all_reduce")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -23,6 +24,7 @@ def bind_arguments(step: Any, arguments: object, searched: Iterable[str]) -> Any
 
 def pack_step(step: Any, data: Any, trainer: Mapping[str, Any] | None = None) -> str:
     """Returns the value of the field `module`. Packs the step here, unless the program can do it from its file."""
+    _refuse_autocast()
     if isinstance(step, str) and data is None and not trainer:
         return step
 
@@ -35,6 +37,16 @@ def pack_step(step: Any, data: Any, trainer: Mapping[str, Any] | None = None) ->
     rows = data if datamodule is None else None
     given = read_command_line(step)
     return _pack(Request(_locate_step(step), rows, fit, has_arguments=has_arguments(), command_line=given))
+
+
+def _refuse_autocast() -> None:
+    """A script's block around its whole training would have no effect, because workers don't run inside it."""
+    torch = sys.modules.get("torch")
+    if torch and (torch.is_autocast_enabled("cpu") or torch.is_autocast_enabled("cuda")):
+        raise ValueError(
+            "divco.run is inside torch.autocast, which doesn't reach the processes that train. "
+            "Move that block into train_step, or give Lightning trainer={'precision': ...}"
+        )
 
 
 def _locate_step(step: Any) -> Any:

@@ -172,7 +172,7 @@ class Loop(nn.Module):
         for name, cell in found.cells:
             free = self._find_free_name(name)
             cells[free] = cell
-            names[name, id(objects.read_cell(cell))] = free
+            names.setdefault((name, id(objects.read_cell(cell))), free)
         for name, network in found.networks:
             self._modules[names.get((name, id(network))) or self._find_free_name(name)] = network
         parameters: dict[str, Any] = self._parameters  # an optimizer also takes plain tensors

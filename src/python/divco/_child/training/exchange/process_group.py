@@ -25,6 +25,9 @@ from divco._core.errors import StepError
 
 BACKEND = "divco"
 
+_OWNERS = (distributed, distributed_c10d, device_mesh)
+"""Each of these has its own names for the functions that divco replaces. A pickle refers to the second one."""
+
 _MOST_ASKERS = 2
 """The caller of `is_initialized` may be a function such as `is_distributed`, so its own caller counts too."""
 
@@ -226,7 +229,7 @@ def launch(collectives: Collectives, device: str) -> None:
     _changes.callback(_replacements.clear)
     for name in replacements:
         chosen = _choose(name, getattr(distributed_c10d, name))
-        for owner in (distributed, distributed_c10d, device_mesh):
+        for owner in _OWNERS:
             _changes.enter_context(mock.patch.object(owner, name, chosen, create=True))
 
 
@@ -268,7 +271,9 @@ def awaiting_request() -> Iterator[None]:
             return original()
         return original() and not any(_can_request(frame.f_code, frame.f_globals) for frame, _ in askers)
 
-    with mock.patch.object(distributed, "is_initialized", is_initialized):
+    with contextlib.ExitStack() as stack:
+        for owner in _OWNERS:
+            stack.enter_context(mock.patch.object(owner, "is_initialized", is_initialized))
         yield
 
 

@@ -114,16 +114,25 @@ class BufferBroadcast:
 
 
 def _find_unwrapped_buffers(step: Step) -> set[Tensor]:
-    """Returns the buffers that are only in networks without trained weights. A trainer is no network."""
+    """Returns the buffers that are only in networks without trained weights."""
     trained = {step.parameters[name] for name in step.optimized}
     wrapped: set[Tensor] = set()
     unwrapped: set[Tensor] = set()
-    for name, network in step.module.named_children():
+    for network in _list_networks(step.module):
         if trained.isdisjoint(network.parameters()):
             unwrapped.update(network.buffers())
-        elif name != OWNER:
+        else:
             wrapped.update(network.buffers())
     return unwrapped - wrapped
+
+
+def _list_networks(holder: nn.Module) -> Iterator[nn.Module]:
+    """Yields the outermost modules that DDP could wrap. A trainer, or a module without forward, only holds those."""
+    for name, child in holder.named_children():
+        if name == OWNER or type(child).forward is nn.Module.forward:
+            yield from _list_networks(child)
+        else:
+            yield child
 
 
 def _restore_call(network: nn.Module, call: object) -> None:
