@@ -58,7 +58,7 @@ class TestRefusals:
         ],
     )
     def test_arguments_are_found_in_each_layout(self, source):
-        with pytest.raises(divco.InputError, match=r"arguments\.a"):
+        with pytest.raises(divco.InputError, match=r"^(arguments|parameters)\.a\b"):
             to_mapping(source)
 
     @pytest.mark.parametrize("values", [range(2), (0, 1), numpy.arange(2)])

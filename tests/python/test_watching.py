@@ -209,7 +209,7 @@ def test_a_script_in_a_terminal_shows_the_table_and_a_link_that_logs_a_browser_i
         return found
 
     def open_in_browser(address, profile):
-        options = ["--headless", "--no-sandbox", "--no-proxy-server", "--blink-settings=scriptEnabled=false"]
+        options = ["--headless", "--no-sandbox", "--no-proxy-server"]
         command = ["chromium", *options, f"--user-data-dir={folder / profile}", "--dump-dom", address]
         return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 

@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 _LONGEST_NAME = 56  # SweepId.MaxNameLength
 
+_Goal = str | Mapping[str, str]
+
 
 @suggest(step="step_size")
 def uniform(min: float, max: float, step_size: float | None = None) -> Json:
@@ -63,7 +65,7 @@ def run(
     metrics: Mapping[str, Module | str] | None = None,
     parameters: Mapping[str, Any] | None = None,
     trials: int | None = None,
-    goal: str | Sequence[str] | Mapping[str, str] | None = None,
+    goal: _Goal | Sequence[_Goal] | None = None,
     name: str | None = None,
     id: str | None = None,
     resume: bool | str | None = None,
@@ -269,15 +271,14 @@ def _describe_source(source: Any) -> str:
     return path
 
 
-def _describe_goal(
-    goal: str | Sequence[str] | Mapping[str, str] | None, directions: Mapping[str, object]
-) -> list[tuple[str, object]]:
+def _describe_goal(goal: _Goal | Sequence[_Goal] | None, directions: Mapping[str, object]) -> list[tuple[str, object]]:
     if not goal:
         return []
     if isinstance(goal, Mapping):
         return [("goal", goal)]
-    names = [goal] if isinstance(goal, str) else goal
-    return [("goal", [{name: directions[name]} if isinstance(directions.get(name), str) else name for name in names])]
+    goals = [goal] if isinstance(goal, str) else goal
+    directed = {name: {name: direction} for name, direction in directions.items() if isinstance(direction, str)}
+    return [("goal", [directed.get(one, one) if isinstance(one, str) else one for one in goals])]
 
 
 def _drop_none(fields: Json) -> Json:
