@@ -178,11 +178,16 @@ def test_a_notebook_keeps_the_last_table_the_curves_and_the_picture_but_not_the_
     assert_mentions(json.dumps(cell), "succeeded &lt;1&gt;", "<polyline", "trial 3, step-2", "image/png")
 
 
+def test_a_notebook_shows_only_warnings_in_red(monkeypatch, cell, capsys):
+    play(monkeypatch, [Message("progress", "Finished"), Message("warning", "slow")])
+    assert capsys.readouterr() == ("Finished\n", "warning: slow\n")
+
+
 @pytest.mark.parametrize("points", [[[1, 4.0], [2, 2.0]], [[1, 1e3], [2, 1e-3]], [[1, 0], [2, -1]]])
 def test_a_falling_curve_ends_at_the_bottom_right(points):
     svg = ElementTree.fromstring(draw_curves([CURVES[0] | {"points": {"error": points, "late": []}}]))
     [line] = svg.findall(".//{*}polyline")
-    assert line.get("points") == "167.0,26.0 276.0,154.0"
+    assert line.get("points") == "483.0,26.0 890.0,154.0"
     assert_mentions("".join(svg.itertext()), "error", "step 2", "trial 3 act=<relu>")
 
 

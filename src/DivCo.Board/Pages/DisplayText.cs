@@ -12,13 +12,13 @@ internal static class DisplayText
     /// <summary>Counting the different trials of a larger search would slow down every update of a page.</summary>
     private const int MostCountedCombinations = 1000;
 
-    /// <summary>Formats a number with the digits that the terminal shows. <c>precise</c> in <c>draw.js</c> does the same.</summary>
+    /// <summary>Formats a number with the digits that the terminal shows.</summary>
     public static string Number(double? value, int digits = ValueDigits.Usual) =>
         value switch
         {
             null => "–",
             { } number when !double.IsFinite(number) => "not finite",
-            { } number => FormatFinite(number, digits).Replace('-', '−'),
+            { } number => ValueDigits.Format(number, digits).Replace('-', '−'),
         };
 
     /// <summary>Formats a value of a sweep's goal. Image distances only get two decimals, because further digits are random.</summary>
@@ -199,15 +199,4 @@ internal static class DisplayText
     /// </summary>
     public static bool CanExtend(Sweep sweep) =>
         sweep.Spec.Method != SearchMethods.Grid || sweep.Spec.Limits.HasMaxTrials;
-
-    private static string FormatFinite(double number, int digits)
-    {
-        if (double.IsInteger(number) && Math.Abs(number) <= ParameterPath.MaxExactInteger)
-        {
-            return $"{(long)number}"; // a seed must be complete to be copied
-        }
-
-        var rounded = double.Parse(number.ToString($"G{digits}"));
-        return rounded.ToString(Math.Abs(rounded) is >= 1e-4 and < 1e6 ? "0.############" : "0.########e0");
-    }
 }

@@ -30,9 +30,6 @@ internal static class Display
     public static string Format(Value value) =>
         value.KindCase switch
         {
-            Value.KindOneofCase.NumberValue
-                when value.NumberValue is >= 1e4 and <= ParameterPath.MaxExactInteger
-                    && double.IsInteger(value.NumberValue) => $"{value.NumberValue:F0}", // a seed must be complete to be copied
             Value.KindOneofCase.NumberValue => Terminal.FormatNumber(value.NumberValue),
             Value.KindOneofCase.None => "-",
             _ => ArgumentValue.Show(value),

@@ -253,5 +253,5 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
 
     /// <summary>Formats a number with four significant digits.</summary>
     public static string FormatNumber(double? number, int digits = Protocol.ValueDigits.Usual) =>
-        number is { } value ? (value + 0.0).ToString($"G{digits}") : "-"; // adding 0 turns -0 into 0
+        number is { } value ? Protocol.ValueDigits.Format(value, digits) : "-";
 }

@@ -8,6 +8,18 @@ public static class ValueDigits
 
     public const int Most = 8;
 
+    /// <summary>Formats a number for the terminal and the pages. <c>precise</c> in <c>draw.js</c> does the same.</summary>
+    public static string Format(double number, int digits = Usual)
+    {
+        if (double.IsInteger(number) && Math.Abs(number) <= ParameterPath.MaxExactInteger)
+        {
+            return $"{(long)number}"; // a seed must be complete to be copied
+        }
+
+        var rounded = double.Parse(number.ToString($"G{digits}"));
+        return rounded.ToString(Math.Abs(rounded) is >= 1e-4 and < 1e6 ? "0.############" : "0.########e0");
+    }
+
     /// <summary>Returns the fewest digits that tell the five best trials apart.</summary>
     public static int Count(IEnumerable<V1.Trial> trials)
     {

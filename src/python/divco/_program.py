@@ -139,7 +139,13 @@ def to_options(**options: object) -> list[str]:
 
 
 def write_notice(notice: str | Message) -> None:
-    print(notice, file=sys.stderr, flush=True)
+    """A notebook shows standard error in red, so there only warnings go to it."""
+    is_plain = isinstance(notice, Message) and notice.kind != "warning" and is_notebook()
+    print(notice, file=sys.stdout if is_plain else sys.stderr, flush=True)
+
+
+def is_notebook() -> bool:
+    return "IPython" in sys.modules and hasattr(sys.modules["IPython"].get_ipython(), "kernel")
 
 
 def call(*arguments: AnyPath, on_result: Callable[[Json], object] = lambda _: None, switches: str = "") -> Json:

@@ -22,13 +22,13 @@ internal static class StartComparison
             return null;
         }
 
-        var before = FormattableString.Invariant($"{start[metric.Name]:G4}");
-        var now = FormattableString.Invariant($"{Read(last.Metrics):G4}");
+        var before = ValueDigits.Format(start[metric.Name]);
+        var now = ValueDigits.Format(Read(last.Metrics));
         var verdict = before == now ? "no better" : "worse";
         var best = measured.MinBy(one => Score(one.Metrics))!;
         var advice =
             Score(best.Metrics) < Score(start)
-                ? FormattableString.Invariant($"step {best.Step} is better, with {best.Metrics[metric.Name]:G4}")
+                ? $"step {best.Step} is better, with {ValueDigits.Format(best.Metrics[metric.Name])}"
                 : "no kept checkpoint is better than the start";
         return FormattableString.Invariant(
             $"is {verdict} than its start: {metric.Name} was {before} before its first step, and is {now} at step {last.Step}; {advice}"

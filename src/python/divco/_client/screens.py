@@ -9,7 +9,7 @@ import time
 from typing import Any
 
 from divco._client.curves import draw_curves
-from divco._program import Json, write_notice
+from divco._program import Json, is_notebook, write_notice
 
 _USUAL_SIZE = os.terminal_size((80, 24))
 _TABLE_PAUSE = 1  # seconds between two updates in a notebook
@@ -123,7 +123,7 @@ class Notebook:
 
 def find_screen() -> Terminal | Notebook | None:
     """Returns None if the messages go to a file or a pipe, or to a terminal that can't refresh a table."""
-    if "IPython" in sys.modules and hasattr(sys.modules["IPython"].get_ipython(), "kernel"):
+    if is_notebook():
         return Notebook()
     is_terminal = sys.stderr is not None and sys.stderr.isatty()
     return Terminal() if is_terminal and os.environ.get("TERM") != "dumb" else None
