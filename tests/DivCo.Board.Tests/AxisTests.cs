@@ -38,6 +38,7 @@ public sealed class AxisTests(Chromium browser) : BoardInBrowser(browser)
         double[][] ranges =
         [
             [1.1, 1.3],
+            [1.01, 1.099],
             [0.01, 100],
             [0.4, 3],
             [1e-30, 1],

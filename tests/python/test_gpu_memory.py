@@ -89,7 +89,7 @@ class TestOutOfMemory:
         settings = {"steps": 2, "batch_size": 16, "arguments": {"width": 1024}, "shards": {"data": 2}}
         assert divco.run(Layers.main, **settings, devices="cuda:0,1").best.state == "succeeded"
         assert "out of memory" not in "".join(capfd.readouterr())  # it has never tried one GPU
-        with pytest.raises(RuntimeError, match="ran out of memory.*2 devices, or set trial.shards.data: 1"):
+        with pytest.raises(RuntimeError, match="ran out of memory.*2 devices, or set .*shards.*data.*1"):
             divco.run(Layers.main, **settings, devices="cuda:0", results="alone")
 
     def test_a_batch_that_is_too_large_for_the_check_gets_advice_that_helps(self, monkeypatch):

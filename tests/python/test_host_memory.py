@@ -149,5 +149,5 @@ class TestOnGpu:
 
     def test_a_trial_that_cannot_fit_its_job_is_refused(self, monkeypatch):
         monkeypatch.setenv("SLURM_MEM_PER_NODE", "2000")
-        with pytest.raises(ValueError, match="main memory for 8 shards.*--mem.*trial.shards.data"):
+        with pytest.raises(ValueError, match="main memory for 8 shards.*--mem.*shards.*data"):
             memory_meter.train(range(8), resources={"route": "grpc"})

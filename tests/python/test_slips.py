@@ -125,4 +125,6 @@ def test_the_program_s_errors_name_the_keywords_unless_a_file_has_the_field():
     fields = ["trial.epochs", "limits.max_trials", "parameters.arguments.lr.min", "metadata.name"]
     shown = [str(divco.Message("error", "wrong", field)) for field in fields]
     assert shown == ["epochs: wrong", "trials: wrong", "parameters.lr.min: wrong", "name: wrong"]
+    advice = divco.Message("notice", "remove trial.steps, or set trial.threads: 2 or trial.shards.data: 4")
+    assert str(advice) == 'remove steps, or set threads=2 or shards={"data": 4}'
     assert str(divco.Message("error", "wrong", "trial.epochs", "s.yaml", 1, 2)) == "s.yaml:1:2: trial.epochs: wrong"

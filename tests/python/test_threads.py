@@ -99,8 +99,8 @@ class TestProgram:
     def test_a_call_with_the_defaults_names_idle_cores_but_no_sweep_with_other_shards(self, capsys):
         settings = {"module": wide, "steps": 1, "devices": "cpu:2"}
         sharded = divco.run(shards={"data": 2}, **settings)
-        assert "trial.threads" not in capsys.readouterr().err
+        assert "threads=" not in capsys.readouterr().err
         divco.run(**settings)
         shown = capsys.readouterr().err
-        assert shown.count("trial.threads: 2") == 1
+        assert shown.count("threads=2") == 1
         assert sharded.id not in shown

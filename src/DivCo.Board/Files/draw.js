@@ -105,7 +105,8 @@ function rounds(min, max, count) {
   const step = [1, 2, 5, 10].find(digit => digit * power >= raw * 0.75) * power;
   for (let k = Math.ceil(min / step - 1e-9); k * step <= max + step * 1e-6; k++)
     ticks.push(+(k * step).toPrecision(12));
-  return ticks;
+  // One label doesn't show the scale.
+  return ticks.length < 2 && count < 5 ? rounds(min, max, count + 1) : ticks;
 }
 
 function powers(min, max) {

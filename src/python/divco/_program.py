@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import queue
+import re
 import signal
 import subprocess
 import sys
@@ -43,7 +44,15 @@ class Message:
         place = self.file and f"{self.file}:{self.line}:{self.column}"
         severity = "warning" if self.kind == "warning" else None
         field = self.field if self.file or not self.field else _name_keyword(self.field)
-        return ": ".join(part for part in (place, severity, field, self.message) if part)
+        text = self.message if self.file else _name_keywords_in(self.message)
+        return ": ".join(part for part in (place, severity, field, text) if part)
+
+
+def _name_keywords_in(text: str) -> str:
+    """Returns the program's advice with the keywords of `divco.run` instead of the fields of a sweep file."""
+    text = re.sub(r"\btrial\.shards\.data: (\d+)", r'shards={"data": \1}', text)
+    text = re.sub(r"\btrial\.(batch_size|epochs|steps|threads): (\d+)", r"\1=\2", text)
+    return re.sub(r"\btrial\.(?=(batch_size|epochs|steps|threads|shards\.data)\b)", "", text)
 
 
 def _name_keyword(field: str) -> str:
