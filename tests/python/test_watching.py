@@ -7,6 +7,7 @@ import pathlib
 import pty
 import re
 import shutil
+import struct
 import subprocess
 import sys
 import types
@@ -114,9 +115,9 @@ def cell(monkeypatch):
         output = dict(content)
         outputs.append(output)
 
-        def update(content, **_):
+        def update(content, metadata, **_):
             output.clear()
-            output.update(content)
+            output.update(content, metadata=metadata)
 
         return types.SimpleNamespace(update=update)
 
@@ -162,7 +163,7 @@ def test_a_log_and_a_quiet_call_ask_for_no_login(monkeypatch):
 
 
 def test_a_notebook_keeps_the_last_table_the_curves_and_the_picture_but_not_the_login(monkeypatch, cell):
-    pathlib.Path("step-2.png").write_bytes(b"png")
+    pathlib.Path("step-2.png").write_bytes(bytes(16) + struct.pack(">II", 600, 1120))
     seen = []
     events = [
         LOGIN,
@@ -175,7 +176,7 @@ def test_a_notebook_keeps_the_last_table_the_curves_and_the_picture_but_not_the_
     assert play(monkeypatch, events).startswith("notebook ")
     assert 'href="http://127.0.0.1:1/login?key=secret&amp;to=' in seen[0]["text/html"]
     assert "secret" not in seen[0]["text/plain"] + json.dumps(cell)
-    assert_mentions(json.dumps(cell), "succeeded &lt;1&gt;", "<polyline", "trial 3, step-2", "image/png")
+    assert_mentions(json.dumps(cell), "succeeded &lt;1&gt;", "<polyline", "trial 3, step-2", '"width": 300')
 
 
 def test_a_notebook_shows_only_warnings_in_red(monkeypatch, cell, capsys):

@@ -4,6 +4,7 @@ import base64
 import html
 import math
 import os
+import struct
 import sys
 import time
 from typing import Any
@@ -13,6 +14,7 @@ from divco._program import Json, is_notebook, write_notice
 
 _USUAL_SIZE = os.terminal_size((80, 24))
 _TABLE_PAUSE = 1  # seconds between two updates in a notebook
+_PICTURE_HEIGHT = 560  # pixels; a taller picture would push the result off the screen
 
 _ERASE_BELOW = "\x1b[J"
 _DOWN = "\x1bD"  # keeps the column, and scrolls at the bottom
@@ -103,7 +105,9 @@ class Notebook:
 
     def show_picture(self, caption: str, png: bytes) -> None:
         self._show("caption", {"text/plain": caption})
-        self._show("picture", {"image/png": base64.b64encode(png).decode()})
+        width, height = struct.unpack_from(">II", png, 16)
+        size = {"width": round(width * min(1, _PICTURE_HEIGHT / height))}
+        self._show("picture", {"image/png": base64.b64encode(png).decode()}, {"image/png": size})
 
     def close(self) -> None:
         """Removes the login address, so that a saved notebook doesn't have it."""
@@ -111,14 +115,14 @@ class Notebook:
         if "login" in self._outputs:
             self._show("login", {})
 
-    def _show(self, name: str, content: Json) -> None:
+    def _show(self, name: str, content: Json, metadata: Json | None = None) -> None:
         content = content or {"text/plain": ""}  # IPython drops an update without content
         if name in self._outputs:
-            self._outputs[name].update(content, raw=True)
+            self._outputs[name].update(content, raw=True, metadata=metadata)
         else:
             from IPython.display import display
 
-            self._outputs[name] = display(content, raw=True, display_id=True)
+            self._outputs[name] = display(content, raw=True, metadata=metadata, display_id=True)
 
 
 def find_screen() -> Terminal | Notebook | None:
