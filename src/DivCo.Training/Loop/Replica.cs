@@ -26,8 +26,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <remarks>In a check, the step's own data may still change its steps and its batch size.</remarks>
     public TrainingConfig Config { get; private protected set; } = config;
 
-    /// <summary>The training data. Null if a user's step reads its own Dataset.</summary>
-    public abstract Dataset? Dataset { get; }
+    /// <summary>The training images of a built-in task. Null for a loop, which reads its own data.</summary>
+    public TrainedData? Data { get; private protected init; }
 
     /// <summary>The class of the replica's device. Devices of one class compute the same bits.</summary>
     public abstract string HardwareClass { get; }
@@ -74,9 +74,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Time of the steps since the last checkpoint. It outlasts a run, because the workers may change more often than checkpoints are due.</summary>
     internal TimeSpan UnsavedTime { get; set; }
 
-    /// <summary>The skips that are known without waiting. Those of a GPU arrive with <see cref="ReadHistory"/>.</summary>
-    internal abstract SkipHistory KnownSkips { get; }
-
     /// <summary>True if the host may lack the memory for copies of two steps. It's the same on all ranks.</summary>
     internal virtual bool HasLargeState => false;
 
@@ -86,8 +83,8 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>True if the next step begins with an audit, which copies the state.</summary>
     internal virtual bool IsAuditDue => false;
 
-    /// <summary>The skips that this replica has reported and examined as rank 0.</summary>
-    internal Explainer Explainer { get; } = new();
+    /// <summary>Null for a loop, of which divco skips nothing.</summary>
+    internal virtual SkipReporter? SkipReporter => null;
 
     /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
     public virtual bool HasWholeState => true;
@@ -146,12 +143,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     )
     {
         var manifest = checkpoints.ReadManifest(path, trialHash);
-        if (manifest is { KeptFrom: null, DatasetSha256: { } trainedOn } && trainedOn != Dataset?.Sha256)
+        if (manifest is { KeptFrom: null, DatasetSha256: { } trainedOn } && trainedOn != Data?.Sha256)
         {
             throw new CheckpointException(
                 CheckpointFault.Foreign,
                 path,
-                $"was trained on {Dataset?.Name} with SHA-256 {trainedOn}, but on this machine the data set has SHA-256 {Dataset?.Sha256}: its files were changed; "
+                $"was trained on {Data?.Name} with SHA-256 {trainedOn}, but on this machine the data set has SHA-256 {Data?.Sha256}: its files were changed; "
                     + "restore the original files, or start a new trial"
             );
         }
@@ -310,31 +307,17 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Lets rank 0 save the current state. Every rank calls it before a checkpoint.</summary>
     internal virtual void PrepareCheckpoint() { }
 
-    /// <summary>Runs an action of rank 0 that may call <see cref="Examine"/>. Every rank calls it, because the others may have to compute too.</summary>
-    internal virtual void ExamineTogether(bool isFirstRank, Action examine)
-    {
-        if (isFirstRank)
-        {
-            examine();
-        }
-    }
-
     /// <summary>Returns the name of each row in the whole batch of a step, such as its file.</summary>
     /// <param name="step">Counted from 1.</param>
-    internal virtual IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
-        BatchSource.NameRows(Dataset!, Config, step - 1);
+    internal abstract IReadOnlyList<string> NameRows(int step, Deadline deadline);
 
-    /// <summary>Finds out why an update was skipped, with <see cref="SkipExperiments"/>. Call it between two steps. The state stays the same.</summary>
-    internal abstract Finding Examine(SkippedUpdate skip, Deadline deadline);
+    /// <summary>Returns true if <see cref="ListNonFinite"/> is worth its cost, although no checkpoint is due. Every rank calls it.</summary>
+    internal virtual bool MayBeSpoiled() => false;
 
-    /// <summary>Runs a step, and returns the update that has spoiled the state in it. Null if the state is still finite.</summary>
-    internal virtual Finding? WatchStep(Action runStep)
-    {
-        runStep();
-        return ListNonFinite() is [var name, ..]
-            ? new(Step, Update: "", FaultCause.Optimizer) { Fault = new(name, Terms: [], Origin: null) }
-            : null;
-    }
+    /// <summary>Trains until a step spoils the state, and explains that step. Null if none does. The replica must be discarded afterwards.</summary>
+    /// <param name="end">The step after which the state wasn't finite.</param>
+    /// <exception cref="ExaminationException">The time is up.</exception>
+    internal abstract Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline);
 
     /// <summary>Returns the learning rates, by the places where the user sets them. Doesn't wait for the device.</summary>
     internal virtual IReadOnlyDictionary<string, double> ListRates() =>
@@ -355,7 +338,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Returns the error for a checkpoint that was just loaded, if the training no longer computes what it did. Otherwise null.</summary>
     private protected virtual Exception? FindChange(string folder, CheckpointManifest manifest) =>
-        manifest.KeptFrom is not null && manifest.DatasetSha256 != Dataset?.Sha256
+        manifest.KeptFrom is not null && manifest.DatasetSha256 != Data?.Sha256
             ? new TrainingConfigException(DescribeChange(manifest, "the training images have changed", fits: true))
             : null;
 

@@ -1,6 +1,7 @@
 using DivCo.Training.Data;
 using DivCo.Training.Evaluation;
 using DivCo.Training.RandomNumbers;
+using DivCo.Training.Settings;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 
@@ -16,13 +17,7 @@ internal sealed class PaintedGarments
 
     private readonly LabelledImages _garments = (LabelledImages)
         DatasetCatalog.Open(
-            new(
-                "fashion-mnist",
-                Split.Test,
-                Side,
-                1,
-                Environment.GetEnvironmentVariable(DatasetCatalog.DataRootVariable)
-            )
+            new("fashion-mnist", Split.Test, Side, 1, Environment.GetEnvironmentVariable(KnownDataset.RootVariable))
         );
 
     /// <summary>The garments that the data don't have, by class.</summary>
