@@ -2,8 +2,8 @@
 
 import collections
 import contextlib
-import ctypes
 import copy
+import ctypes
 import hashlib
 import os
 import pathlib

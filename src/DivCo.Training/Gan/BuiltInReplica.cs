@@ -53,7 +53,7 @@ public sealed class BuiltInReplica : Replica
     /// <summary>The skips that are known without waiting. Those of a GPU arrive with <see cref="ReadHistory"/>.</summary>
     internal SkipHistory KnownSkips => _state.KnownSkips;
 
-    internal override SkipReporter SkipReporter => field ??= new(this, () => KnownSkips, Examine);
+    internal SkipReporter SkipReporter => field ??= new(this, () => KnownSkips, Examine);
 
     private protected override int UpdatesPerStep => _state.Task.Updates.Count;
 
@@ -91,6 +91,53 @@ public sealed class BuiltInReplica : Replica
 
     internal override TrainingHistory ReadHistory() => _state.ReadHistory();
 
+    internal override void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort)
+    {
+        if (run.IsFirstRank)
+        {
+            SkipReporter.Report(run, abort);
+        }
+    }
+
+    /// <summary>Adds the current state to the <see cref="Replica.Proofs"/>, if it's due.</summary>
+    internal override void Prove(DueWork due, CancellationToken abort)
+    {
+        var first = StartFields.GetFirstStep(Config.Spec);
+        var from = Step - TrainedProof.Steps;
+        var isDue = from == first || (from > first && from % Config.CheckpointEvery == 0);
+        if (isDue && !IsInexact)
+        {
+            var proof = new TrainedProof(from, Step, Convert.ToHexStringLower(ComputeChecksum()));
+            Proofs = [.. Proofs.Where(old => old.From == first && from > first), proof];
+        }
+    }
+
+    internal override Divergence? FindDivergence(bool checksState)
+    {
+        var excess = SkipLimit.FindExcess(ReadHistory().Skips, Step >= Config.Steps ? Config.Steps : null);
+        if (excess is null)
+        {
+            return checksState ? Divergence.FindInState(this) : null;
+        }
+
+        // Weights that aren't finite cause skips, so they are the better reason.
+        var part = excess.First.Outcome == UpdateOutcome.BadBuffers ? "changes to buffers weren't" : "gradient wasn't";
+        return Divergence.FindInState(this)
+            ?? new($"{excess.Reason}, because its {part} finite")
+            {
+                ExamineSkip = (run, deadline) => SkipReporter.Explain(run, excess.First, deadline),
+            };
+    }
+
+    internal override byte[] ComputeChecksum() => Convert.FromHexString(Sha256());
+
+    internal override IReadOnlyDictionary<string, double> ListRates() =>
+        Config
+            .Optimizers.Where(network => network.Value.LearningRate != Config.Optimizer.LearningRate)
+            .Select(network => KeyValuePair.Create($"optimizers.{network.Key}.lr", network.Value.LearningRate))
+            .Prepend(KeyValuePair.Create("optimizer.lr", Config.Optimizer.LearningRate))
+            .ToDictionary();
+
     internal override IReadOnlyList<string> ListNonFinite() => EnsureState().ListNonFinite();
 
     /// <remarks>If a step reads several rows for one position, their names are joined with a plus sign.</remarks>
@@ -116,7 +163,7 @@ public sealed class BuiltInReplica : Replica
         return null;
     }
 
-    internal override ICheckpointContent Copy()
+    internal override ICheckpointContent Copy(bool isRecomputed = false)
     {
         TorchRuntime.EnterThread();
         var copy = new StateCopy(EnsureState());
@@ -170,7 +217,7 @@ public sealed class BuiltInReplica : Replica
         _isFilled = true;
     }
 
-    private protected override void LoadTensors(
+    private protected override bool LoadTensors(
         CheckpointFolder checkpoints,
         string path,
         CheckpointManifest manifest,
@@ -179,7 +226,13 @@ public sealed class BuiltInReplica : Replica
     {
         Overwrite(state => state.Load(checkpoints.PathOf(path), manifest));
         _state.SetProgress((long)manifest.Step * UpdatesPerStep, history);
+        return true;
     }
+
+    private protected override Exception? FindChange(string folder, CheckpointManifest manifest) =>
+        manifest.KeptFrom is not null && manifest.DatasetSha256 != Data?.Sha256
+            ? new TrainingConfigException(DescribeChange(manifest, "the training images have changed", fits: true))
+            : null;
 
     private protected override string TakeTensors(string folder, string origin) =>
         new BuiltInSource(folder, origin, Config, Dataset).CopyTo(_state);

@@ -5,33 +5,25 @@ namespace DivCo.Training.Loop;
 
 /// <summary>The reason why a training can't go on: too many skipped updates, or a state that isn't finite.</summary>
 /// <param name="Reason">A clause that says what is wrong.</param>
-/// <param name="FirstSkip">The earliest of the skips that were too many. Null if the state isn't finite.</param>
-internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
+internal sealed record Divergence(string Reason)
 {
     private const int MaxNamed = 3;
 
-    /// <summary>Returns the divergence of a replica between two steps. Null if it may go on, or be saved.</summary>
-    /// <param name="checksState">True before a checkpoint. That reads the whole state.</param>
-    public static Divergence? Find(Replica replica, bool checksState)
+    /// <summary>Finds the cause of the earliest of the skips that were too many. Null if the state isn't finite.</summary>
+    public Func<TrainingRun, Deadline, Finding>? ExamineSkip { get; init; }
+
+    /// <summary>Reads a replica's whole state. Returns null if it's finite.</summary>
+    public static Divergence? FindInState(Replica replica)
     {
-        var isLast = replica.Step >= replica.Config.Steps;
-        var excess = SkipLimit.FindExcess(replica.ReadHistory().Skips, isLast ? replica.Config.Steps : null);
-
-        // Weights that aren't finite cause skips, so they are the better reason.
-        if ((checksState || excess is not null || replica.MayBeSpoiled()) && replica.ListNonFinite() is [_, ..] names)
-        {
-            var named = string.Join(", ", names.Take(MaxNamed).Select(name => Violation.Shorten(name)));
-            var others = names.Count > MaxNamed ? $" and {names.Count - MaxNamed} more" : "";
-            return new($"after step {replica.Step}, there is a NaN or an infinity in {named}{others}", FirstSkip: null);
-        }
-
-        if (excess is null)
+        var names = replica.ListNonFinite();
+        if (names.Count == 0)
         {
             return null;
         }
 
-        var part = excess.First.Outcome == UpdateOutcome.BadBuffers ? "changes to buffers weren't" : "gradient wasn't";
-        return new($"{excess.Reason}, because its {part} finite", excess.First);
+        var named = string.Join(", ", names.Take(MaxNamed).Select(name => Violation.Shorten(name)));
+        var others = names.Count > MaxNamed ? $" and {names.Count - MaxNamed} more" : "";
+        return new($"after step {replica.Step}, there is a NaN or an infinity in {named}{others}");
     }
 
     /// <summary>Returns the exception that ends the trial.</summary>
@@ -40,7 +32,7 @@ internal sealed record Divergence(string Reason, SkippedUpdate? FirstSkip)
     {
         var verdict = cause switch
         {
-            FaultCause.Rows when FirstSkip is null => "a batch has spoiled the training",
+            FaultCause.Rows when ExamineSkip is null => "a batch has spoiled the training",
             FaultCause.Rows => "too many batches have bad examples",
             FaultCause.Chance or FaultCause.Step or FaultCause.Code => "the training computes NaNs or infinities",
             FaultCause.Unknown or FaultCause.NotRepeated or FaultCause.Weights or FaultCause.Optimizer =>

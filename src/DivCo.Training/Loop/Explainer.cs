@@ -17,8 +17,8 @@ internal static class Explainer
         var trial = Describe(run);
         try
         {
-            var finding = divergence.FirstSkip is { } skip
-                ? run.Replica.SkipReporter!.Explain(run, skip, new(run.ExplanationTime, abort))
+            var finding = divergence.ExamineSkip is { } examine
+                ? examine(run, new(run.ExplanationTime, abort))
                 : ExamineState(run, new(run.ExplanationTime + run.RecomputationTime, abort));
             var rows =
                 finding.BadPositions.Count > 0 ? NameRows(run, finding.Step, new(run.ExplanationTime, abort)) : [];

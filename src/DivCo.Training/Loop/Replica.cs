@@ -53,7 +53,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// </summary>
     public bool IsInexact
     {
-        get => field || !PromisesEqualBits || HasFailedAudit || HasOtherLibraries;
+        get => field || !PromisesEqualBits || HasLostExactness;
         private protected set;
     }
 
@@ -63,10 +63,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     public bool IsBetweenSteps => Updates % UpdatesPerStep == 0;
 
     /// <inheritdoc cref="CheckpointManifest.Proofs"/>
-    internal IReadOnlyList<TrainedProof> Proofs { get; private set; } = [];
-
-    /// <summary>True if a rehearsal computes a whole step, with the sum over all shards. The trial then needs no <see cref="Proofs"/>.</summary>
-    private protected virtual bool RehearsesAllShards => false;
+    internal IReadOnlyList<TrainedProof> Proofs { get; private protected set; } = [];
 
     /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
     internal bool IsLoaded => _loadedUpdates == Updates;
@@ -74,26 +71,14 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Time of the steps since the last checkpoint. It outlasts a run, because the workers may change more often than checkpoints are due.</summary>
     internal TimeSpan UnsavedTime { get; set; }
 
-    /// <summary>True if the host may lack the memory for copies of two steps. It's the same on all ranks.</summary>
-    internal virtual bool HasLargeState => false;
-
     /// <summary>Number of earlier checkpoints that may still have their copies when the state is copied again. Only rank 0 knows it.</summary>
-    internal virtual int SpareCopies => 0;
-
-    /// <summary>True if the next step begins with an audit, which copies the state.</summary>
-    internal virtual bool IsAuditDue => false;
-
-    /// <summary>Null for a loop, of which divco skips nothing.</summary>
-    internal virtual SkipReporter? SkipReporter => null;
-
-    /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
-    public virtual bool HasWholeState => true;
+    internal int SpareCopies { get; private protected set; }
 
     /// <summary>True for a loop with a validation.</summary>
-    public virtual bool Validates => false;
+    public bool Validates { get; private protected init; }
 
     /// <summary>True if the latest step has ended with a loop's validation.</summary>
-    internal virtual bool IsValidated => false;
+    internal bool IsValidated => Validates && ReadHistory().Validation?.Step == Step;
 
     /// <summary>True if every run saves the current state, however long the trial is.</summary>
     internal bool IsAtRegularCheckpoint =>
@@ -106,17 +91,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         private set;
     }
 
-    /// <summary>The versions of the libraries that a user's step has imported. Empty for a built-in task, whose hardware class names its libraries.</summary>
-    private protected virtual IReadOnlyDictionary<string, string> Libraries => new Dictionary<string, string>();
+    /// <summary>The versions of the libraries that a loop has imported. Empty for a built-in task, whose hardware class names its libraries.</summary>
+    private protected IReadOnlyDictionary<string, string> Libraries { get; set; } = new Dictionary<string, string>();
 
-    /// <summary>True if other <see cref="Libraries"/> have trained the state so far. A proof is only a sample, so it can't show that they compute the same.</summary>
-    private protected virtual bool HasOtherLibraries => false;
-
-    /// <summary>True if the training is known to carry state that checkpoints don't hold.</summary>
-    private protected virtual bool HasUnsavedState => false;
-
-    /// <summary>True if an audit has shown that the state depends on more than checkpoints hold.</summary>
-    private protected virtual bool HasFailedAudit => false;
+    /// <summary>True if the present run has found a reason why the trial is inexact, such as a failed audit.</summary>
+    private protected virtual bool HasLostExactness => false;
 
     private protected abstract int UpdatesPerStep { get; }
 
@@ -163,7 +142,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
             Timeline = manifest.Timeline ?? Timeline.Empty,
             HasUpdates = true,
         };
-        LoadTensors(checkpoints, path, manifest, history);
+        var isWhole = LoadTensors(checkpoints, path, manifest, history);
         var change = FindChange(checkpoints.PathOf(path), manifest);
         if (change is not null && !acceptsInexact)
         {
@@ -172,7 +151,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
         _loadedUpdates = Updates;
         Loaded = new(path, acceptsInexact, isUnproven);
-        var hasLostState = HasUnsavedState && Step < Config.Steps;
+        var hasLostState = !isWhole && Step < Config.Steps;
         IsInexact = !StaysExact(manifest) || isUnproven || change is not null || hasLostState;
         Proofs = [.. (manifest.Proofs ?? []).Take(2)];
         RecentReports = [];
@@ -251,19 +230,6 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         ReplaceHistory(ReadHistory().AfterReport());
     }
 
-    /// <summary>Adds the current state to the <see cref="Proofs"/>, if it's due. Every rank calls it after each step.</summary>
-    internal void RecordProof()
-    {
-        var first = StartFields.GetFirstStep(Config.Spec);
-        var from = Step - TrainedProof.Steps;
-        var isDue = from == first || (from > first && from % Config.CheckpointEvery == 0);
-        if (isDue && !RehearsesAllShards && !IsInexact)
-        {
-            var proof = new TrainedProof(from, Step, Convert.ToHexStringLower(ComputeChecksum()));
-            Proofs = [.. Proofs.Where(old => old.From == first && from > first), proof];
-        }
-    }
-
     /// <summary>Returns true if <see cref="Load"/> itself finds out whether this build computes a checkpoint's next step as another build did.</summary>
     internal virtual bool HasWholeRehearsal(WrittenCheckpoint checkpoint) => false;
 
@@ -277,7 +243,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     internal abstract IReadOnlyList<string> ListNonFinite();
 
     /// <summary>Returns bytes by which the workers of a trial compare their states. Unlike <see cref="Sha256"/>, they may come from the device.</summary>
-    internal virtual byte[] ComputeChecksum() => Convert.FromHexString(Sha256());
+    internal abstract byte[] ComputeChecksum();
 
     /// <summary>
     /// Waits until the previous run no longer computes results of checkpoints, and keeps the next run's instead. A run doesn't wait for this
@@ -301,8 +267,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         CancellationToken abort
     );
 
-    /// <summary>Checks that the rest of the training depends only on what a checkpoint holds. Every rank calls it before a checkpoint.</summary>
-    internal virtual void Audit(bool isLast, CancellationToken abort) { }
+    /// <summary>Does what a step needs before it's checked and reported. Every rank calls it.</summary>
+    internal abstract void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort);
+
+    /// <summary>Collects the evidence that is due for an exact resume from a checkpoint. Every rank calls it after a step, unless that has diverged.</summary>
+    internal abstract void Prove(DueWork due, CancellationToken abort);
 
     /// <summary>Lets rank 0 save the current state. Every rank calls it before a checkpoint.</summary>
     internal virtual void PrepareCheckpoint() { }
@@ -311,8 +280,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <param name="step">Counted from 1.</param>
     internal abstract IReadOnlyList<string> NameRows(int step, Deadline deadline);
 
-    /// <summary>Returns true if <see cref="ListNonFinite"/> is worth its cost, although no checkpoint is due. Every rank calls it.</summary>
-    internal virtual bool MayBeSpoiled() => false;
+    /// <summary>Returns why the training can't go on. Null if it may go on, or be saved. Every rank calls it, between two steps.</summary>
+    /// <param name="checksState">True before a checkpoint. That reads the whole state.</param>
+    internal abstract Divergence? FindDivergence(bool checksState);
 
     /// <summary>Trains until a step spoils the state, and explains that step. Null if none does. The replica must be discarded afterwards.</summary>
     /// <param name="end">The step after which the state wasn't finite.</param>
@@ -320,27 +290,17 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     internal abstract Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline);
 
     /// <summary>Returns the learning rates, by the places where the user sets them. Doesn't wait for the device.</summary>
-    internal virtual IReadOnlyDictionary<string, double> ListRates() =>
-        Config
-            .Optimizers.Where(network => network.Value.LearningRate != Config.Optimizer.LearningRate)
-            .Select(network => KeyValuePair.Create($"optimizers.{network.Key}.lr", network.Value.LearningRate))
-            .Prepend(KeyValuePair.Create("optimizer.lr", Config.Optimizer.LearningRate))
-            .ToDictionary();
+    internal abstract IReadOnlyDictionary<string, double> ListRates();
 
     /// <summary>Copies the state for a checkpoint. Call it between two steps.</summary>
-    internal abstract ICheckpointContent Copy();
-
-    /// <summary>Like <see cref="Copy"/>, but runs no rehearsal of a Python step.</summary>
-    internal virtual ICheckpointContent CopyWithoutProof() => Copy();
+    /// <param name="isRecomputed">True for a recomputation, which needs no proof, and keeps the copy during further steps.</param>
+    internal abstract ICheckpointContent Copy(bool isRecomputed = false);
 
     /// <summary>Throws if the device may have computed other bits than usual, so that nothing from it may be saved.</summary>
     internal virtual void ThrowIfUnreliable() { }
 
     /// <summary>Returns the error for a checkpoint that was just loaded, if the training no longer computes what it did. Otherwise null.</summary>
-    private protected virtual Exception? FindChange(string folder, CheckpointManifest manifest) =>
-        manifest.KeptFrom is not null && manifest.DatasetSha256 != Data?.Sha256
-            ? new TrainingConfigException(DescribeChange(manifest, "the training images have changed", fits: true))
-            : null;
+    private protected abstract Exception? FindChange(string folder, CheckpointManifest manifest);
 
     /// <summary>Returns why a trial can't continue exactly, with the user's choices.</summary>
     /// <param name="fits">False if the checkpoint can't even be loaded.</param>
@@ -362,8 +322,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     private protected abstract void ResetTensors();
 
+    /// <summary>Loads a checkpoint's state. Returns false if the training is known to carry further state, which checkpoints don't hold.</summary>
     /// <inheritdoc cref="Load" path="/exception"/>
-    private protected abstract void LoadTensors(
+    private protected abstract bool LoadTensors(
         CheckpointFolder checkpoints,
         string path,
         CheckpointManifest manifest,

@@ -68,15 +68,6 @@ internal sealed class RunCheckpoints(
         }
     }
 
-    /// <summary>Waits until the host has room for a copy of a large state, if a checkpoint or an audit is about to make one.</summary>
-    public void MakeRoomForCopy(DueWork due)
-    {
-        if (Replica.HasLargeState && (due.Checkpoint || Replica.IsAuditDue))
-        {
-            exchange.WaitForResults(Replica.SpareCopies, abort); // the writer of a checkpoint has its copy
-        }
-    }
-
     public void Save(DueWork due)
     {
         if (due.Checkpoint)
@@ -129,7 +120,7 @@ internal sealed class RunCheckpoints(
     // A state that has diverged isn't saved. It ends the trial only at a fixed step, so that every run fails in the same way.
     private void SaveForRecovery()
     {
-        var hasDiverged = Divergence.Find(Replica, checksState: true) is not null;
+        var hasDiverged = Replica.FindDivergence(checksState: true) is not null;
         RankComparison.Check(run, exchange, hasDiverged, comparesStates: true);
         Replica.UnsavedTime = TimeSpan.Zero;
         if (!hasDiverged)
@@ -172,7 +163,7 @@ internal sealed class RunCheckpoints(
             return null;
         }
 
-        if (Divergence.Find(Replica, checksState: true) is { } divergence)
+        if (Replica.FindDivergence(checksState: true) is { } divergence)
         {
             throw Explainer.Explain(run, divergence, abort);
         }

@@ -1,6 +1,6 @@
 namespace DivCo.Training.Loop;
 
-/// <summary>The part of a run that finds and explains skips, a divergence and ranks that differ. All ranks must make the same calls.</summary>
+/// <summary>The part of a run that finds and explains a divergence, and ranks that differ. All ranks must make the same calls.</summary>
 internal sealed class RunChecks(
     TrainingRun run,
     RunCheckpoints checkpoints,
@@ -10,32 +10,16 @@ internal sealed class RunChecks(
 {
     private Replica Replica => run.Replica;
 
-    public void Begin()
-    {
-        if (run.IsFirstRank)
-        {
-            Replica.SkipReporter?.Begin();
-        }
-    }
-
-    public void ReportSkips()
-    {
-        if (run.IsFirstRank)
-        {
-            Replica.SkipReporter?.Report(run, abort);
-        }
-    }
-
     /// <summary>Returns null if the training may go on, or if no check is due.</summary>
     public Divergence? FindDivergence(DueWork due) =>
-        due.Reading ? Divergence.Find(Replica, checksState: due.Checkpoint) : null;
+        due.Reading ? Replica.FindDivergence(checksState: due.Checkpoint) : null;
 
     /// <inheritdoc cref="RankComparison.Check" path="/exception"/>
-    public void AuditAndCompare(DueWork due, Divergence? divergence)
+    public void ProveAndCompare(DueWork due, Divergence? divergence)
     {
-        if (due.Checkpoint && divergence is null)
+        if (divergence is null)
         {
-            Replica.Audit(due.IsLast, abort);
+            Replica.Prove(due, abort);
         }
 
         if (due.Reading)

@@ -73,7 +73,7 @@ public static class TrainingLoop
         }
 
         // A worker that leaves has no time for an examination. The next run gets to the same divergence.
-        if (Divergence.Find(replica, checksState: true) is { } divergence)
+        if (replica.FindDivergence(checksState: true) is { } divergence)
         {
             throw Explainer.Summarize(run, divergence);
         }
@@ -111,23 +111,20 @@ public static class TrainingLoop
         var patience = new RunPatience(run, exchange, abort);
 
         measurement.Begin();
-        checks.Begin();
         checkpoints.CompleteEarlierRuns();
         patience.Check();
         while (!steps.HaveEnded && patience.End is null)
         {
             telemetry.BeginStep(run.Replica.Step);
             var due = steps.TrainNext();
-            checks.ReportSkips();
-            checkpoints.MakeRoomForCopy(due);
+            run.Replica.FollowStep(run, due, exchange, abort);
             var divergence = checks.FindDivergence(due);
             reports.Write(due, divergence);
 
             // Check before writing a checkpoint: a wrong one would replace a good one.
-            checks.AuditAndCompare(due, divergence);
+            checks.ProveAndCompare(due, divergence);
             measurement.Follow(due);
             checks.ThrowIfDiverged(divergence);
-            run.Replica.RecordProof();
             checkpoints.Save(due);
             patience.Check();
             telemetry.EndStep();

@@ -105,7 +105,7 @@ public sealed class Recomputation(
                 }
 
                 // A proof rehearses the next step, which may be the one that fails.
-                copy = replica.CopyWithoutProof();
+                copy = replica.Copy(isRecomputed: true);
                 facts = CheckpointRecorder.Describe(
                     run,
                     copy,
@@ -191,7 +191,7 @@ public sealed class Recomputation(
     private void ThrowIfTrialHasDiverged()
     {
         var isAtLastReport = reports is [.., var last] && last.Step == replica.Step;
-        if (isAtLastReport && Divergence.Find(replica, checksState: true) is not null)
+        if (isAtLastReport && replica.FindDivergence(checksState: true) is not null)
         {
             throw new DivergedException(
                 $"{TrialId} has diverged and ended at step {replica.Step}; name an earlier step"

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
 using DivCo.Training.Checkpoints;
@@ -27,9 +28,6 @@ public sealed class PythonReplica : Replica
     /// <summary>The libraries that differ from those which have trained the state, or from another rank's. Null if none does.</summary>
     private string? _libraryChange;
 
-    /// <summary>True if the host had no room for a second copy of the state when the last checkpoint made its own.</summary>
-    private bool _lacksRoomForCopy;
-
     /// <summary>Starts a child, creates the step with the trial's seed and arguments, and rehearses its first step.</summary>
     /// <exception cref="ChildException">The child can't start, or the user's code has failed.</exception>
     /// <exception cref="TrainingConfigException">The trial's settings don't fit the step or its data. The message has a line for each error.</exception>
@@ -38,9 +36,13 @@ public sealed class PythonReplica : Replica
         : base(config)
     {
         _host = host;
-        _state = Start(cancel);
+        UseState(Start(cancel));
         _fingerprint = _state.Fingerprint;
         Config = _state.Config;
+        Validates = _state.Definition.Validates;
+
+        // On a CPU, the writer takes its time from the training anyway.
+        SpareCopies = Memory.IsOnGpu ? 1 : 0;
     }
 
     public override string HardwareClass => _host.HardwareClass;
@@ -65,14 +67,12 @@ public sealed class PythonReplica : Replica
     /// <inheritdoc cref="PythonStepLoader.Describe"/>
     public LoaderSpec? Loader => PythonStepLoader.Describe(Config.Spec, _state.Definition.Rows);
 
-    /// <inheritdoc cref="PythonStepDefinition.Validates"/>
-    public override bool Validates => _state.Definition.Validates;
-
     /// <summary>The most main memory that the children have had.</summary>
     public long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
 
+    /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
     /// <remarks>Each run creates the untrained state of several shards anew.</remarks>
-    public override bool HasWholeState => !_state.IsSharded || (_state.HasFiles && HasTrained);
+    public bool HasWholeState => !_state.IsSharded || (_state.HasFiles && HasTrained);
 
     /// <summary>Number of the shards that run on this device.</summary>
     public int ChildCount => Python.Group.Children.Count;
@@ -88,29 +88,16 @@ public sealed class PythonReplica : Replica
     /// <summary>The checksums of the rehearsal from the initial weights.</summary>
     internal StateProof FirstProof => _state.Probe.Proof;
 
-    internal override bool HasLargeState => Memory.HasLargeState;
-
-    /// <remarks>On a CPU, the writer takes its time from the training anyway.</remarks>
-    internal override int SpareCopies => Memory.IsOnGpu && !_lacksRoomForCopy ? 1 : 0;
-
-    internal override bool IsAuditDue => _state.IsAuditDue;
-
-    internal override bool IsValidated => _state.IsValidated;
-
-    private protected override bool RehearsesAllShards => true;
-
-    private protected override bool HasUnsavedState => Python.Carried is not null;
-
-    private protected override IReadOnlyDictionary<string, string> Libraries => _state.Definition.Libraries;
-
-    private protected override bool HasOtherLibraries => _libraryChange is not null;
-
-    private protected override bool HasFailedAudit => _state.HasFailedAudit;
+    /// <remarks>A proof is only a sample, so it can't show that other libraries compute the same.</remarks>
+    private protected override bool HasLostExactness => _state.HasFailedAudit || _libraryChange is not null;
 
     private protected override int UpdatesPerStep => 1;
 
     /// <summary>True for most validations of a loop with many short epochs. Their checkpoints get no audit, and no proof of their own.</summary>
     private bool SkipsChecks => IsValidated && !AuditSchedule.IsAudited(ReadHistory().Validation!);
+
+    /// <summary>True if the training is known to carry state that checkpoints don't hold.</summary>
+    private bool HasUnsavedState => Python.Carried is not null;
 
     private bool HasTrained => Step > 0;
 
@@ -169,13 +156,23 @@ public sealed class PythonReplica : Replica
 
     internal override void PrepareCheckpoint() => _state.PrepareCheckpoint();
 
-    internal override void Audit(bool isLast, CancellationToken abort)
+    /// <summary>Waits until the host has room for a copy of a large state, if a checkpoint or an audit is about to make one.</summary>
+    internal override void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort)
     {
-        if (isLast || !SkipsChecks)
+        if (Memory.HasLargeState && (due.Checkpoint || _state.IsAuditDue))
+        {
+            exchange.WaitForResults(SpareCopies, abort); // the writer of a checkpoint has its copy
+        }
+    }
+
+    /// <summary>Audits a checkpoint: checks that the rest of the training depends only on what it holds.</summary>
+    internal override void Prove(DueWork due, CancellationToken abort)
+    {
+        if (due.Checkpoint && (due.IsLast || !SkipsChecks))
         {
             // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
             // The children are then ahead, so the checkpoint needs the files of all shards first.
-            var mayTrain = !isLast && Memory.IsOnGpu;
+            var mayTrain = !due.IsLast && Memory.IsOnGpu;
             if (mayTrain)
             {
                 _state.Assemble();
@@ -204,13 +201,8 @@ public sealed class PythonReplica : Replica
         return [.. names.Take(batches.Sum(batch => batch.Indexes.Count)).Select(ChildFinding.Clean)];
     }
 
-    /// <remarks>Not every NaN in the state shows in a loss or a norm, and the next checkpoint may be hours away.</remarks>
-    internal override bool MayBeSpoiled()
-    {
-        var history = ReadHistory();
-        var hasSign = !history.Losses.Values.Concat(history.Gauges.Values).All(double.IsFinite);
-        return (hasSign || Step % DueWork.CheckEvery == 0) && !_state.IsFinite();
-    }
+    internal override Divergence? FindDivergence(bool checksState) =>
+        checksState || MayBeSpoiled() ? Divergence.FindInState(this) : null;
 
     internal override Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline)
     {
@@ -224,17 +216,18 @@ public sealed class PythonReplica : Replica
             network => _state.KnownGauges.GetValueOrDefault(MetricNames.RatePrefix + network, double.NaN)
         );
 
-    internal override ICheckpointContent Copy()
+    internal override ICheckpointContent Copy(bool isRecomputed = false)
     {
-        var (files, outline) = _state.Copy(proves: !SkipsChecks);
-        _lacksRoomForCopy = HasLargeState && !Memory.HasRoomForCopy(HostMemory.MeasureFreeBytes(), HostMemory.JobBytes);
-        return new Content(Step, files, outline) { Write = _lacksRoomForCopy ? _state.Copies.BeginWrite() : null };
-    }
+        var (files, outline) = _state.Copy(proves: !isRecomputed && !SkipsChecks);
+        if (isRecomputed)
+        {
+            return new Content(Step, files, outline);
+        }
 
-    internal override ICheckpointContent CopyWithoutProof()
-    {
-        var (files, outline) = _state.Copy(proves: false);
-        return new Content(Step, files, outline);
+        var lacksRoom =
+            Memory.HasLargeState && !Memory.HasRoomForCopy(HostMemory.MeasureFreeBytes(), HostMemory.JobBytes);
+        SpareCopies = Memory.IsOnGpu && !lacksRoom ? 1 : 0;
+        return new Content(Step, files, outline) { Write = lacksRoom ? _state.Copies.BeginWrite() : null };
     }
 
     private protected override void ReplaceHistory(TrainingHistory history) => _state.ReplaceHistory(history);
@@ -248,11 +241,11 @@ public sealed class PythonReplica : Replica
         {
             ReplaceResults(null);
             _state.Dispose();
-            _state = Start(CancellationToken.None);
+            UseState(Start(CancellationToken.None));
         }
     }
 
-    private protected override void LoadTensors(
+    private protected override bool LoadTensors(
         CheckpointFolder checkpoints,
         string path,
         CheckpointManifest manifest,
@@ -268,7 +261,7 @@ public sealed class PythonReplica : Replica
         {
             Store(files, manifest.Step, history);
             NoteLibraries(outline.Versions);
-            return;
+            return !HasUnsavedState;
         }
 
         // A child that has trained further may have changed tensors that this checkpoint leaves out.
@@ -286,6 +279,7 @@ public sealed class PythonReplica : Replica
 
         // Changed code may declare that state now.
         Python.Note(manifest.KeptFrom is null ? outline.Carried : null);
+        return !HasUnsavedState;
     }
 
     private protected override Exception? FindChange(string folder, CheckpointManifest manifest)
@@ -367,6 +361,15 @@ public sealed class PythonReplica : Replica
 
     private protected override void FreeDevice() => _state.Dispose();
 
+    /// <summary>Returns true if reading the whole state is worth its cost, although no checkpoint is due.</summary>
+    /// <remarks>Not every NaN in the state shows in a loss or a norm, and the next checkpoint may be hours away.</remarks>
+    private bool MayBeSpoiled()
+    {
+        var history = ReadHistory();
+        var hasSign = !history.Losses.Values.Concat(history.Gauges.Values).All(double.IsFinite);
+        return (hasSign || Step % DueWork.CheckEvery == 0) && !_state.IsFinite();
+    }
+
     private static StateFiles ReadFiles(StateTransfer transfer)
     {
         using var files = StateFiles.Read(transfer.Source, Math.Min(transfer.Bytes, HostMemory.Bytes));
@@ -383,6 +386,13 @@ public sealed class PythonReplica : Replica
     /// <summary>A build that doesn't name itself may have had other checksums. A <see cref="BuildCheck"/> recomputes its checkpoint instead.</summary>
     private bool CanCompareRehearsal(CheckpointManifest manifest) =>
         manifest.Build is not null && manifest.HardwareClass == HardwareClass;
+
+    [MemberNotNull(nameof(_state))]
+    private void UseState(PythonState state)
+    {
+        _state = state;
+        Libraries = state.Definition.Libraries;
+    }
 
     /// <summary>Creates the untrained state, without the other workers. Unless there are none, it only starts shard 0.</summary>
     private PythonState Start(CancellationToken cancel)
@@ -422,7 +432,7 @@ public sealed class PythonReplica : Replica
         _state.EndChildren();
         var shards = CreateShards(seat, gpus, isKnown, run.Halt?.Abort ?? CancellationToken.None);
         using var before = _state;
-        _state = shards;
+        UseState(shards);
         _hasShards = true;
         try
         {

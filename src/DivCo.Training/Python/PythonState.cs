@@ -110,7 +110,7 @@ internal sealed class PythonState : IDisposable
     /// <summary>True until the state is trained or replaced, or its children belong to a run.</summary>
     public bool IsInitial { get; set; } = true;
 
-    /// <inheritdoc cref="Replica.HasFailedAudit"/>
+    /// <summary>True if an audit has shown that the state depends on more than checkpoints hold.</summary>
     public bool HasFailedAudit { get; private set; }
 
     /// <summary>Number of completed steps.</summary>

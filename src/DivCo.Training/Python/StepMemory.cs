@@ -38,7 +38,7 @@ public sealed record StepMemory
     /// <summary>True if the children should take turns to construct the module.</summary>
     internal bool HasLargeModule => ModuleBytes > 128 << 20;
 
-    /// <inheritdoc cref="Loop.Replica.HasLargeState"/>
+    /// <summary>True if the host may lack the memory for copies of two steps. It's the same on all ranks.</summary>
     internal bool HasLargeState => IsOnGpu && StateBytes > 512 << 20;
 
     private long WindowBytes => Math.Min(GradientBytes, ShardWindows.Bytes);

@@ -70,8 +70,6 @@ internal abstract class DeviceTrial<TReplica>(
     /// <summary>Null until an action needs it, and after a failure.</summary>
     protected TReplica? Replica { get; private set; }
 
-    protected override bool HasWholeState => Replica?.HasWholeState != false;
-
     protected LocalDevice Owner => owner;
 
     protected ServerOptions Options => options;
@@ -430,7 +428,7 @@ internal abstract class DeviceTrial<TReplica>(
         {
             StartFromSource(replica);
         }
-        else if (source.Checkpoint is null && (replica.Updates > 0 || !replica.HasWholeState))
+        else if (source.Checkpoint is null && (replica.Updates > 0 || !HasWholeState))
         {
             replica.Reset();
         }

@@ -105,6 +105,8 @@ internal sealed class PythonTrial(
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure) =>
         _exhaustion is { } exhaustion ? (QuorumExit.Refused, exhaustion.Reason) : base.Classify(failure);
 
+    protected override bool HasWholeState => Replica?.HasWholeState != false;
+
     protected override PythonReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
         // The child of Preload was killed.

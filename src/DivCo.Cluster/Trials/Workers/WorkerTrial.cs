@@ -68,7 +68,7 @@ internal abstract class WorkerTrial(
     /// <summary>Null if the trial computes in this process.</summary>
     public virtual ChildMonitor? Children => null;
 
-    /// <inheritdoc cref="Replica.HasWholeState"/>
+    /// <summary>False if this worker has only some shards' state, or has lost it in the middle of a step.</summary>
     protected virtual bool HasWholeState => true;
 
     /// <summary>That of the current or last training.</summary>

@@ -28,6 +28,10 @@ internal sealed class SampleMeasurement(
         results?.DisposeAfterJobs(_samples);
         _evaluation = ShardedEvaluation.Open(replica, run, exchange);
         new StartMeasurement(replica, run, results, exchange, abort).Measure(_samples, _evaluation);
+        if (run.IsFirstRank)
+        {
+            replica.SkipReporter.Begin();
+        }
     }
 
     public override void Measure(Task<WrittenCheckpoint?>? saved, bool isLast)

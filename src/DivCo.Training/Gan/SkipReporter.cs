@@ -2,9 +2,10 @@ using System.Collections.Concurrent;
 using DivCo.Collectives.Exchange;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Hardware;
+using DivCo.Training.Loop;
 using DivCo.Training.Settings;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Training.Gan;
 
 /// <summary>Reports the skipped updates of a built-in task, and explains the first few. Only rank 0 uses it, between two steps.</summary>
 /// <remarks>
