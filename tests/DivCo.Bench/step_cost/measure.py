@@ -5,6 +5,7 @@ docs/measurements/benchmarks.md explains the figures.
 """
 
 import argparse
+import contextlib
 import dataclasses
 import json
 import os
@@ -74,6 +75,18 @@ class Bench:
         return pathlib.Path(folder)
 
 
+@contextlib.contextmanager
+def on_one_core():
+    """Shards that run side by side slow each other down, but DDP's only rank has no neighbors."""
+    cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {max(cores)})
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, cores)
+
+
+@on_one_core()
 def measure_gpus(bench, gpus, rounds):
     ours = [bench.train_on_gpus("with_divco.py", "gpus", gpus) for _ in range(rounds)]
     reference = "script" if gpus == 1 else "DDP"
@@ -158,9 +171,6 @@ def main():
     parser.add_argument("--width", type=int, default=1184, help="of the checkpoint's GPT; a multiple of 32")
     parser.add_argument("--rounds", type=int, default=2, help="how often each side trains on the GPUs")
     options = parser.parse_args()
-
-    # Two hardware threads may share a core. Our shards would then slow each other, which DDP's only rank can't.
-    os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
     with tempfile.TemporaryDirectory(prefix="step-cost-") as scratch:
         bench = Bench(options.checkout.resolve(), pathlib.Path(scratch))
         if "one-gpu" in options.only:
