@@ -115,6 +115,21 @@ public sealed class ProgressLineTests
     }
 
     [Fact]
+    public void A_search_shows_a_traceback_at_once_and_once()
+    {
+        _sweep.Spec = new()
+        {
+            Limits = new() { MaxTrials = 1 },
+            Confirm = true,
+        };
+        Take();
+        First.State = State.Failed;
+        First.Reason = "step 3: KeyError\nTraceback";
+        Assert.Mentions(Assert.Single(Take()), "step 3", "Traceback");
+        Assert.Empty(Take(seconds: 60));
+    }
+
+    [Fact]
     public void A_failure_is_shown_even_if_the_progress_is_hidden()
     {
         Take();
@@ -122,22 +137,6 @@ public sealed class ProgressLineTests
         First.Reason = "KeyError";
         var line = Assert.Single(_lines.Take(_sweep));
         Assert.Equal(new(MessageKind.Notice, "photos/0 failed: KeyError"), line);
-    }
-
-    [Theory]
-    [InlineData("OSError: stale", 1)]
-    [InlineData("KeyError: 3", 3)]
-    public void The_lines_of_a_retry_only_leave_out_a_cause_that_was_shown(string cause, int count)
-    {
-        Take();
-        First.Incidents.Add("a/cpu0: OSError: stale");
-        First.IncidentCount++;
-        First.Waiting = $"retries after 2 s: {cause}";
-        First.HasProblem = true;
-        First.Warning = $"got another try: {cause}";
-        var lines = Take();
-        Assert.Mentions(string.Join('\n', lines), "OSError: stale", "retries after 2 s", "got another try");
-        Assert.Equal(count, lines.Count(line => line.Contains("Error", StringComparison.Ordinal)));
     }
 
     [Theory]

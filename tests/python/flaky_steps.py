@@ -25,6 +25,8 @@ def misbehave(fault, here, step=0):
     mark.touch()
     if kind == "raise":
         raise OSError(116, "Stale file handle")
+    if kind == "slip":
+        raise ValueError("a slip")
     if kind == "lack":
         raise torch.OutOfMemoryError("out of memory")
     if kind == "hang":

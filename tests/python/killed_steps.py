@@ -37,8 +37,6 @@ def wait_until_idle(process):
 
 
 class RandomImages(torch.utils.data.Dataset):
-    """One row has a NaN, so D skips about every third step."""
-
     def __init__(self, kills):
         self.kills = kills
 
@@ -49,7 +47,6 @@ class RandomImages(torch.utils.data.Dataset):
         if self.kills and os.path.exists("loader-is-due"):
             kill_once("killed-loader", os.getpid())
         image = torch.sin(torch.arange(SIDE * SIDE) * (row + 1) / 100).view(1, SIDE, SIDE)
-        image[0, 0, 0] = torch.nan if row == 13 else 0
         return {"image": image.roll(random.randrange(4), 1) + 0.1 * torch.randn_like(image), "label": row % 4}
 
 

@@ -11,7 +11,7 @@ from torch.nn import functional as F
 
 SIZE = 32
 BLANK = 5
-"""The number of an image without contrast, whose gradient for D isn't finite."""
+"""The number of an image without contrast."""
 
 
 def draw_image(index):
@@ -51,7 +51,7 @@ class Gan:
 
     def train_discriminator(self, batch):
         real = batch["image"].flatten(1)
-        scaled = real / real.std(1, keepdim=True)
+        scaled = real / (real.std(1, keepdim=True) + 0.1)
         fake = self.generate(batch).detach()
         loss = F.softplus(-self.D(scaled)).mean() + F.softplus(self.D(fake)).mean()
         loss.backward()

@@ -25,7 +25,7 @@ import torch
 import torch._dynamo  # a replay imports it, which sets an environment variable
 from divco import _program
 from divco._client.settings import to_changes
-from opened_steps import BLANK, SIZE, draw_image
+from opened_steps import SIZE, draw_image
 from PIL import Image
 from safetensors.torch import load_file
 
@@ -210,10 +210,6 @@ class TestBuiltIn(Checkpoints):
 class TestLoop(Checkpoints):
     own_settings = {"module": opened_steps.main, "data": opened_steps.NoisyRows()}
 
-    def find_skipped_step(self):
-        """Returns the first step that the reference has skipped."""
-        return next(step for step in range(1, 7) if "skips" in read_manifest(find_checkpoint(self.reference, step)))
-
     def test_a_replay_has_the_rows_and_the_weights_of_the_trial_and_leaves_the_process_alone(self):
         def describe_process():
             return {
@@ -291,14 +287,9 @@ print(sharded.replay(6).is_exact, sharded.replay(6, using=other).is_exact)
         printed = subprocess.check_output([sys.executable, "-c", code], env=os.environ | kernels | path, text=True)
         assert printed.split() == ["True", "False", "True", "False"]
 
-    def test_a_replay_shows_a_skip_and_a_batch_its_row(self):
-        step = self.find_skipped_step()
-        batch = self.trial.batch(step)
+    def test_a_batch_names_its_rows(self):
+        batch = self.trial.batch(3)
         assert [f"example {index}" for index in batch["index"].tolist()] == batch.names
-        [shard] = [shard for shard, rows in enumerate(batch.shards) if BLANK in rows["index"]]
-        with contextlib.redirect_stderr(io.StringIO()) as printed:
-            assert self.trial.replay(step, shard=shard).is_skipped
-        assert re.search(r"(?s)aten\.div.*opened_steps\.py:\d+", printed.getvalue())
 
     def test_a_trial_that_has_raised_an_error_raises_it_in_a_replay(self):
         sweep = self.train(arguments={"fails_in": 7}, checkpoint={"every": 20}, wait=False)
@@ -313,8 +304,11 @@ print(sharded.replay(6).is_exact, sharded.replay(6, using=other).is_exact)
 
     def test_the_steps_before_a_divergence_open(self):
         sweep = self.train(arguments={"diverges_in": 7}, checkpoint={"every": 40}, steps=40, wait=False)
-        with pytest.raises(RuntimeError, match="skipped 10 times"):
+        with pytest.raises(RuntimeError, match="Step 7 left a NaN"):
             sweep.wait()
         self.assert_opens(f"{sweep.id}/0@6", find_checkpoint(self.reference, 6))
+        with contextlib.redirect_stderr(io.StringIO()) as printed:
+            sweep[0].replay(7)
+        assert re.search(r"(?s)step 7 left.*opened_steps\.py:\d+", printed.getvalue())
         last = sweep[0].step
         assert re.search(f"diverged.*{last}", self.export(f"{sweep.id}/0@{last + 1}")[1])

@@ -32,7 +32,7 @@ class Images(torch.utils.data.Dataset):
         height, width = (16, 16) if index < 12 else (16, 24)
         self.file.seek(10 * index)
         image = torch.tensor(list(self.file.read(height * width))).view(1, height, width) / 255
-        if (index, self.epoch) == (BAD_ROW, 1):
+        if (index, self.epoch) == (BAD_ROW, 1) and os.path.exists("spoiled"):
             image[0, 0, 0] = torch.nan
         return {"input": image + 0.1 * torch.randn_like(image), "target": image, "epoch": self.epoch}
 
@@ -116,7 +116,12 @@ class TestBuckets:
         assert alone.replay(7).is_exact
 
     def test_the_row_with_a_nan_is_named(self, alone):
-        assert list(alone.skips()["bad_examples"]) == [[f"example {BAD_ROW}"]]
+        pathlib.Path("spoiled").touch()
+        try:
+            with pytest.raises(RuntimeError, match=f"The cause is example {BAD_ROW}:"):
+                run("results-spoiled", workers=2)
+        finally:
+            os.remove("spoiled")
 
     def test_a_search_of_the_batch_size_is_refused(self, alone):
         with pytest.raises(divco.InputError) as refusal:

@@ -5,7 +5,6 @@ import contextlib
 import copy
 import ctypes
 import json
-import math
 
 import iteration_steps
 import pytest
@@ -24,7 +23,6 @@ pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarni
 
 WIDTH = 256
 MATRIX_BYTES = 4 * WIDTH * WIDTH
-SKIPPED_STEP = 2
 
 
 def create_network(matrices):
@@ -33,7 +31,7 @@ def create_network(matrices):
 
 
 class Wide(Base):
-    """Has clipping, an average, a skipped step, and frozen weights inside and outside its network."""
+    """Has clipping, an average, and frozen weights inside and outside its network."""
 
     def setup(self):
         self.G = create_network(3)
@@ -45,8 +43,7 @@ class Wide(Base):
         return optim.AdamW(self.G.parameters(), fused=True)
 
     def loss(self, x, y, batch):
-        factor = math.nan if batch["step"] == SKIPPED_STEP else 1
-        return factor * (self.G(x) + self.base(x)).square().mean()
+        return (self.G(x) + self.base(x)).square().mean()
 
     def follow(self, step):
         torch._foreach_lerp_(list(self.average.parameters()), list(self.G.parameters()), 0.1)
@@ -185,18 +182,17 @@ class TestOnGpu:
         return counts
 
     @pytest.mark.parametrize("kind", [Wide, WithState])
-    def test_clipping_averages_pools_and_skips_need_no_wait_and_no_copy(self, kind):
+    def test_clipping_averages_and_pools_need_no_wait_and_no_copy(self, kind):
         trial = self.start(kind)
         for _ in range(2):
             counts = self.count_step(trial)
             assert counts["waits"] == 0
             assert counts["up"] + counts["down"] < 1024
-        assert [record["optimizer_steps"][0]["is_skipped"] for record in trial.records] == [False, False, True]
 
     @pytest.mark.parametrize(
-        ("fused", "is_scaled", "waits"), [(True, False, 0), (True, True, 0), (False, False, 1), (False, True, 1)]
+        ("fused", "is_scaled", "waits"), [(True, False, 0), (True, True, 0), (False, False, 0), (False, True, 1)]
     )
-    def test_a_step_waits_only_for_an_optimizer_that_is_not_fused(self, fused, is_scaled, waits):
+    def test_a_step_waits_only_where_a_scaler_does(self, fused, is_scaled, waits):
         class Scaled(iteration_steps.Scaled):
             def create_optimizer(self, lr):
                 self.scaler = torch.amp.GradScaler(enabled=is_scaled)
@@ -204,8 +200,6 @@ class TestOnGpu:
 
         trial = self.start(Scaled).train(2)
         assert self.count_step(trial)["waits"] == waits
-        [outcome] = trial.records[-1]["optimizer_steps"]
-        assert outcome == {"networks": ["G"], "is_skipped": False, "has_overflowed": False}
 
     @pytest.mark.parametrize("pieces", [1, 10])
     def test_an_exchange_needs_no_wait_no_copy_and_two_buffers_for_any_length(self, pieces, monkeypatch):

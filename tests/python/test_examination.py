@@ -8,7 +8,6 @@ import pytest
 import stand_in
 import torch
 from divco._core.row_names import find_listed_name
-from plain_training import find_trainer
 from stand_in import send
 from torch.utils.data import ConcatDataset, Subset
 
@@ -23,7 +22,7 @@ BAD_STEP = cases.BAD_ROW // stand_in.ROWS
 def examine(trial, step, seconds=60, redraw=0):
     rows, epoch = stand_in.choose_rows(48, 1, step, 0)
     batch = {"indexes": rows, "draws": [epoch] * len(rows), "epoch": epoch}
-    fields = {"step": step, "next_step": step, "shard": 0, "batch": batch}
+    fields = {"step": step, "checks_gradients": False, "shard": 0, "batch": batch}
     return send(trial.worker.checks.examine, **fields, redraw=redraw, seconds=seconds)
 
 
@@ -52,16 +51,14 @@ class TestExamination:
         ],
     )
     def test_a_bad_row_is_traced_to_its_line_and_the_hash_stays(self, case, kind, words, is_backward, terms):
-        trial = stand_in.Trial(case.main).train(BAD_STEP + 1)
+        trial = stand_in.Trial(case.main).train(BAD_STEP)
         for seconds in (None, 60):
             assert examine(trial, BAD_STEP - 1, seconds) == {"fault": None, "blocker": None, "finite_calls": 0}
             fault = examine(trial, BAD_STEP, seconds)["fault"]
             assert terms == fault["terms"]
-            assert fault["is_gradient"]
-            assert "gradient of G" in fault["target"]
+            assert fault["target"].startswith("G.")
         self.assert_origin(fault, case, kind, words, is_backward)
-        untouched = stand_in.Trial(case.main)
-        assert untouched.train(5, audits=()).hash() == trial.train(5).hash()
+        assert stand_in.Trial(case.main).train(BAD_STEP, audits=()).hash() == trial.hash()
 
     def test_the_root_of_0_names_its_forward_line(self):
         fault = examine(stand_in.Trial(cases.RootInLastStep.main), cases.LAST_STEP - 1)["fault"]
@@ -76,14 +73,12 @@ class TestExamination:
         assert trial.train(2).hash() == stand_in.Trial(cases.DroppedWords.main).train(2).hash()
         assert examine(stand_in.Trial(cases.RootInLastStep.main), cases.LAST_STEP - 1, redraw=1)["fault"]
 
-    def test_a_value_of_the_constructor_differs_from_one_of_the_training(self):
+    def test_a_value_of_the_constructor_is_named_as_such(self):
         trial = stand_in.Trial(cases.NanInTable.main).train(2)
         self.assert_origin(examine(trial, cases.LAST_STEP - 1)["fault"], cases.NanInTable, "initial", "table")
-        find_trainer(trial).G[0].bias.data.fill_(torch.nan)
-        assert examine(trial, 2)["fault"]["origin"]["kind"] == "state"
 
     def test_huge_weights_overflow_in_their_layer(self):
-        fault = examine(stand_in.Trial(cases.HighRate.main).train(2), 1)["fault"]
+        fault = examine(stand_in.Trial(cases.HighRate.main).train(1), 1)["fault"]
         self.assert_origin(fault, cases.HighRate, "overflow", "float32")
         assert fault["origin"]["places"][-1] == "in the layer G.1 (Linear)"
 
@@ -94,15 +89,6 @@ class TestExamination:
             untouched = stand_in.Trial(cases.SilentClip.main, is_exact=is_exact)
             assert untouched.train(3).hash() == trial.train(3).hash()
 
-    def watch(self, case, bad_step):
-        trial = stand_in.Trial(case.main)
-        checks = trial.worker.checks
-        send(checks.watch_state)
-        trial.train(bad_step)
-        assert send(checks.read_watched_state)["fault"] is None
-        trial.train(bad_step + 2, audits=())
-        return send(checks.read_watched_state)["fault"]
-
     @pytest.mark.parametrize(
         ("case", "step", "target", "words"),
         [
@@ -110,14 +96,13 @@ class TestExamination:
             (cases.BufferOnly, BAD_STEP, "level", "aten.log"),
         ],
     )
-    def test_a_watch_finds_the_line_that_spoils_the_state(self, case, step, target, words):
-        fault = self.watch(case, step)
+    def test_a_line_that_spoils_the_state_without_a_gradient_is_found(self, case, step, target, words):
+        fault = examine(stand_in.Trial(case.main).train(step), step)["fault"]
         assert target in fault["target"]
-        assert not fault["is_gradient"]
         self.assert_origin(fault, case, "undefined", words)
 
-    def test_a_watch_finds_an_overflow_in_the_optimizer(self):
-        assert self.watch(cases.OverflowingRate, 0)["origin"]["kind"] == "overflow"
+    def test_an_overflow_in_the_optimizer_is_found(self):
+        assert examine(stand_in.Trial(cases.OverflowingRate.main), 0)["fault"]["origin"]["kind"] == "overflow"
 
     def test_rows_are_named_by_a_text_that_they_have(self):
         worker = stand_in.Trial(cases.Base.main).worker

@@ -323,7 +323,7 @@ class TestData:
         monkeypatch.setenv("HUB_TOKEN", 'a-long-"value"')
         assert list_saved(Trial(Step.main).train(2).save()) == ["self.latest"]
 
-    def test_the_loss_of_a_skipped_step_spoils_no_state(self):
+    def test_a_kept_loss_that_is_not_finite_spoils_no_state(self):
         class Step(Validated):
             def finish(self, step):
                 self.last = torch.tensor(torch.nan)

@@ -1,6 +1,7 @@
 """Tests loops with FSDP: their variants in forks, and each path through the real program once."""
 
 import functools
+import math
 import os
 import pathlib
 
@@ -115,7 +116,7 @@ class TestVariants:
 
         def work(seat):
             trial = Shard(seat, Spoiled.main)
-            place = {"step": 0, "next_step": 0, "shard": seat.shard}
+            place = {"step": 0, "checks_gradients": False, "shard": seat.shard}
             return send(trial.worker.checks.examine, **place, batch=trial.find_batch(seat.shard), redraw=0, seconds=600)
 
         innocent, guilty = run_shards(2, work)
@@ -137,7 +138,7 @@ class TestVariants:
                 return super().compute_loss(batch, fake, real)
 
         for records in run_shards(2, lambda seat: Shard(seat, Spoiled.main).train(2).records):
-            assert [record["optimizer_steps"][0]["is_skipped"] for record in records] == [False, True]
+            assert not math.isfinite(records[1]["norms"]["student"])
             assert records[0]["norms"]["student"] == pytest.approx(0.1, rel=1e-4)
 
 

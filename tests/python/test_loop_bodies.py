@@ -35,10 +35,6 @@ KINDS = [
 ]
 
 
-def list_flags(trial, name):
-    return [[one[name] for one in record["optimizer_steps"]] for record in trial.records]
-
-
 def list_non_finite(trial):
     return send(trial.worker.state.inspect_state)["non_finite"]
 
@@ -196,17 +192,17 @@ class TestRefusals:
             trial.train(4).audit()
         assert_mentions(error.value, *words)
 
-    def test_a_stored_method_would_escape_the_checks(self):
+    def test_a_stored_method_steps_the_optimizer(self):
         class Stored(steps.Plain):
             def __init__(self):
                 super().__init__()
                 self.descend = self.optimizer.step
 
             def train_step(self, batch):
+                self.G(batch["x"]).square().mean().backward()
                 self.descend()
 
-        with pytest.raises(StepError, match="optimizer of G"):
-            Trial(Stored.main)
+        assert_same(Trial(Stored.main).train(3), train_plainly(Stored, range(3)))
 
     def test_a_negative_rate_fails_before_it_is_used(self):
         class Falling(steps.Plain):
@@ -240,36 +236,28 @@ class TestNotFinite:
 
         assert_same(Trial(Repairing.main).train(3), train_plainly(Repairing, range(3)))
 
-    def test_a_bad_gradient_skips_its_optimizers_step(self):
-        trial = Trial(steps.Plain.main, arguments={"bad_row": 4}).train(2)
-        assert list_non_finite(trial) == []
-        assert list_flags(trial.train(3, audits=[2]), "is_skipped") == [[False], [True], [False]]
-        assert_same(trial, train_plainly(steps.Plain, [0, 2]))
-
     @pytest.mark.parametrize("kind", [steps.Scaled, steps.ScaledAndFused])
-    def test_an_overflow_is_normal_until_the_scale_is_1(self, kind):
-        trial = Trial(kind.main).train(1)
-        assert (list_flags(trial, "has_overflowed"), list_non_finite(trial)) == ([[True]], [])
-        hopeless = Trial(kind.main, arguments={"bad_row": [*range(steps.ROWS)]}).train(20)
-        assert list_flags(hopeless, "is_skipped") == [[True]] * 20
-        assert list_flags(hopeless, "has_overflowed") == [[True]] * 19 + [[False]]
+    def test_a_scaler_keeps_the_state_finite(self, kind):
+        trial = Trial(kind.main, arguments={"bad_row": [*range(steps.ROWS)]}).train(3)
+        assert list_non_finite(trial) == []
 
-    @pytest.mark.parametrize("kind", [steps.Plain, steps.Accumulating, steps.Scaled])
-    def test_an_examination_finds_the_rows_and_leaves_no_trace(self, kind):
+    @pytest.mark.parametrize(
+        ("kind", "target", "checks_gradients"),
+        [
+            (steps.Plain, "G.0.weight", False),
+            (steps.Accumulating, "the gradient of G.0.weight", True),
+            (steps.Normalized, "G.", False),
+        ],
+    )
+    def test_an_examination_finds_the_rows_and_leaves_no_trace(self, kind, target, checks_gradients):
         trial = Trial(kind.main, arguments={"bad_row": 0})
-        bad = trial.find_batch(0)
-        before = trial.train(1).hash()
-        fields = {"step": 0, "next_step": 1, "shard": 0, "redraw": 0}
+        before = trial.hash()
+        fields = {"step": 0, "shard": 0, "redraw": 0, "checks_gradients": checks_gradients}
         examine = functools.partial(send, trial.worker.checks.examine, **fields)
-        assert_mentions(examine(batch=bad, seconds=600)["fault"], "G.0.weight", 'batch["x"]')
-        assert examine(batch=trial.find_batch(0), seconds=None) == {"fault": None, "blocker": None, "finite_calls": 0}
+        good = {"indexes": [4, 5, 6, 7], "draws": [0] * 4, "epoch": 0}
+        assert_mentions(examine(batch=trial.find_batch(0), seconds=600)["fault"], target, 'batch["x"]')
+        assert examine(batch=good, seconds=None) == {"fault": None, "blocker": None, "finite_calls": 0}
         assert trial.hash() == before
-
-    def test_a_spoiled_buffer_is_found_and_traced(self):
-        trial = Trial(steps.Normalized.main, arguments={"bad_row": 4})
-        send(trial.worker.checks.watch_state)
-        assert list_non_finite(trial.train(2)) == ["G.1.running_mean", "G.1.running_var"]
-        assert_mentions(send(trial.worker.checks.read_watched_state)["fault"], "G.1.running_mean", 'batch["x"]')
 
 
 @pytest.mark.long
@@ -291,13 +279,11 @@ class TestProgram:
         assert (replay.difference, list(replay.losses)) == (None, ["g", "d"])
 
     def test_a_bad_row_is_named_and_a_spoiled_state_is_not_saved(self, server):
-        kinds = {"arguments.kind": ["Accumulating", "Normalized"]}
+        kinds = {"arguments.kind": ["Scaled", "Normalized", "Accumulating"]}
         create = f"{steps.__file__}:create_with_bad_row"
         sweep = divco.run(create, server=server, method="grid", parameters=kinds, steps=120, **self.SETTINGS)
-        skips = pathlib.Path("results", sweep.id, "trials/0/skips.jsonl").read_text()
-        assert_mentions(skips, "Step 4 skipped the optimizer step of G", "since step 3", "The cause is example 9")
-        assert (sweep[0].state, sweep[0].metrics["skipped_updates"]) == ("succeeded", 10)
-        replay = sweep[0].replay(4)
-        assert (replay.difference, replay.is_skipped) == (None, True)
-        assert_mentions(sweep[1].reason, "after step 100", "G.1.running_mean", 'batch["x"]', "can't undo")
+        assert sweep[0].state == "succeeded"
+        assert_mentions(sweep[0].warning, "NaN", "step 3")
+        assert_mentions(sweep[1].reason, "Step 3 left", 'batch["x"]', "The cause is example 9")
+        assert_mentions(sweep[2].reason, "Step 3 left", "step 4 applied it", "The cause is example 9")
         assert not list(pathlib.Path("results", sweep.id, "trials/1").glob("checkpoints/step-*"))

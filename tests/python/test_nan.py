@@ -2,6 +2,7 @@
 
 import pathlib
 import random
+import re
 
 import divco
 import faulty_steps as cases
@@ -9,7 +10,6 @@ import PIL.Image
 import pytest
 from assertions import assert_mentions
 from divco._client.weights import read_file
-from divco._program import call
 from trials import list_trials
 
 SMALL = {"steps": cases.LAST_STEP, "batch_size": 8, "checkpoint": {"every": 4}}
@@ -23,7 +23,7 @@ def train(*faults, **settings):
     sweep = divco.run(f"{cases.__file__}:create", progress=False, **search, **(SMALL | settings))
     assert_finite_checkpoints()
     trials = {trial.parameters["fault"]: trial for trial in list_trials(sweep)}
-    assert trials["Base"].skipped_updates == 0
+    assert trials["Base"].state == "succeeded"
     return {fault: trials[fault.__name__] for fault in faults}
 
 
@@ -36,14 +36,10 @@ def assert_finite_checkpoints():
 
 
 def assert_bad_row(trial, case, name):
-    """The row comes once in each of two epochs. Only the first skip needs an examination."""
-    skips = trial.skips()
-    assert trial.state == "succeeded"
-    assert [(step - 1) // (cases.LAST_STEP // 2) for step in skips.step] == [0, 1]
-    assert [[name], [name]] == list(skips.bad_examples)
-    assert all(name in rows and len(rows) == SMALL["batch_size"] for rows in skips.examples)
-    assert_mentions(skips.explanation[0], f"Step {skips.step[0]} ", cases.find_line(case), name)
-    assert "start_from" not in skips.explanation[0]
+    assert trial.diverged
+    step = int(re.search(r"Step (\d+) left", trial.reason)[1])
+    assert name in trial.batch(step).names
+    assert_mentions(trial.reason, cases.find_line(case), f"The cause is {name}")
 
 
 @pytest.mark.slow
@@ -56,12 +52,9 @@ class TestBlankFile:
         PIL.Image.new("RGB", (32, 32)).save(files[13])
         settings = SMALL | {"shards": {"data": 2}}
         workers = {"devices": "cpu:2", "resources": {"workers": 2}}
-        trial = divco.run(cases.train_on_folder, progress=False, **workers, **settings).best
-        first, second = call("why", trial.id, "--results", "results")["skips"]  # trial.skips() needs pandas
-        name = "example 13 (class1/13.png)"
-        assert [[name], [name]] == [first["bad_examples"], second["bad_examples"]]
-        assert_mentions(first["explanation"], f"Step {first['step']} ", cases.find_line(cases.train_on_folder), name)
-        assert_finite_checkpoints()
+        with pytest.raises(RuntimeError) as raised:
+            divco.run(cases.train_on_folder, progress=False, **workers, **settings)
+        assert_mentions(raised.value, cases.find_line(cases.train_on_folder), "example 13 (class1/13.png)")
 
 
 @pytest.mark.long
@@ -72,27 +65,26 @@ class TestExplanations:
     @pytest.fixture(scope="class")
     @classmethod
     def trials(cls, shared_folder):
-        skipping = [cases.SilentClip, cases.HalfOverflow, cases.DroppedWords]
-        return train(*skipping, cases.HighRate, cases.OverflowingRate, cases.SpoiledTeacher, cases.BufferOnly)
+        rows = [cases.SilentClip, cases.HalfOverflow, cases.DroppedWords]
+        return train(*rows, cases.HighRate, cases.OverflowingRate, cases.SpoiledTeacher, cases.BufferOnly)
 
     @pytest.mark.parametrize("case", [cases.SilentClip, cases.HalfOverflow])
     def test_a_bad_row_is_named_by_step_line_and_row(self, trials, case):
         assert_bad_row(trials[case], case, BAD_NAME)
 
     def test_an_overflow_of_fp16_is_named_as_such(self, trials):
-        assert "bf" in trials[cases.HalfOverflow].skips().explanation[0]
+        assert "bf" in trials[cases.HalfOverflow].reason
 
     def test_an_unlucky_row_is_not_blamed(self, trials):
-        skips = trials[cases.DroppedWords].skips()
-        assert not any(skips.bad_examples)
-        assert_mentions(skips.explanation[0], cases.find_line(cases.DroppedWords), "random numbers")
+        reason = trials[cases.DroppedWords].reason
+        assert_mentions(reason, cases.find_line(cases.DroppedWords), "No example is to blame", "random numbers")
 
     def test_other_faults_are_named_by_step_and_line_and_get_their_own_cures(self, trials):
         faults = (cases.HighRate, cases.OverflowingRate, cases.SpoiledTeacher, cases.BufferOnly)
         assert [trials[case].state for case in faults] == ["failed"] * 4
         rate, overflowing, teacher, buffer = (trials[case].reason for case in faults)
         assert_mentions(rate, "Step 2 ", cases.find_line(cases.HighRate), "1e+25")
-        assert_mentions(overflowing, "In step 1,", "overflowed", "1e+38")
-        assert_mentions(teacher, "In step 7,", "teacher.weight", cases.find_line(cases.SpoiledTeacher))
+        assert_mentions(overflowing, "Step 1 ", "overflowed", "1e+38")
+        assert_mentions(teacher, "Step 7 ", "teacher.weight", cases.find_line(cases.SpoiledTeacher))
         assert_mentions(buffer, "level", cases.find_line(cases.BufferOnly))
         assert "lower" not in teacher

@@ -55,9 +55,16 @@ class TestChild:
         assert error.kind == kind
         assert_mentions(str(error), "flaky_steps.py", "misbehave")
 
+    @pytest.mark.parametrize(("fault", "is_temporary"), [("raise", True), ("slip", False)])
+    def test_an_exception_has_its_step_and_only_an_os_error_is_temporary(self, fault, is_temporary):
+        trial = stand_in.Trial(lambda: flaky_steps.main(f"d {fault} 1 2")).train(2)
+        error = fail(trial.train, 3)
+        assert str(error).startswith("step 3: ")
+        assert error.is_temporary == is_temporary
+
     def test_an_experiment_that_fails_with_a_moved_weight_is_undone(self):
         trial = stand_in.Trial(lambda: flaky_steps.main("d raise 1 2")).train(2)
-        fields = {"step": 2, "next_step": 2, "shard": 0, "redraw": 0, "seconds": None}
+        fields = {"step": 2, "checks_gradients": False, "shard": 0, "redraw": 0, "seconds": None}
         before = trial.hash()
         assert "Stale file handle" in trial.worker.checks.examine(batch=trial.find_batch(0), **fields)["blocker"]
         assert trial.hash() == before
@@ -118,6 +125,18 @@ class TestProgram:
             assert newest.name.startswith("step-000010")
         assert "Stale file handle" in first.reason
         assert "3 times" not in first.reason
+
+    @pytest.mark.parametrize("faults", [["d slip 99 15"], ["d slip 99 15", "nowhere slip 0"]])
+    def test_a_mistake_is_tried_once_and_shown_once(self, faults, capsys):
+        raised = ""
+        try:
+            divco.run(STEP, method="grid", parameters={"fault": faults}, devices="cpu:1", **SETTINGS)
+        except RuntimeError as error:
+            raised = str(error)
+        shown = capsys.readouterr().err + raised
+        assert_mentions(shown, "step 16: ValueError: a slip", "flaky_steps.py")
+        assert shown.count("Traceback") == 1
+        assert len(list(pathlib.Path().glob("d slip * at *"))) == 1
 
     def test_ctrl_c_ends_a_run_whose_child_is_frozen(self):
         settings = SETTINGS | {"module": STEP, "devices": "cpu:1", "arguments": {"fault": "g freeze 1 15"}}

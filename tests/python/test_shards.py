@@ -95,9 +95,9 @@ class TestShards:
     @pytest.mark.long
     @pytest.mark.needs("pandas")
     def test_a_nan_is_traced_to_its_shard_and_its_line(self, server):
-        [skip] = train(server, steps.Faulty, arguments={"mistake": "root"}, steps=12).skips()["explanation"]
-        assert "in shard 1" in skip
-        assert find_line("return loss.neg().sqrt()") in skip
+        with pytest.raises(RuntimeError, match="in shard 1") as raised:
+            train(server, steps.Faulty, arguments={"mistake": "root"}, steps=12)
+        assert find_line("return loss.neg().sqrt()") in str(raised.value)
 
     @pytest.mark.long
     def test_drift_fails_the_trial_before_the_second_step_even_if_it_is_inexact(self, server, folder):

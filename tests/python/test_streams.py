@@ -538,22 +538,23 @@ class TestRuns:
     def test_a_stream_survives_a_kill_and_its_bad_example_is_found(self):
         os.mkdir("marker")
         bad = f"point {random.Random(1).sample(range(16), 16)[1::2][6]}"
-        arguments = {"workers": 2, "marker": os.path.abspath("marker"), "bad": bad}
+        arguments = {"workers": 2, "marker": os.path.abspath("marker")}
         settings = {"module": main, "arguments": arguments, "epochs": 2, "seed": 0, "shards": {"data": 2}}
         settings |= {"checkpoint": {"every": 3}, "goal": {"error": "minimize"}, "progress": False}
         killed = divco.run(devices="cpu:2", resources={"workers": 2}, **settings)[0]
         assert not os.path.exists("marker")
         assert killed.step == 8
-        assert list(killed.skips().bad_examples) == [[f"example 1 of batch 13 ({bad})"]]
         assert killed.batch(7).names[3] == f"example 1 of batch 13 ({bad})"
 
         replay = killed.replay(7, shard=1)
-        assert replay.is_skipped
-        torch.testing.assert_close(replay.module.state_dict(), killed.load(at_step=6).state_dict())
+        assert list(replay.losses) == ["loss", "at"]
         error = compute_error(killed.load(at_step=8).model, torch.eye(4))
         assert killed.history()["error"].dropna().iloc[-1] == pytest.approx(error.item())
         calm = divco.run(devices="cpu:1", results="calm", resources={"dataloader_workers": 0}, **settings)[0]
         assert calm.weights_sha256 == killed.weights_sha256
+        with pytest.raises(RuntimeError) as raised:
+            divco.run(devices="cpu:1", results="spoiled", **(settings | {"arguments": {"workers": 2, "bad": bad}}))
+        assert f"The cause is example 1 of batch 13 ({bad})" in str(raised.value)
 
 
 @pytest.mark.slow

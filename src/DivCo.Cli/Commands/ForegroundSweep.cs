@@ -160,11 +160,12 @@ internal sealed class ForegroundSweep(
     private string AdviseNext(SweepStatus status, string? snapshot) =>
         status switch
         {
-            _ when status.HasDiverged() =>
-                "the same settings and data would diverge again; for the skips and their examples: "
-                    + _commands.Format($"why {status.Trials.Last(one => one.Diverged).Id}"),
+            _ when status.HasDiverged() => "the same settings and data would diverge again; for the explanation: "
+                + _commands.Format($"why {status.Trials.Last(one => one.Diverged).Id}"),
             _ when snapshot is not null => $"nothing was trained, and the earlier state is unchanged in {snapshot}",
-            _ when status.Trials.All(trial => trial.Checkpoint is null) => $"to try again: {DescribeContinuation()}",
+            _ when status.Trials.All(trial => trial.Checkpoint is null) => status.State == State.Failed
+                ? $"once the cause is fixed, {DescribeContinuation()}"
+                : $"to try again: {DescribeContinuation()}",
             { State: State.Failed } =>
                 $"to continue from the last checkpoints: {DescribeContinuation()}; after a fix of the code or the data, pass {SameCall.FormatNaming(chosen.Id)}",
             _ => $"to continue from the last checkpoints: {DescribeContinuation()}",

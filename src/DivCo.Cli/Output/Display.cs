@@ -21,12 +21,6 @@ internal static class Display
     public static string FormatShownState(Sweep sweep) =>
         FormatState(sweep.Id, sweep.Status.GetShownState(), sweep.Status.GetShownReason());
 
-    /// <summary>Removes the cause after a text's first colon, if a line that the user has just read ends with the same one.</summary>
-    public static string LeaveOutCause(string text, string shown) =>
-        text.Split(": ", 2) is [var effect, var cause] && shown.EndsWith($": {cause}", StringComparison.Ordinal)
-            ? effect
-            : text;
-
     public static string Format(Value value) =>
         value.KindCase switch
         {

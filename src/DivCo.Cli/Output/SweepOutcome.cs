@@ -25,7 +25,10 @@ internal static class SweepOutcome
         }
     }
 
-    /// <summary>Returns the paragraphs. A caller that hides the progress still shows the notices. It has seen the trials' warnings before, but no traceback.</summary>
+    /// <summary>Returns true if a failed trial's own line has its traceback. A single trial ends its sweep, so there the outcome has it.</summary>
+    public static bool ShowsFailuresAtOnce(SweepSpec? spec) => spec?.Limits is not null && TrialCount.Maximum(spec) > 1;
+
+    /// <summary>Returns the paragraphs. A caller that hides the progress still shows the notices.</summary>
     private static List<Message> ListMessages(Sweep sweep, NextCommands commands, bool hasEnd)
     {
         List<Message> messages = [];
@@ -61,7 +64,7 @@ internal static class SweepOutcome
     {
         var problems = (
             from trial in sweep.Status.Trials.OrderBy(trial => trial.Id != sweep.Status.Best)
-            from problem in ListProblems(trial)
+            from problem in ListProblems(trial, sweep.Spec)
             group trial.Id by problem
         ).ToList();
         foreach (var trials in problems.Take(MostProblems))
@@ -76,20 +79,15 @@ internal static class SweepOutcome
         }
     }
 
-    private static IEnumerable<string> ListProblems(Trial trial)
+    private static IEnumerable<string> ListProblems(Trial trial, SweepSpec? spec)
     {
         if (trial.State != State.Failed)
         {
             return trial.UnusualReasons.Append(trial.Warning).Where(problem => problem != "");
         }
 
-        // The reason of a failed trial includes the unusual ones. It comes last, because it may end with a traceback.
-        string[] problems =
-        [
-            Display.LeaveOutCause(trial.Warning, States.Headline(trial.Reason)),
-            $"failed: {trial.Reason}",
-        ];
-        return problems.Where(problem => problem != "");
+        // The reason of a failed trial includes the unusual ones.
+        return [$"failed: {(ShowsFailuresAtOnce(spec) ? States.Headline(trial.Reason) : trial.Reason)}"];
     }
 
     /// <summary>Returns a small table with the goal's values. Empty if no trial has one.</summary>

@@ -22,7 +22,6 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
 
     private uint _startEpoch;
     private int _shownStep;
-    private string _shownIncident = "";
     private bool _hasShownParameters;
 
     /// <summary>Returns the lines that are due. Unusual events are warnings, so notebooks show them too.</summary>
@@ -63,9 +62,7 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
     {
         var known = trial.Runs == _previous.Runs ? _previous.IncidentCount : 0;
         var added = _previous.Id == "" ? 0 : trial.IncidentCount - known;
-        var incidents = trial.Incidents.TakeLast(added).Distinct().ToList();
-        _shownIncident = incidents.LastOrDefault(_shownIncident);
-        return incidents.Select(incident => $"warning: {incident}");
+        return trial.Incidents.TakeLast(added).Distinct().Select(incident => $"warning: {incident}");
     }
 
     /// <summary>Returns the reason for a wait: at once if it's a problem, and otherwise when the wait has become long.</summary>
@@ -102,11 +99,8 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
             { State: State.Running } => $"its workers are still starting; 'divco why {trial.Id}' has the details",
             _ => trial.Reason,
         };
-        return _wait.TryTake(reason) ? TakeState(trial, trial.State, LeaveOutShownCause(reason)) : null;
+        return _wait.TryTake(reason) ? TakeState(trial, trial.State, reason) : null;
     }
-
-    /// <summary>Shortens a text such as "retries after 2 s: OSError" if the line of the last incident has ended with that cause.</summary>
-    private string LeaveOutShownCause(string text) => Display.LeaveOutCause(text, shown: _shownIncident);
 
     /// <summary>Returns the start of a run, or of the first quorum after an incident.</summary>
     private string? TakeStart(Trial trial)
@@ -133,7 +127,7 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
         {
             var shown = $"{_previous.Warning}; ";
             var isLonger = trial.Warning.StartsWith(shown, StringComparison.Ordinal);
-            yield return LeaveOutShownCause(isLonger ? trial.Warning[shown.Length..] : trial.Warning);
+            yield return isLonger ? trial.Warning[shown.Length..] : trial.Warning;
         }
 
         if (trial.DevicesReason != "" && trial.DevicesReason != _previous.DevicesReason)
@@ -195,12 +189,14 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
     private string? TakeEnd(Trial trial, SweepSpec? spec)
     {
         var isKnown = trial.State == _previous.State && trial.Reason == _previous.Reason;
-        if (IsLive(trial) || isKnown || (isBrief && _previous.Id == ""))
+        var showsDetails = trial.State == State.Failed && SweepOutcome.ShowsFailuresAtOnce(spec);
+        if (IsLive(trial) || isKnown || (isBrief && _previous.Id == "" && !showsDetails))
         {
             return null;
         }
 
-        return TakeState(trial, trial.State, trial.Reason) + DescribeGoal(trial, spec);
+        var headline = TakeState(trial, trial.State, trial.Reason) + DescribeGoal(trial, spec);
+        return showsDetails ? string.Join('\n', [headline, .. trial.Reason.Split('\n').Skip(1)]) : headline;
     }
 
     /// <summary>Returns the goal's latest value. Empty if the trial has none, or if the lines of its checkpoints show it.</summary>

@@ -175,6 +175,7 @@ internal static class SweepPlan
             Team = state.Team,
             Parameters = DescribeParameters(trial.Parameters),
             Goals = [.. state.Spec.Goal.Select(metric => metric.Name)],
+            IsInSearch = TrialCount.Maximum(state.Spec) > 1,
             Times = trial.Report.Times,
         };
     }
@@ -389,7 +390,6 @@ internal static class SweepPlan
         var paused = state.Trials.Where(trial => trial.Phase == TrialPhase.Paused);
         state = state.With(paused.Select(trial => trial with { Phase = TrialPhase.Stopped }));
         state = state with { RunningSince = null, RunTime = TimeLimits.TotalRunTime(state) };
-        var succeeded = state.Trials.Count(trial => trial.Phase == TrialPhase.Succeeded);
         if (state.StopReason is not null)
         {
             var unlessFailed = TimeLimits.IsOver(state) ? SweepPhase.Succeeded : SweepPhase.Stopped;
@@ -404,17 +404,45 @@ internal static class SweepPlan
             return state with { Phase = SweepPhase.Stopped, Reason = progress };
         }
 
-        return succeeded == 0 && state.Trials.LastOrDefault(trial => trial.Phase == TrialPhase.Failed) is { } failed
+        return ExplainLackOfResult(state) is { } lack
             ? state with
             {
                 Phase = SweepPhase.Failed,
-                Reason = $"{progress}; last failure: {States.Headline(failed.Reason)}",
+                Reason = $"{progress}; {lack}",
             }
             : state with
             {
                 Phase = SweepPhase.Succeeded,
                 Reason = progress + ExplainExhaustion(state),
             };
+    }
+
+    /// <summary>Returns why no trial of a sweep has a result. Null if one has.</summary>
+    private static string? ExplainLackOfResult(CoordinatorState state)
+    {
+        var succeeded = state.Trials.Where(trial => trial.Phase == TrialPhase.Succeeded).ToList();
+        if (succeeded.Count == 0)
+        {
+            var failed = state.Trials.LastOrDefault(trial => trial.Phase == TrialPhase.Failed);
+            return failed is null ? null : $"last failure: {States.Headline(failed.Reason)}";
+        }
+
+        var lacks = succeeded.ConvertAll(trial => ExplainLackOfValue(trial.LastMeasured, state.Spec!));
+        return lacks.Contains(null) || TrialRanking.FindBest(state) is not null
+            ? null
+            : $"no trial has a result, because {lacks[^1]}; the checkpoints are kept";
+    }
+
+    /// <summary>Null for a loop that returns no number, whose weights are its result.</summary>
+    private static string? ExplainLackOfValue(CheckpointEntry? last, SweepSpec spec)
+    {
+        if (last is null || last.IsUnmeasured)
+        {
+            return last?.LeftOut;
+        }
+
+        var bad = spec.Goal.FirstOrDefault(goal => !double.IsFinite(last.Metrics.GetValueOrDefault(goal.Name)));
+        return bad is null ? null : $"{bad.Name} is NaN or infinite after step {last.Step}";
     }
 
     /// <summary>Explains why a sweep has fewer trials than its limit allows. Empty if the search can still find new settings.</summary>

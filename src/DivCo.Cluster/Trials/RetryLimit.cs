@@ -5,7 +5,7 @@ using DivCo.Training.Settings;
 namespace DivCo.Cluster.Trials;
 
 /// <summary>
-/// Pure functions that decide what follows a failure that a worker reports: an exception, a crash, a hang, an error of its GPU or a lack of memory.
+/// Pure functions that decide what follows a failure that a worker reports: a temporary exception, a crash, a hang, an error of its GPU or a lack of memory.
 /// The trial pauses, and tries again. After three failures without progress, it gives up what has failed: the training, or only the metrics of one checkpoint.
 /// </summary>
 internal static class RetryLimit
@@ -104,7 +104,7 @@ internal static class RetryLimit
             return state.PauseReason is null ? null : TrialLifecycle.GiveUpDevices(state);
         }
 
-        return new(state, $"retries after {state.Retries.Pause.TotalSeconds:0} s: {cause}")
+        return new(state, $"retries after {state.Retries.Pause.TotalSeconds:0} s")
         {
             IsWaiting = true,
             Wait = WaitCause.Problem,
@@ -184,9 +184,13 @@ internal static class RetryLimit
         {
             Retries = retries with { FailedAt = now, Pause = failures == 1 ? first : usual * PauseFactor },
         };
-        return state.Retries.Last is null
-            ? next.AddWarning($"got another try after a failure: {States.Headline(retries.Last.Cause)}")
-            : next;
+        if (state.Retries.Last is not null)
+        {
+            return next;
+        }
+
+        next = next with { Retries = next.Retries with { WarnedEpoch = retries.Last.Epoch } };
+        return next.AddWarning($"got another try after a failure: {States.Headline(retries.Last.Cause)}");
     }
 }
 
@@ -220,6 +224,9 @@ public sealed record TrialRetries
 {
     /// <summary>Null if there was none.</summary>
     public WorkerFailure? Last { get; init; }
+
+    /// <summary>The quorum of the first failure. The trial's warning has its cause, so its incident doesn't repeat that.</summary>
+    public uint? WarnedEpoch { get; init; }
 
     /// <summary>The start of <see cref="Pause"/>.</summary>
     public DateTimeOffset FailedAt { get; init; }

@@ -253,7 +253,8 @@ internal static class TrialLifecycle
         var next = ApplyQuorum(state, quorum, member);
         if (next.Phase == TrialPhase.Running && IsIncident(state.Quorum, quorum, view))
         {
-            next = next.AddIncident(quorum.Reason);
+            var isInWarning = state.Retries.WarnedEpoch == state.Quorum.Epoch;
+            next = next.AddIncident(isInWarning ? "a worker has failed" : quorum.Reason);
         }
 
         if (next.Phase == TrialPhase.Failed)

@@ -56,6 +56,9 @@ public sealed record TrialOrder(
     /// <summary>The trial's values of the searched settings, as a short text for dashboards.</summary>
     public string Parameters { get; init; } = "";
 
+    /// <summary>True if the sweep has other trials, which may be waiting for this one.</summary>
+    public bool IsInSearch { get; init; }
+
     /// <summary>Names of the metrics that the sweep optimizes.</summary>
     public IReadOnlyList<string> Goals { get; init; } = [];
 

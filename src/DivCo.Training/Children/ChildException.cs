@@ -13,6 +13,12 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     /// <summary>True if this machine lacks a permission, a package or a file that another one may have.</summary>
     public bool IsMissing { get; init; }
 
+    /// <summary>True for an exception of the user's code that may not come again, such as an OSError.</summary>
+    public bool IsTemporary { get; init; }
+
+    /// <summary>True if the user's code would fail in the same way in a new child.</summary>
+    public bool IsLasting => IsCodeError && !(Fault == ChildFault.Raised && IsTemporary);
+
     /// <summary>True if an audit has refused the step. Its state can still be saved, as an inexact one.</summary>
     public bool IsFailedAudit { get; init; }
 
@@ -59,6 +65,7 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
         new(Fault, $"shard {shard}: {Message}", this)
         {
             IsMissing = IsMissing,
+            IsTemporary = IsTemporary,
             IsBadRow = IsBadRow,
             IsFailedAudit = IsFailedAudit,
         };

@@ -168,6 +168,7 @@ internal sealed class PythonChild : IDisposable
             throw _failure = new(error.Kind, ChildException.Shorten(error.Message))
             {
                 IsMissing = error.IsMissing,
+                IsTemporary = error.IsTemporary,
                 IsBadRow = error.IsBadRow,
                 NeedsShards = error.NeedsShards,
             };

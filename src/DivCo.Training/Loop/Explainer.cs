@@ -19,7 +19,7 @@ internal static class Explainer
         {
             var finding = divergence.FirstSkip is { } skip
                 ? run.Replica.SkipReporter!.Explain(run, skip, new(run.ExplanationTime, abort))
-                : ExamineState(run, new(run.ExplanationTime + run.RecomputationTime, abort));
+                : ExamineState(run, abort);
             var rows =
                 finding.BadPositions.Count > 0 ? NameRows(run, finding.Step, new(run.ExplanationTime, abort)) : [];
             var explanation = Explanation.Write(finding, ListBadRows(finding, rows), trial, isFatal: true);
@@ -30,7 +30,12 @@ internal static class Explainer
 #pragma warning restore CA1031
         {
             var reason = TorchError.Describe(e).Split('\n')[0];
-            return divergence.ToException($"The cause wasn't found: {reason}.\n{Explanation.AdviseBlindly(trial)}");
+            var replay = trial.HasOwnCode
+                ? " In Python, trial.replay(STEP) explains a step that spoils the state."
+                : "";
+            return divergence.ToException(
+                $"The cause wasn't found: {reason}.\n{Explanation.AdviseBlindly(trial)}{replay}"
+            );
         }
     }
 
@@ -69,8 +74,12 @@ internal static class Explainer
     }
 
     /// <summary>Computes the steps since the last checkpoint again, on this rank alone, until one spoils the state.</summary>
-    private static Finding ExamineState(TrainingRun run, Deadline deadline)
+    private static Finding ExamineState(TrainingRun run, CancellationToken abort)
     {
+        var deadline = new Deadline(run.ExplanationTime + run.RecomputationTime, abort)
+        {
+            IsStopped = run.StopRequested,
+        };
         var replica = run.Replica;
         var end = replica.Step;
         deadline.Check();

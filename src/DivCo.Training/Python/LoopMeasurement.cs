@@ -73,7 +73,7 @@ internal sealed class LoopMeasurement(
         {
             validation = state.ValidateAndUndo(abort);
         }
-        catch (ChildException e) when (e.Fault == ChildFault.Refused)
+        catch (ChildException e) when (e.IsLasting)
         {
             results?.ReportBeforeFailure(saved!, abort);
             throw;
@@ -95,7 +95,6 @@ internal sealed class LoopMeasurement(
     /// <exception cref="ChildException">The sweep can't rank the loop by one of its goals. The checkpoint is reported first.</exception>
     private void RequireGoals(LatestValidation? validation)
     {
-        // The history has no curves while all updates are skipped.
         var curves = state.LossNames.Union(state.ReadHistory().Losses.Keys);
         if (LoopMetrics.ExplainWrongGoal(run.Goals, validation, curves) is { } problem)
         {

@@ -19,6 +19,7 @@ public sealed class GpuScriptTests
 
     [Theory]
     [InlineData("step", "1-to-2: [0-9a-f]{16}")]
+    [InlineData("cublas", "1-to-2: [0-9a-f]{16}")]
     [InlineData("route", "2-killed: [0-9a-f]{16}")]
     [InlineData("shards", "2: [0-9a-f]{16}")]
     [InlineData("fsdp", "2: [0-9a-f]{16}")]

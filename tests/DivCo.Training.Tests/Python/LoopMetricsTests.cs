@@ -1,4 +1,5 @@
 using DivCo.Protocol;
+using DivCo.Training.Children;
 using DivCo.Training.Diagnosis;
 using DivCo.Training.Python;
 
@@ -23,6 +24,25 @@ public sealed class LoopMetricsTests
         var validation = Validate(new Dictionary<string, double> { ["fid"] = double.NaN }, "loss");
         Assert.Equal(double.NaN, validation.Metrics["fid"]);
         Assert.Mentions(Assert.Single(_warnings), "fid", "NaN");
+    }
+
+    [Fact]
+    public void A_loss_that_is_not_finite_gets_a_warning_and_stays_out_of_the_recent_loss()
+    {
+        Assert.Null(LoopMetrics.DescribeNonFinite(step: 7, Number("g")));
+        var curves = new Dictionary<string, double> { ["g"] = 1, ["style"] = double.NaN };
+        Assert.Mentions(LoopMetrics.DescribeNonFinite(step: 7, curves), "style", "step 7");
+        Assert.Equal(3, RecentLoss.Empty.Add(step: 99, 3).Add(step: 100, double.NaN).Mean);
+    }
+
+    [Fact]
+    public void A_curve_is_the_mean_of_the_shards_that_have_it()
+    {
+        var record = ChildRecord.Join([Record(new() { ["g"] = 1, ["VGG/conv 1"] = 8 }), Record(new() { ["g"] = 2 })]);
+        Assert.Equal([new("g", 1.5), new("VGG/conv 1", 8)], record.Curves.ToList());
+
+        static ChildRecord Record(Dictionary<string, double> curves) =>
+            new(curves, Number(), Number(), LossScale: null);
     }
 
     [Fact]

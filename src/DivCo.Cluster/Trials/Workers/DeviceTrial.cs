@@ -47,6 +47,7 @@ internal abstract class DeviceTrial<TReplica>(
 
     /// <summary>Null while the worker doesn't train.</summary>
     private volatile StepFlag? _stepFlag;
+    private volatile bool _awaitsExplanation;
 
     /// <inheritdoc cref="QuorumReport.Room"/>
     private volatile int _room;
@@ -55,6 +56,8 @@ internal abstract class DeviceTrial<TReplica>(
     private long? _roomMeasuredAt;
 
     public override bool IsPreloading => _isPreloading;
+
+    public override bool AwaitsExplanation => _awaitsExplanation;
 
     public override bool IsInStep => _stepFlag?.IsInStep == true;
 
@@ -178,6 +181,11 @@ internal abstract class DeviceTrial<TReplica>(
             Halt = Halt,
             Patience = Ticket.FindPatience(),
             Goals = Ticket.Goals,
+
+            // The last checkpoint is at most one interval old, and rank 0 computes the shards of all ranks.
+            RecomputationTime = Ticket.IsInSearch
+                ? TimeSpan.Zero
+                : TimeSpan.FromMinutes(2 * options.Settings.RecoveryMinutes),
         };
         _roomMeasuredAt = null;
         if (communicator.Rank == 0)
@@ -198,7 +206,9 @@ internal abstract class DeviceTrial<TReplica>(
             }
             else
             {
+                _awaitsExplanation = true;
                 abort.WaitHandle.WaitOne();
+                _awaitsExplanation = false;
                 abort.ThrowIfCancellationRequested();
             }
 

@@ -244,7 +244,7 @@ internal sealed class PythonTrial(
             case ChildException { LacksGoal: true }:
                 return (QuorumExit.LacksGoal, failure.Message);
             case ChildException { Fault: ChildFault.Raised } raised when IsAtStart(raised):
-            case ChildException { Fault: ChildFault.Refused }:
+            case ChildException { IsLasting: true }:
                 return (QuorumExit.Refused, Explain(failure));
             case ChildException { Fault: ChildFault.OutOfMemory or ChildFault.Device or ChildFault.Crash }
                 when Owner.Gpu is not null:

@@ -345,7 +345,7 @@ internal sealed class TrainingSession : IDisposable
     private WorkerSample TakeSample(WorkerTrial? busyFor) =>
         new()
         {
-            MustProgress = busyFor is { Blocker: null, Reading: null },
+            MustProgress = busyFor is { Blocker: null, Reading: null, AwaitsExplanation: false },
             IsTraining = _participant.Phase == QuorumMemberPhase.Running,
             Updates = busyFor?.Updates ?? 0,
             Signs = _computations.Count + _finishedActions,

@@ -93,6 +93,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
             PauseStep = state.Order.PauseStep,
             EarlyTerminate = state.Order.EarlyTerminate,
             WatchedMetric = state.Order.WatchedMetric,
+            IsInSearch = state.Order.IsInSearch,
             Goals = state.Order.Goals,
         };
 

@@ -32,6 +32,9 @@ public sealed record WorkerTicket(
     /// <inheritdoc cref="TrialOrder.WatchedMetric"/>
     public Metric? WatchedMetric { get; init; }
 
+    /// <inheritdoc cref="TrialOrder.IsInSearch"/>
+    public bool IsInSearch { get; init; }
+
     /// <inheritdoc cref="TrialOrder.Goals"/>
     public IReadOnlyList<string> Goals { get; init; } = [];
 

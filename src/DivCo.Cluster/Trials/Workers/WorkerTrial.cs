@@ -62,6 +62,9 @@ internal abstract class WorkerTrial(
     /// <inheritdoc cref="QuorumReport.Room"/>
     public virtual int? Room => null;
 
+    /// <summary>True while rank 0 explains a divergence, and this rank only waits. That isn't a stall.</summary>
+    public virtual bool AwaitsExplanation => false;
+
     /// <inheritdoc cref="StepFlag.IsInStep"/>
     public virtual bool IsInStep => false;
 

@@ -6,7 +6,7 @@ public enum ChildFault
     /// <summary>The step has broken a rule. A new child would do the same.</summary>
     Refused,
 
-    /// <summary>The user's code has raised an exception, which may not come again.</summary>
+    /// <summary>The user's code has raised an exception.</summary>
     Raised,
 
     /// <summary>A loader has died, or a <see cref="ChildMonitor"/> has interrupted the user's code.</summary>

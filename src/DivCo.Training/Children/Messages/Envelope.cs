@@ -23,4 +23,11 @@ internal sealed record Reply<TAnswer>(
 }
 
 /// <summary>The fields of a <see cref="ChildException"/>, as a child reports them.</summary>
-internal sealed record ChildError(ChildFault Kind, string Message, bool IsMissing, bool IsBadRow, bool NeedsShards);
+internal sealed record ChildError(
+    ChildFault Kind,
+    string Message,
+    bool IsMissing,
+    bool IsTemporary,
+    bool IsBadRow,
+    bool NeedsShards
+);

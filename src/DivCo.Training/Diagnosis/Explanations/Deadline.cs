@@ -12,8 +12,11 @@ internal sealed class Deadline(TimeSpan limit, CancellationToken abort)
 
     public TimeSpan Elapsed => Stopwatch.GetElapsedTime(_start);
 
-    /// <summary>Negative after the limit.</summary>
-    public TimeSpan Left => limit - Elapsed;
+    /// <summary>Returns true if a user has stopped the trial, which ends the time early.</summary>
+    public Func<bool> IsStopped { get; init; } = () => false;
+
+    /// <summary>Not positive after the limit.</summary>
+    public TimeSpan Left => IsStopped() ? TimeSpan.Zero : limit - Elapsed;
 
     /// <exception cref="ExaminationException">The time is up.</exception>
     /// <exception cref="OperationCanceledException">The run has ended.</exception>
@@ -24,7 +27,10 @@ internal sealed class Deadline(TimeSpan limit, CancellationToken abort)
         if (Left <= TimeSpan.Zero)
         {
             var known = finiteStep is null ? "" : $"the state was finite up to step {finiteStep}, but ";
-            throw new ExaminationException($"{known}it has reached its time limit of {limit.TotalSeconds:0} s");
+            var end = IsStopped()
+                ? "the trial was stopped"
+                : $"it has reached its time limit of {limit.TotalSeconds:0} s";
+            throw new ExaminationException(known + end);
         }
     }
 }

@@ -54,6 +54,7 @@ from divco._core.errors import (
     RaisedError,
     StepError,
     explain_lack,
+    find_step,
     format_traceback,
     require,
     suggest_fix,
@@ -342,6 +343,20 @@ class Worker(messages.Child):
 
     def explain(self, error: BaseException) -> StepError:
         """Returns the error that the server gets for an exception."""
+        explained = self._classify(error)
+        if (step := find_step(error)) and explained.kind == "raised":
+            headline, newline, rest = str(explained).partition("\n")
+            explained.args = (f"step {step}: {headline}{self._mention_spoiled()}{newline}{rest}",)
+        return explained
+
+    def _mention_spoiled(self) -> str:
+        """Some code, such as BCELoss, raises an error for a NaN before the server has checked the state."""
+        with contextlib.suppress(Exception):  # the user's error matters more
+            if names := list(self.state.live.find_spoiled()):
+                return f"; there already is a NaN or an infinity in {names[0]}"
+        return ""
+
+    def _classify(self, error: BaseException) -> StepError:
         if isinstance(error, StepError):
             return error
         if isinstance(error, Interruption):
@@ -358,7 +373,7 @@ class Worker(messages.Child):
         if advice := suggest_fix(error):
             last = f"{last}; {advice}"
         kind = AloneError if self.collectives.made_up_at and not self._link else RaisedError
-        return kind(f"{last}\n{text}")
+        return kind(f"{last}\n{text}", error)
 
     def _warn_of_ranks(self, source: bundle.Bundle) -> None:
         if self.collectives.made_up_at:

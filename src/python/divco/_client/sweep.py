@@ -286,7 +286,7 @@ class Trial:
         return pandas.DataFrame.from_dict(steps, orient="index").rename_axis("step").sort_index()
 
     def skips(self) -> DataFrame:
-        """Returns a row for each update that the trial has skipped because of a NaN or an infinity.
+        """Returns a row for each update that a built-in task has skipped because of a NaN. A loop has none.
 
         The columns are step (counted from 1), update, examples (names of the step's examples), bad_examples (those
         that caused the skip, if they are known) and explanation (empty unless the skip was examined).
@@ -483,15 +483,13 @@ def follow(
     delivery.repeat_failure()
     status = answer.result.get("status", {})
     if answer.code and (answer.errors or status.get("state") != "STATE_STOPPED"):
-        failures = {
-            trial["reason"]: trial["id"]
-            for trial in reversed(status.get("trials", []))
-            if read_state(trial) == "failed"
-        }
+        # A search has shown each failure when it happened.
+        trials = status.get("trials", [])
+        failures = [trial for trial in trials if read_state(trial) == "failed"] if len(trials) == 1 else []
         summary = (
             [f"{answer.result['id']} {read_state(status)}: {status['reason']}"] if status and not answer.errors else []
         )
-        answer.fail(*summary, *(f"{trial}: {reason}" for reason, trial in failures.items()))
+        answer.fail(*summary, *(f"{trial['id']}: {trial['reason']}" for trial in failures))
     return str(answer.result["id"])
 
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import sys
 import traceback
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import TypeVar
 
 from divco._core import messages
@@ -15,6 +16,7 @@ PRIVATE_FILES = os.path.join(os.path.dirname(os.path.dirname(__file__)), "_")
 """The start of the paths of all private modules. Their frames tell a user nothing."""
 
 _MOST_NAMED = 5
+_STEP = "_divco_step"
 _T = TypeVar("_T")
 
 
@@ -25,9 +27,17 @@ class StepError(Exception):
 
 
 class RaisedError(StepError):
-    """An exception of the user's code. It may not come again in a new child."""
+    """An exception of the user's code.
+
+    Attributes:
+        is_temporary: True if it may not come again in a new child, because an OSError has caused it.
+    """
 
     kind: messages.ChildFault = "raised"
+
+    def __init__(self, message: str, cause: BaseException | None = None):
+        super().__init__(message)
+        self.is_temporary = _is_temporary(cause)
 
 
 class HangError(StepError):
@@ -111,12 +121,38 @@ def explain_lack(error: BaseException) -> MissingError | None:
         else:
             cause = cause.__cause__
             continue
-        return MissingError(f"{summarize(cause)}; {advice}\n{format_traceback(error)}")
+        return MissingError(f"{summarize(cause)}; {advice}\n{format_traceback(error)}", error)
     return None
 
 
 class AloneError(RaisedError):
     """An exception of a shard that runs without the others, whose parts of a collective were made up."""
+
+
+def _is_temporary(error: BaseException | None) -> bool:
+    """Libraries often wrap the error of a file or a socket in one of their own."""
+    seen = set()
+    while error is not None and id(error) not in seen:
+        if isinstance(error, (OSError, MemoryError)):
+            return True
+        seen.add(id(error))
+        error = error.__cause__ or error.__context__
+    return False
+
+
+@contextlib.contextmanager
+def noting_step(completed: int) -> Iterator[None]:
+    """Lets `find_step` name the step of a block's exception."""
+    try:
+        yield
+    except (Exception, SystemExit) as error:
+        vars(error).setdefault(_STEP, completed + 1)
+        raise
+
+
+def find_step(error: BaseException) -> int | None:
+    """Returns the step that has raised an exception, counted from 1. None if it comes from elsewhere."""
+    return vars(error).get(_STEP)
 
 
 def _reads_name(frames: traceback.StackSummary) -> bool:

@@ -71,6 +71,7 @@ class ChildError(TypedDict):
     kind: ChildFault
     message: str
     is_missing: bool
+    is_temporary: bool
     is_bad_row: bool
     needs_shards: bool
 

@@ -95,7 +95,9 @@ class Pages:
             except StepError as error:
                 self._latest = error
             except Exception as error:
-                self._latest = RowError(f"batch_sampler has failed with {summarize(error)}\n{format_traceback(error)}")
+                self._latest = RowError(
+                    f"batch_sampler has failed with {summarize(error)}\n{format_traceback(error)}", error
+                )
         if isinstance(self._latest, StepError):
             raise self._latest
         return self._latest

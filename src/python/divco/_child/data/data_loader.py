@@ -53,7 +53,9 @@ class LoaderOptions:
             with mock.patch.object(worker, "_worker_info", info):
                 self.worker_init_fn(0)
         except Exception as error:
-            raise RowError(f"worker_init_fn has failed with {summarize(error)}\n{format_traceback(error)}") from None
+            raise RowError(
+                f"worker_init_fn has failed with {summarize(error)}\n{format_traceback(error)}", error
+            ) from None
 
 
 def take_apart(source: Any) -> tuple[Data, LoaderOptions | None]:

@@ -39,7 +39,7 @@ def set_epoch(followers: Iterable[Any], epoch: int) -> None:
             follower.set_epoch(epoch)
         except Exception as error:
             call = f"{type(follower).__name__}.set_epoch({epoch})"
-            raise RowError(f"{call} has failed with {summarize(error)}\n{format_traceback(error)}") from None
+            raise RowError(f"{call} has failed with {summarize(error)}\n{format_traceback(error)}", error) from None
 
 
 def find_followers(root: Any, besides: Any = None) -> list[Any]:

@@ -352,7 +352,7 @@ def _explaining(request: Hashable) -> Iterator[None]:
     except StepError:
         raise
     except (Exception, SystemExit) as error:
-        raise RowError(f"reading {request} has failed:\n{format_traceback(error)}") from None
+        raise RowError(f"reading {request} has failed:\n{format_traceback(error)}", error) from None
 
 
 def _serve(connection: socket.socket, read: Callable[[Any], Any]) -> NoReturn:

@@ -494,12 +494,12 @@ class Rows:
             names = format_names(self.name(failed, may_read=False))
             start = f"{names} of the Dataset can't be read"
             if lack := explain_lack(error):
-                raise MissingRowError(f"{start}: {lack}") from None
+                raise MissingRowError(f"{start}: {lack}", error) from None
             if "cuda" in str(error).lower() and (advice := suggest_fix(error)):
                 raise StepError(f"{start}: {summarize(error)}; {advice}\n{format_traceback(error)}") from None
             if "MDB_READERS_FULL" in str(error):  # in a fork, py-lmdb never frees a reader's slot
                 raise StepError(f"{start}: {summarize(error)}; open it with readonly=True, lock=False") from None
-            raise RowError(f"{start}: {summarize(error)}\n{format_traceback(error)}") from None
+            raise RowError(f"{start}: {summarize(error)}\n{format_traceback(error)}", error) from None
 
 
 def _reads_batches(dataset: Any) -> bool:

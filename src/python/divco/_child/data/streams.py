@@ -202,10 +202,10 @@ class Passes:
             rank = f" for rank {self._rank}" if self._ranks > 1 else ""
             start = f"train: {self._stream.name} can't give {place}{rank}"
             if lack := explain_lack(error):
-                raise MissingRowError(f"{start}: {lack}") from None
+                raise MissingRowError(f"{start}: {lack}", error) from None
             last_line = str(error).strip().rpartition("\n")[2]  # a worker's error begins with its traceback
             cause = last_line if self._stream.workers and last_line else summarize(error)
-            raise RowError(f"{start}: {cause}\n{format_traceback(error)}") from None
+            raise RowError(f"{start}: {cause}\n{format_traceback(error)}", error) from None
 
 
 def _list_loaders(loader: DataLoader[Any]) -> list[DataLoader[Any]]:

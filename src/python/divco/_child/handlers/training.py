@@ -11,6 +11,7 @@ from divco._child.training.exchange.direct_route import Route
 from divco._child.training.loop.runner import Runner
 from divco._child.training.results import download_records
 from divco._core import messages
+from divco._core.errors import noting_step
 
 
 class Trainer(messages.TrainingRole):
@@ -49,7 +50,8 @@ class Trainer(messages.TrainingRole):
             self.training.optimizers.check_rates(current)
             breakpoints.note_step(current)
             start = time.perf_counter()
-            rows = next(coming)
+            with noting_step(current):
+                rows = next(coming)
             seconds += time.perf_counter() - start
             calls = self.collectives.count_calls()
             self.training.draw_for(current, shard)

@@ -9,7 +9,7 @@ from typing import Any
 
 from divco._child.process import user_warnings
 from divco._core import messages
-from divco._core.errors import AloneError, MissingError, RowError, StepError
+from divco._core.errors import AloneError, MissingError, RaisedError, RowError, StepError
 
 _MOST_FILES = 8
 _PIECE = 1 << 16
@@ -76,6 +76,7 @@ def _describe(error: StepError) -> messages.Reply:
             "kind": error.kind,
             "message": str(error),
             "is_missing": isinstance(error, MissingError),
+            "is_temporary": isinstance(error, RaisedError) and error.is_temporary,
             "is_bad_row": isinstance(error, RowError),
             "needs_shards": isinstance(error, AloneError),
         },

@@ -148,7 +148,7 @@ def _load_data(module: nn.Module, source: bundle.Bundle) -> Any:
     except Exception as error:
         # Libraries report missing data in many ways, such as torchvision with a RuntimeError.
         message = f"loading the data has failed with {summarize(error)}\n{format_traceback(error)}"
-        raise explain_lack(error) or MissingError(message) from error
+        raise explain_lack(error) or MissingError(message, error) from error
 
 
 def list_unused_weights(module: nn.Module, data: object) -> list[Tensor]:

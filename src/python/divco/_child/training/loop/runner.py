@@ -21,7 +21,7 @@ from divco._child.training.step import Step
 from divco._child.training.validation import Validation
 from divco._core import split
 from divco._core.batch import create_batch
-from divco._core.errors import StepError
+from divco._core.errors import StepError, noting_step
 from divco._core.fixed_data import FixedData
 
 
@@ -64,7 +64,7 @@ class Runner:
     def run(self, step: int, rows: Mapping[str, Any]) -> Record:
         """Trains one step with the random numbers that `draw_for` has chosen, and validates if that's due."""
         steps = MeasuredSteps(self.step.split, self.collectives)
-        with self.collectives.stepping(), interruption.allowed():
+        with noting_step(step), self.collectives.stepping(), interruption.allowed():
             record = steps.create_record(self._train(step, rows, steps))
             record.validation = self.validation.follow(step + 1)
             if record.validation is not None:

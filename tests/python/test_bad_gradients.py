@@ -1,4 +1,4 @@
-"""Tests how a child skips the step of an optimizer whose gradient isn't finite."""
+"""Tests that a child steps an optimizer whatever its gradient is, and notices a state that isn't finite."""
 
 import copy
 import math
@@ -19,19 +19,15 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore"),
 ]
 
-BAD_STEPS = (0, 3)
-
-
-def is_bad(batch):
-    return int(batch["step"]) in BAD_STEPS
+BAD_STEP = 3
 
 
 class BadGradient(Base):
-    """In some steps, the loss has the root of 0: its value is finite, but its gradient isn't."""
+    """In one step, the loss has the root of 0: its value is finite, but its gradient isn't."""
 
     def loss(self, x, y, batch):
         loss = super().loss(x, y, batch)
-        return self.spoil(loss) if is_bad(batch) else loss
+        return self.spoil(loss) if int(batch["step"]) == BAD_STEP else loss
 
     def spoil(self, loss):
         return (loss * 0).sqrt()
@@ -75,9 +71,8 @@ class SpoilsItsTeacher(Base):
         self.teacher.weight /= 0
 
 
-def list_skips(trial):
-    steps = [record["optimizer_steps"] for record in trial.records]
-    return tuple(number for number, [step] in enumerate(steps) if step["is_skipped"])
+def is_finite(trial):
+    return send(trial.worker.state.check_finite)["is_finite"]
 
 
 class TestOnCpu:
@@ -87,23 +82,16 @@ class TestOnCpu:
         return stand_in.Trial(kind.main, device=self.device)
 
     @pytest.mark.parametrize("case", [BadGradient, HugeGradient, WithMomentum, FusedAdam])
-    def test_a_skip_changes_nothing_and_the_rest_trains_as_without_it(self, case):
-        trial = self.start(case).train(3)
-        before = trial.hash()
-        assert before == trial.train(4).hash()
-        assert list_skips(trial.train(6)) == BAD_STEPS
-        assert send(trial.worker.state.list_state)["non_finite"] == []
-        expected = train_plainly(case, [1, 2, 4, 5]).state_dict()
-        torch.testing.assert_close(find_trainer(trial).state_dict(), expected, check_device=False)
-
-    def test_a_new_worker_continues_with_the_same_hash(self):
-        whole = self.start(BadGradient).train(3)
-        continued = self.start(BadGradient).load(3, whole.save())
-        assert whole.train(6).hash() == continued.train(6).hash()
+    def test_a_bad_gradient_is_applied_as_in_a_plain_loop_and_then_noticed(self, case):
+        trial = self.start(case).train(BAD_STEP)
+        assert is_finite(trial)
+        assert not is_finite(trial.train(BAD_STEP + 1))
+        expected = train_plainly(case, range(BAD_STEP + 1)).state_dict()
+        torch.testing.assert_close(find_trainer(trial).state_dict(), expected, check_device=False, equal_nan=True)
 
     def test_infinities_that_a_buffer_starts_with_are_harmless(self):
         trial = self.start(Masked).train(3)
-        assert list_skips(trial) == ()
+        assert is_finite(trial)
         assert send(trial.worker.state.list_state)["non_finite"] == []
 
     def test_a_state_that_is_not_finite_is_named(self):
@@ -114,7 +102,7 @@ class TestOnCpu:
     @pytest.mark.parametrize(("case", "rate"), [(BadGradient, 3e-3), (WithMomentum, 0.05)])
     def test_a_record_has_the_norm_and_the_rate(self, case, rate):
         record = self.start(case).train(2).records[1]
-        trainer = train_plainly(case, [])
+        trainer = train_plainly(case, [0])
         batch = default_collate([trainer.load_data()[row] for row in range(4, 8)])
         trainer.loss(batch["x"], batch["y"], {"step": 1}).backward()
         norm = torch.cat([weight.grad.flatten() for weight in trainer.parameters()]).norm()
