@@ -125,7 +125,7 @@ class TestVariants:
         assert_mentions(guilty["fault"]["origin"]["event"], "SqrtBackward0", "division by 0")
 
     @pytest.mark.parametrize("kind", [steps.First, slow(steps.Second)])
-    def test_all_shards_skip_a_step_and_report_the_whole_norm(self, kind):
+    def test_all_shards_report_the_whole_norm_also_if_one_part_is_not_finite(self, kind):
         class Spoiled(kind):
             def clip(self):
                 norm = super().clip()
