@@ -311,10 +311,13 @@ class TestWarnings:
             bar = tqdm(others)
             file = open("log.txt", "w")  # noqa: SIM115
             logger = logging.getLogger("training")
-            meter = None
+            meter = epoch_bar = None
 
             def train_step(x, batch_idx):
-                nonlocal meter
+                nonlocal meter, epoch_bar
+                if batch_idx == 0 or epoch_bar is None:
+                    epoch_bar = tqdm(total=len(loader))
+                epoch_bar.update()
                 meter = Meter() if batch_idx == 0 else meter
                 meter.add(time.perf_counter())
                 bar.update()

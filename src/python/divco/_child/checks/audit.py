@@ -24,6 +24,9 @@ from divco._core.errors import StepError, format_names, format_traceback, summar
 from divco._script.loop import Loop
 
 _WAY_OUT = "To train on without the promise of equal bits, set exact: false"
+_LOGS = ("tqdm.", "torch.utils.tensorboard.")
+"""No checkpoint holds the objects of these modules, also if the setup creates them. So a trial loses nothing there."""
+
 _ADVICE = "Create such objects before the training, and keep what changes as numbers, tensors or containers of those"
 
 
@@ -136,7 +139,8 @@ class Audit:
     def _list_lost(self, old: _Result, new: _Result) -> list[str]:
         """Returns the places with an object that isn't data, that lasts through the step, and that loading lacks."""
         lasting = [name for name, value in self._unsaved.items() if old.unsaved.get(name) is value]
-        return [name for name in lasting if name not in new.renewed]
+        logs = [name for name in lasting if type(self._unsaved[name]).__module__.startswith(_LOGS)]
+        return [name for name in lasting if name not in new.renewed and name not in logs]
 
     def _rehearse(self, is_new: bool) -> _Result:
         """Calls `_run_step`, and undoes it."""
