@@ -228,9 +228,9 @@ def _announcing(module: object, name: str, position: int) -> contextlib.Abstract
 
 
 def _note(event: str, arguments: tuple[Any, ...]) -> None:
-    if event in _EVENTS and (event != "open" or arguments[2] & (os.O_CREAT | os.O_TRUNC)):
-        for block in _blocks[-1:]:
-            block.note(event, arguments)
+    """Python also calls this while it shuts down, when all global variables are None."""
+    if _blocks and event in _EVENTS and (event != "open" or arguments[2] & (os.O_CREAT | os.O_TRUNC)):
+        _blocks[-1].note(event, arguments)
 
 
 @functools.cache
