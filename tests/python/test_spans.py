@@ -3,12 +3,15 @@
 import contextlib
 import cProfile
 import os
+import pathlib
 import pstats
+import time
 from unittest import mock
 
 import divco
 import pytest
 import torch
+import workspace
 from divco._child.data.loaders import PackedBatch
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.loop import gradient_mean
@@ -84,8 +87,8 @@ class TestSpans:
         assert [record["validation"] for record in records] == [None, None, {"score": 1.0}]
 
     def test_the_server_follows_the_span_and_ends_it_after_the_current_step(self):
+        trial = Trial(lambda: create_loop(act=lambda step, _: step == 4 and os.pwrite(file, b"\1", 0)))
         with create_span_file() as file:
-            trial = Trial(lambda: create_loop(act=lambda step, _: step == 4 and os.pwrite(file, b"\1", 0)))
             assert len(trial.run_span(10, file)) == 5
             assert int.from_bytes(os.pread(file, 4, 4), "little") == 4
 
@@ -206,6 +209,55 @@ class TestPlansOfPasses:
                 calls.clear()
                 walk.reset_mock()
                 train_span(trial, 3)
-            return walk.call_count, [call["kind"] for call in calls]
+            return walk.call_count, calls
 
-        assert run_shards(2, train)[0] == (0, ["sum"] * 5 + ["gather", "sum"])
+        walks, calls = run_shards(2, train)[0]
+        assert walks == 0
+        assert [call["kind"] for call in calls[:6]] == ["sum"] * 5 + ["gather"]
+        assert sum(call["bytes"] for call in calls if call["kind"] == "sum") == 6 * 4 * (WIDTH + 1) * WIDTH
+
+
+BRAKED = range(33, 64)
+"""These steps are one span."""
+
+
+def create_braked_loop(folder):
+    """Writes down the steps of each shard in `BRAKED`. They are slow while the folder has a brake."""
+
+    def act(step, _):
+        if step in BRAKED:
+            with open(f"{folder}/steps-{os.environ.get('RANK', 0)}", "a") as steps:
+                print(step, file=steps)
+            if os.path.exists(f"{folder}/brake"):
+                time.sleep(1)  # the server looks at a real clock
+
+    return create_loop(act=act)
+
+
+@pytest.mark.long
+class TestWithServer:
+    @pytest.mark.parametrize(("shards", "workers"), [(1, 1), (2, 1), (2, 2)])
+    def test_a_stop_ends_a_span_in_the_same_step_of_all_shards_and_loses_none(self, shards, workers, server):
+        def start(name):
+            layout = {"shards": {"data": shards}, "resources": {"workers": workers}, "steps": 70, "report_every": 100}
+            arguments = {"folder": os.path.abspath(name)}
+            return divco.run(create_braked_loop, name=name, arguments=arguments, server=server, wait=False, **layout)
+
+        def read_steps():
+            return [list(map(int, file.read_text().split())) for file in folder.glob("steps-*")]
+
+        folder, whole = (pathlib.Path(f"{name}-{shards}-{workers}") for name in ("stopped", "whole"))
+        whole.mkdir()
+        expected = start(whole.name).wait()[0].weights_sha256
+        (folder / "brake").mkdir(parents=True)
+        sweep = start(folder.name)
+        workspace.wait_until("the span has begun", lambda: any(len(steps) > 1 for steps in read_steps()))
+
+        stopped_at = sweep.stop()[0].step
+        assert stopped_at in BRAKED
+        rehearsed = [stopped_at] * 2  # by the checkpoint's audit
+        assert read_steps() == [[*range(BRAKED.start, stopped_at), *rehearsed]] * shards
+
+        (folder / "brake").rmdir()
+        assert sweep.resume()[0].weights_sha256 == expected
+        assert all(steps.count(stopped_at - 1) == 1 for steps in read_steps())
