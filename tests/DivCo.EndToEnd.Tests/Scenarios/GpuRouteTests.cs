@@ -23,7 +23,7 @@ public sealed class GpuRouteTests : IAsyncDisposable
         await Serve("only", "cuda:0,1,2,3,4,5,6,7");
         var trial = new TrialText(Shards: 8, "Normalized");
         var alone = await Train("workers: 1", trial);
-        Assert.Equal(alone, await Train("workers: 3", trial, warned: "the direct route needs 8 workers"));
+        Assert.Equal(alone, await Train("workers: 3", trial, warned: "has 8 shards on 3 GPUs"));
         Assert.Equal(alone, await Train("workers: 8, route: grpc", trial));
         Assert.Equal(0, Proofs);
 
