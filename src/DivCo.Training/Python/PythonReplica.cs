@@ -170,15 +170,11 @@ public sealed class PythonReplica : Replica
     {
         if (due.Checkpoint && (due.IsLast || !SkipsChecks))
         {
-            // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
-            // The children are then ahead, so the checkpoint needs the files of all shards first.
-            var mayTrain = !due.IsLast && Memory.IsOnGpu;
-            if (mayTrain)
-            {
-                _state.Assemble();
-            }
+            // Save the state that the shards have just compared. An audit may rename found values, or leave the children ahead.
+            _state.Assemble();
 
-            _state.Audit(mayTrain, abort);
+            // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
+            _state.Audit(mayTrain: !due.IsLast && Memory.IsOnGpu, abort);
         }
     }
 
