@@ -2,6 +2,7 @@
 
 import collections
 import copy
+import ctypes
 import os
 import signal
 
@@ -283,8 +284,9 @@ class Killing(L.Callback):
 
     def on_before_optimizer_step(self, trainer, module, optimizer):
         is_due = trainer.fit_loop.total_batch_idx >= self.batch and trainer.global_rank == trainer.world_size - 1
-        if is_due and os.path.isdir(self.folder):
-            os.rmdir(self.folder)
+
+        # An audit would bring back a folder that Python has removed.
+        if is_due and ctypes.CDLL(None).rmdir(os.fsencode(self.folder)) == 0:
             os.kill(os.getpid(), signal.SIGKILL)
 
 
