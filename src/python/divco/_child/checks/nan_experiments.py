@@ -1,7 +1,7 @@
 """Finds out whether a step spoils the state with a NaN or an infinity, and how. The server chooses the experiments."""
 
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from torch import Tensor
@@ -46,9 +46,9 @@ def examine_step(
             return None
 
         target = next(iter(spoiled))
-        terms = [name for name, mean in record.curves.items() if not mean.isfinite()]
-        origin = tracer.find_origin(split.get_part(spoiled[target])) if tracer else None
-        return {"target": target, "terms": terms, "origin": _describe(origin) if origin else None}
+        terms = {name: mean for name, mean in record.curves.items() if not mean.isfinite()}
+        origin = _find_origin(tracer, spoiled[target], terms.values()) if tracer else None
+        return {"target": target, "terms": list(terms), "origin": _describe(origin) if origin else None}
 
 
 @contextlib.contextmanager
@@ -66,6 +66,14 @@ def _create_tracer(step: Step, rows: Mapping[str, Any], seconds: float) -> Trace
     tracer.name_batch(rows)
     tracer.name_state(step.tensors, step.buffers, _list_gradients(step))
     return tracer
+
+
+def _find_origin(tracer: Tracer, spoiled: Tensor, bad_losses: Iterable[Tensor]) -> Origin | None:
+    """If the loss isn't finite either, its operator is easier to fix than one of the backward pass."""
+    origin = tracer.find_origin(split.get_part(spoiled))
+    if origin is not None and not origin.is_backward:
+        return origin
+    return next(filter(None, map(tracer.find_origin, bad_losses)), origin)
 
 
 def _list_gradients(step: Step) -> dict[str, Tensor]:
