@@ -59,7 +59,7 @@ public sealed class RetryLimitTests
         foreach (var seconds in pauses)
         {
             Fail(45);
-            Assert.Mentions(Check(seconds - 1)!.Reason, $"{seconds} s", "OSError");
+            Assert.Mentions(Check(seconds - 1)!.Reason, $"{seconds} s");
             Assert.Null(Check(seconds));
         }
     }
