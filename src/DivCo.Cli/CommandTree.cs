@@ -387,7 +387,6 @@ internal static class CommandTree
                 Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
-                Arguments.Dataset,
                 Arguments.OutputDirectory,
                 Arguments.Results,
             }
@@ -400,7 +399,6 @@ internal static class CommandTree
                 Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.OneDevice,
-                Arguments.Dataset,
                 Arguments.OutputDirectory,
                 Arguments.Results,
             }

@@ -22,7 +22,7 @@ class Report:
     Attributes:
         sweep: The sweep's id.
         trial: The trial's index in its sweep.
-        step: The number of completed steps. The report of the step at which the trial starts has no losses.
+        step: The number of completed steps. With `start_from`, the first report has no losses.
         metrics: The losses, and at a checkpoint also its metrics, as in a row of `Trial.history`. A value that isn't
             finite is NaN.
         picture: The images of a validation, or the samples of a built-in task. None in other steps.

@@ -272,7 +272,7 @@ class Trial:
     def history(self) -> DataFrame:
         """Returns a row for each reported step, and a column for each loss and metric.
 
-        For your own module, or with `start_from`, the first row has the metrics before the first update.
+        With a built-in task's `start_from`, the first row has the metrics before the first update.
         Columns such as grad_norm/G, lr/G and max/loss_g show how the training went; see docs/metrics.md.
         A value that isn't finite is NaN.
         """

@@ -13,7 +13,7 @@ _open_runs: dict[tuple[str, str], Any] = {}
 class WandbLogger:
     """A callback that logs each trial as a run of Weights & Biases, with its settings, its metrics and its pictures.
 
-        divco.run(dataset, module=Model, callback=divco.WandbLogger(project="gans"))
+        divco.run(main, epochs=10, callback=divco.WandbLogger(project="gans"))
 
     The runs of a sweep form a group. A trial that continues after an interruption resumes its run.
 

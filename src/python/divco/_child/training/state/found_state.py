@@ -105,7 +105,7 @@ class FoundState:
         if replaced := [change.name for change in self.first.list_changes() if id(change.old) in loaders]:
             raise StepError(
                 f"the loop replaces its loader {self.format(replaced)}, but divco only reads the one that divco.Loop "
-                "has got. Let its Dataset change in set_epoch, or give each stage its own divco.run with start_from"
+                "has got. Let its Dataset change in set_epoch, or train in two stages, as docs/continue.md shows"
             )
 
     def format(self, paths: Iterable[str]) -> str:
