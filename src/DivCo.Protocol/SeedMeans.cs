@@ -13,7 +13,9 @@ public sealed class SeedMeans(SweepStatus status)
     public static string Format(SeedMean mean)
     {
         var lost = mean.LostSeeds > 0 ? $" with {CountText.Format(mean.LostSeeds, "seed")} lost" : "";
-        return FormattableString.Invariant($"{ValueDigits.Format(mean.Mean)} ± {ValueDigits.Format(mean.Error, 2)}{lost}");
+        return FormattableString.Invariant(
+            $"{ValueDigits.Format(mean.Mean)} ± {ValueDigits.Format(mean.Error, 2)}{lost}"
+        );
     }
 
     /// <summary>Returns true if the sweep has ended with a winner, and <c>confirm</c> could test its lead.</summary>
