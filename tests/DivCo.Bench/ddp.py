@@ -126,7 +126,6 @@ def measure_divco(options, folder, route, processes, is_exact=True):
     trial = {
         "module": f"{os.path.abspath(__file__)}:create_loop",
         "arguments": arguments,
-        "dataset": {"name": "python"},
         "exact": is_exact,
         "batch_size": options.workers * size["rows"],
         "shards": {"data": options.workers},

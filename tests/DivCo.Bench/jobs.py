@@ -75,7 +75,7 @@ class Job:
 
 def describe_sweep(photos, **fields):
     loop = {"module": f"{os.path.abspath(peer.__file__)}:create_loop", "arguments": {"photos": photos}}
-    return json.dumps({"name": "job", "dataset": {"name": "python"}} | loop | fields)
+    return json.dumps({"name": "job"} | loop | fields)
 
 
 def time_sweep(photos):

@@ -176,7 +176,6 @@ class Run:
         case = CASES[name]
         sweep = {
             "name": "steps",
-            "dataset": {"name": "python"},
             "module": f"{os.path.abspath(__file__)}:create_loop",
             "arguments": {"name": name},
             "steps": 10000,

@@ -215,8 +215,13 @@ public sealed class FieldLimitTests
         Assert.Equal(batch, metrics.ReadLatest()[MetricNames.SamplesPerS], tolerance: 1e-6);
     }
 
+    private static SpecField FindField(string path) =>
+        path.Split('.', 2) is ["trial", var below]
+            ? TrialFields.Get(below)
+            : SweepFields.All.Single(field => field.Path == path);
+
     private static double Largest(string path) =>
-        SweepFields.All.Single(field => field.Path == path).Rule switch
+        FindField(path).Rule switch
         {
             FieldRule.Range range => range.BelowMax ? Math.BitDecrement(range.Max) : range.Max,
             FieldRule.Size size => size.Max,

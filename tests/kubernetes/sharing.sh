@@ -62,7 +62,6 @@ spec:
   trial:
     module: downloader.py:main
     arguments: {name: settings, megabytes: 1}
-    dataset: {name: python}
     batch_size: 8
     steps: 1000000
     report_every: 2

@@ -205,7 +205,6 @@ OTHER_FIELDS = {
     "dataset.images": "chooses files of dataset.path",
     "dataset.input": "chooses files of dataset.path",
     "dataset.target": "chooses files of dataset.path",
-    "loader.argument": "names an argument",
 }
 
 NAMINGS = ("relative", "searched", "link", "argument", "absolute", "variable", "data_root", "source")

@@ -44,12 +44,13 @@ internal sealed class SpecReader(List<Finding> findings)
     public void Read(IMessage message, YamlTree tree, string path)
     {
         var known = ListKeys(message);
+        var offered = known.FindAll(key => $"{path}.{key}" != SpecNotes.Group);
         if (tree is not YamlTree.Mapping mapping)
         {
             AddError(
                 tree.Place,
                 path,
-                $"expected a mapping, found {tree.Description}; known keys: {SweepFields.ListKeys(known, path)}"
+                $"expected a mapping, found {tree.Description}; known keys: {SweepFields.ListKeys(offered, path)}"
             );
             return;
         }
@@ -58,7 +59,7 @@ internal sealed class SpecReader(List<Finding> findings)
         {
             if (!known.Contains(key.Text))
             {
-                AddUnknownKey(key, path, known);
+                AddUnknownKey(key, path, offered);
                 continue;
             }
 

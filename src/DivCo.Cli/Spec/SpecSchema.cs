@@ -75,7 +75,7 @@ internal static class SpecSchema
     private static JsonObject BuildGroup(MessageDescriptor message, string path)
     {
         var properties = new JsonObject();
-        foreach (var field in message.Fields.InDeclarationOrder())
+        foreach (var field in message.Fields.InDeclarationOrder().Where(field => path + field.Name != SpecNotes.Group))
         {
             properties[field.Name] = BuildField(field, path + field.Name);
         }
@@ -105,7 +105,7 @@ internal static class SpecSchema
     {
         var parameters = new JsonObject();
         var named = new JsonObject();
-        foreach (var path in ParameterPath.All)
+        foreach (var path in ParameterPath.All.Where(path => !SpecNotes.Contain(path)))
         {
             var row = _fields[$"trial.{path}"];
             var type = ParameterPath.Find(path)!.FieldType;

@@ -34,6 +34,9 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             []
         );
 
+    /// <summary>True for the spec.yaml in a sweep's folder. Only that file may have <see cref="SpecNotes"/>.</summary>
+    public bool IsStored { get; init; }
+
     private YamlTree Suggested { get; init; } = FieldChanges.None;
 
     /// <summary>The name and the hash of each step or metric that was packed, by the text that names its file.</summary>
@@ -139,7 +142,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         List<Finding> errors = [.. Errors, .. misspelledRemovals];
         while (true)
         {
-            var file = SweepFile.Create(Path, settings, errors, PackedSteps);
+            var file = SweepFile.Create(Path, settings, errors, PackedSteps, IsStored);
             var suggestions = ListSuggestions(settings);
             var unfit = suggestions
                 .Keys.Where(path => path != "task" && file.Errors.Any(error => error.Field == $"trial.{path}"))

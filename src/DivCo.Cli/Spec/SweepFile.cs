@@ -105,11 +105,13 @@ internal sealed record SweepFile(
     /// <summary>Checks the content of a sweep file.</summary>
     /// <param name="found">The errors that are already known.</param>
     /// <param name="packedSteps">The values that replace those that name code.</param>
+    /// <param name="isStored">True if divco has written the file, so that it may have <see cref="SpecNotes"/>.</param>
     public static SweepFile Create(
         string path,
         YamlTree tree,
         IEnumerable<Finding> found,
-        IReadOnlyDictionary<string, string> packedSteps
+        IReadOnlyDictionary<string, string> packedSteps,
+        bool isStored
     )
     {
         var errors = found.ToList();
@@ -122,6 +124,7 @@ internal sealed record SweepFile(
         errors.AddRange(
             SweepSpecRules
                 .Check(spec)
+                .Concat(SpecNotes.Refuse(spec, IsOfUser))
                 .Where(violation => !reader.UnreadableFields.Any(broken => Overlaps(broken, violation.Field)))
                 .Select(violation => Locate(violation, reader.Places))
         );
@@ -130,6 +133,8 @@ internal sealed record SweepFile(
                 ? []
                 : SweepSpecRules.Warnings(spec).Concat(ambiguous).Select(warning => Locate(warning, reader.Places));
         return new(path, spec, InOrder(errors), [.. warnings]) { Places = reader.Places };
+
+        bool IsOfUser(string field) => !isStored || reader.Places.GetValueOrDefault(field).Kind != PlaceKind.File;
 
         string FindFolder(string field) =>
             reader.Places.GetValueOrDefault(field).Kind == PlaceKind.File

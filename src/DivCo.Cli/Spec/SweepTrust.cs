@@ -37,7 +37,10 @@ internal static partial class SweepTrust
             Require(spec, sweep, sweep.Root, trustsCode);
         }
 
-        return draft;
+        return draft with
+        {
+            IsStored = isOfSweep || (hasNameOfSpec && File.Exists(sweep.Summary)),
+        };
     }
 
     /// <summary>Throws unless the user trusts stored settings. Afterwards, the <see cref="BundleStore"/> has their code.</summary>

@@ -106,8 +106,34 @@ public sealed class EpochTests
         Assert.All(changes, change => Assert.True(change.KeepsTrials));
     }
 
-    private static SweepFile Resolve(string fields) =>
-        SweepDraft.Empty.Change(FieldChanges.ParseMapping($"{{{_step}, limits.max_trials: 2, {fields}}}")).Resolve();
+    [Theory]
+    [InlineData("epochs=2 loader.examples=100 loader.batch_size=8", "trial.loader")]
+    [InlineData("task=tensors", "trial.task")]
+    [InlineData("dataset.name=python", "trial.dataset.name")]
+    public void Only_the_file_of_a_stored_sweep_may_have_notes(string changes, string refused)
+    {
+        var fields = FieldChanges.Parse(changes.Split(' '));
+        var stored = Draft("seed: 0").Change(fields.MoveTo(new Place(1, 1))) with { IsStored = true };
+        Assert.Empty(stored.Resolve().Errors);
+        Assert.Equal(refused, Assert.Single((stored with { IsStored = false }).Resolve().Errors).Field);
+        Assert.Equal(refused, Assert.Single(stored.Change(fields).Resolve().Errors).Field);
+    }
+
+    [Fact]
+    public void A_note_cannot_be_searched() =>
+        Assert.Contains(Resolve("parameters: {loader.batch_size: [8, 16]}").Errors, error =>
+            error.Field == "parameters.loader.batch_size"
+        );
+
+    private static SweepDraft Draft(string fields) =>
+        SweepDraft.Empty.Change(FieldChanges.ParseMapping($"{{{_step}, limits.max_trials: 2, {fields}}}"));
+
+    /// <summary>Reads the fields as those of a stored sweep.</summary>
+    private static SweepFile Resolve(string fields)
+    {
+        var draft = Draft(fields);
+        return (draft with { Given = draft.Given!.MoveTo(new Place(1, 1)), IsStored = true }).Resolve();
+    }
 
     private static SweepFile ApplyLoader(SweepFile file, Func<TrialSpec, int?> observe)
     {

@@ -71,7 +71,6 @@ public sealed class ServerTrafficTests(ITestOutputHelper output)
                   trial:
                     module: {{Installation.Repository}}/tests/python/traffic_steps.py:main
                     arguments: {folder: {{scenario.Folder}}, inputs: {{Inputs}}, outputs: {{Outputs}} }
-                    dataset: {name: python}
                     batch_size: {{2 * shards}}
                     shards: {data: {{shards}} }
                     steps: 20

@@ -58,7 +58,6 @@ public sealed class ShardMoveTests : IAsyncDisposable
               trial:
                 module: {{Installation.Repository}}/tests/python/shard_steps.py:Braked.main
                 arguments: {folder: {{_scenario.Folder}} }
-                dataset: {name: python}
                 batch_size: 16
                 shards: {data: {{shards}} }
                 steps: 100

@@ -87,7 +87,6 @@ public sealed class StepKillTests
               trial:
                 module: {{Installation.Repository}}/tests/python/killed_steps.py:{{trainer}}.main
                 arguments: {kills: {{(kills ? "true" : "false")}} }
-                dataset: {name: python}
                 batch_size: 6
                 shards: {data: {{shards}} }
                 steps: 16

@@ -192,7 +192,6 @@ public sealed class StepServerTests
               resources: {workers: {{workers}}}
               trial:
                 module: {{Installation.Repository}}/tests/python/server_steps.py:{{step}}
-                dataset: {name: python}
                 batch_size: 2
                 shards: {data: 2}
                 steps: 2

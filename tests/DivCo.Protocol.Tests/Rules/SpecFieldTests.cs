@@ -34,6 +34,7 @@ public sealed class SpecFieldTests
             SweepFields
                 .Paths.All.Select(path => path is "name" or "note" ? $"metadata.{path}" : path)
                 .Union(ParameterPath.All.Select(path => $"trial.{path}"))
+                .Where(path => !path.StartsWith($"{SpecNotes.Group}.", StringComparison.Ordinal))
                 .Append("metadata.tags")
                 .Append("goal")
                 .Concat(parameter)

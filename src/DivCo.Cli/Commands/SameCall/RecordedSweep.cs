@@ -65,7 +65,13 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
     /// <summary>Returns a sweep that has neither trials nor counts. Null if the folder has no readable spec.</summary>
     private static Sweep? ReadWithoutSummary(SweepFolder folder)
     {
-        if (!File.Exists(folder.SpecPath) || SweepFile.Read(folder.SpecPath) is not { Errors: [] } file)
+        if (!File.Exists(folder.SpecPath))
+        {
+            return null;
+        }
+
+        var draft = SweepFile.ReadDraft(folder.SpecPath) with { IsStored = true };
+        if (draft.Resolve() is not { Errors: [] } file)
         {
             return null;
         }

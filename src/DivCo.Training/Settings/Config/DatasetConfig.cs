@@ -8,7 +8,7 @@ public sealed record DatasetConfig
 {
     [Setting(
         "dataset.name",
-        "Data set of a built-in task; image-folder means your own images. Your own loop has its own data, which are called python.",
+        "Data set of a built-in task; image-folder means your own images. Your own loop has its own data.",
         RuleFrom = nameof(NameRule),
         DefaultFrom = nameof(NameDefault),
         OtherNames = ["data", "dataset", "dataset_name"]
@@ -109,10 +109,14 @@ public sealed record DatasetConfig
 
     internal static FieldRule PatternRule => ImagePatterns.Rule;
 
-    internal static FieldRule NameRule => new FieldRule.Names([.. KnownDataset.Names(_ => true)]);
+    internal static FieldRule NameRule =>
+        new FieldRule.Names([.. KnownDataset.Names(set => set.Name != KnownDataset.Python)])
+        {
+            Note = KnownDataset.Python,
+        };
 
     internal static FieldDefault NameDefault =>
-        new("fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots; your own loop: python")
+        new("fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots")
         {
             OfTrial = trial =>
                 trial.Task switch

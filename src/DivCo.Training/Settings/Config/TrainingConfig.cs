@@ -11,8 +11,8 @@ public sealed record TrainingConfig
 {
     [Setting(
         "task",
-        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. Your own loop needs none; its task is called tensors.",
-        Values = [Tasks.ClassConditional, Tasks.Paired, Tasks.Unpaired, Tasks.Tensors],
+        "Task to learn: images of classes, images from paired images, or translation between two sets of unpaired images. Your own loop needs none.",
+        RuleFrom = nameof(TaskRule),
         DefaultFrom = nameof(TaskDefault)
     )]
     public required string Task { get; init; }
@@ -278,11 +278,11 @@ public sealed record TrainingConfig
     /// <summary>The number of rows in one shard's batch.</summary>
     internal int ShardRows => BatchSize / DataShards;
 
+    internal static FieldRule TaskRule =>
+        new FieldRule.Names(Tasks.ClassConditional, Tasks.Paired, Tasks.Unpaired) { Note = Tasks.Tensors };
+
     internal static FieldDefault TaskDefault =>
-        new("class_conditional; your own loop: tensors")
-        {
-            OfTrial = trial => trial.HasModule ? Tasks.Tensors : Tasks.ClassConditional,
-        };
+        new("class_conditional") { OfTrial = trial => trial.HasModule ? Tasks.Tensors : Tasks.ClassConditional };
 
     internal static FieldDefault BatchSizeDefault => EpochFields.BatchSizeDefault;
 

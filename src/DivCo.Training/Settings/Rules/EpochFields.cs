@@ -5,7 +5,7 @@ namespace DivCo.Training.Settings;
 
 /// <summary>
 /// The field <c>epochs</c>, and the facts about the data that turn it into <c>steps</c>. A command's check writes these facts below <c>loader</c>. So
-/// a server can compute the steps and the batch size of any trial without its data.
+/// a server can compute the steps and the batch size of any trial without its data. They are <see cref="SpecNotes"/>.
 /// </summary>
 [Setting(
     Path,
@@ -17,8 +17,8 @@ namespace DivCo.Training.Settings;
     OtherNames = ["num_epochs", "n_epochs", "max_epochs", "num_train_epochs", "epoch"]
 )]
 [Setting(
-    RowsPath,
-    "Examples in one epoch. With epochs, divco counts them before the training; only set it if that machine can't read the data.",
+    "loader.examples",
+    "Examples in one epoch. With epochs, divco counts them before the training.",
     Type = typeof(int),
     Min = 1,
     Max = int.MaxValue,
@@ -65,7 +65,6 @@ public static class EpochFields
 
     internal const int LargestBatch = 8192;
 
-    private const string RowsPath = "loader.examples";
     private const string Observed = "found by the check of your module";
     private const int UsualSteps = 2000;
     private const int UsualBatch = 32;
@@ -113,7 +112,7 @@ public static class EpochFields
         {
             yield return new(
                 new FieldValues(spec).FieldOf(Path),
-                $"needs the number of examples in an epoch; submit the sweep from a machine that can read its data, set trial.{RowsPath}, or use steps"
+                "needs the number of examples in an epoch; submit the sweep from a machine that can read its data, or use steps"
             );
         }
     }

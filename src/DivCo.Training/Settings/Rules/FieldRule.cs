@@ -69,10 +69,13 @@ public abstract record FieldRule
         /// <summary>Describes more names, which depend on the sweep. Null if there are none.</summary>
         public string? Others { get; init; }
 
+        /// <summary>One more name, which only divco may write; see <see cref="SpecNotes"/>. Null if there is none.</summary>
+        public string? Note { get; init; }
+
         public override string Allowed =>
             Members is [var only] ? only : $"one of {string.Join(", ", Members.Append(Others).OfType<string>())}";
 
-        public override bool Allows(Value value) => Members.Contains(value.StringValue);
+        public override bool Allows(Value value) => Members.Contains(value.StringValue) || value.StringValue == Note;
     }
 
     /// <param name="Pattern">A regular expression. Editors must support it too, because they get it in the JSON Schema.</param>

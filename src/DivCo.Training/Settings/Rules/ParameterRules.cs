@@ -63,7 +63,7 @@ internal static class ParameterRules
     {
         var key = $"parameters.{Violation.Shorten(path)}";
         var isRange = parameter.HasDistribution || parameter.HasMin || parameter.HasMax;
-        if (ParameterPath.Find(path) is not { } field)
+        if (SpecNotes.Contain(path) || ParameterPath.Find(path) is not { } field)
         {
             var isOfStep = TrainingWay.Of(spec) == TrainingWay.Python && !PythonStepFields.HasMeaning(path);
             return [new(key, isOfStep ? UnknownArgument : UnknownPath(path))];
@@ -94,7 +94,8 @@ internal static class ParameterRules
 
     private static string UnknownPath(string path)
     {
-        var below = ParameterPath.All.Where(known => known.StartsWith(path + ".", StringComparison.Ordinal)).ToList();
+        var paths = ParameterPath.All.Where(known => !SpecNotes.Contain(known)).ToList();
+        var below = paths.Where(known => known.StartsWith(path + ".", StringComparison.Ordinal)).ToList();
         if (below.Count > 0)
         {
             return $"is a group of fields; search one of them: {string.Join(", ", below)}";
@@ -110,11 +111,9 @@ internal static class ParameterRules
             SweepFields.FindByOtherName(path) is { } field && field.Path.StartsWith(Trial, StringComparison.Ordinal)
                 ? field.Path[Trial.Length..]
                 : null;
-        meant ??= SweepFields.CorrectOtherName(path) ?? NearestKey.Find(path, ParameterPath.All);
+        meant ??= SweepFields.CorrectOtherName(path) ?? NearestKey.Find(path, paths);
         return "is not a field of trial; "
-            + (
-                meant is null ? $"fields: {SweepFields.ListKeys(ParameterPath.All, "trial")}" : $"did you mean {meant}?"
-            );
+            + (meant is null ? $"fields: {SweepFields.ListKeys(paths, "trial")}" : $"did you mean {meant}?");
     }
 
     private static IEnumerable<Violation> CheckValues(string key, string path, RepeatedField<Value> values)

@@ -304,7 +304,7 @@ public static class SweepFields
         _goal,
         .. Own,
         .. _ofParameter,
-        .. TrialFields.All.Select(field => field with { Path = $"trial.{field.Path}" }),
+        .. TrialFields.OfUsers.Select(field => field with { Path = $"trial.{field.Path}" }),
     ];
 
     /// <summary>
@@ -315,8 +315,8 @@ public static class SweepFields
     {
         var plain = Simplify(name);
 
-        // The optimizers of single networks repeat names such as lr, and users don't set the facts below loader.
-        var candidates = All.Where(field => field.Path.Split('.') is not ["trial", "optimizers" or "loader", _, ..]);
+        // The optimizers of single networks repeat names such as lr.
+        var candidates = All.Where(field => field.Path.Split('.') is not ["trial", "optimizers", _, ..]);
         return All.FirstOrDefault(field => field.OtherNames.Contains(plain))
             ?? (
                 candidates.Where(field => field.Path.EndsWith($".{plain}", StringComparison.Ordinal)).ToList()

@@ -9,6 +9,9 @@ public static class TrialFields
     /// <summary>All fields of a trial, in the order of the documentation.</summary>
     public static IReadOnlyList<SpecField> All { get; } = CompareWithProtocol(Declarations.FindSettings());
 
+    /// <summary>The fields that a user may set or search: all but <see cref="SpecNotes"/>.</summary>
+    public static IReadOnlyList<SpecField> OfUsers { get; } = [.. All.Where(field => !SpecNotes.Contain(field.Path))];
+
     private static readonly Dictionary<string, SpecField> _byPath = All.ToDictionary(field => field.Path);
 
     /// <summary>Returns the field with this path below <c>trial</c>.</summary>

@@ -39,7 +39,7 @@ public sealed class BuiltInGanTests
     [Fact]
     public void The_settings_offer_the_tasks_and_architectures_of_the_table()
     {
-        Assert.Equal(BuiltInGan.All.Select(row => row.Task.Name).Append(Tasks.Tensors).ToHashSet(), ListNames("task"));
+        Assert.Equal(BuiltInGan.All.Select(row => row.Task.Name).ToHashSet(), ListNames("task"));
         Assert.Equal(
             BuiltInGan.All.Select(row => row.Architecture).OfType<string>().ToHashSet(),
             ListNames("model.architecture")
