@@ -6,6 +6,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Bench;
 
@@ -64,7 +65,7 @@ internal sealed class BenchCluster(ServerGroup servers, ResultsFolder folder, Te
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         var stamps = TimeReportsAsync(Path.Combine(folder.Path, id, "trials", "0", "metrics.jsonl"), ended.Token);
         using var connection = servers.Connect(cancel);
-        await new ChosenSweep(id, spec, Call: null).StartHereAsync(connection, terminal, cancel);
+        await new ChosenSweep(id, ResolvedSpec.Of(spec), Call: null).StartHereAsync(connection, terminal, cancel);
         Sweep? last = null;
         await foreach (var sweep in servers.FollowAsync(id, cancel))
         {

@@ -20,7 +20,7 @@ internal static class BenchSpec
 
     /// <inheritdoc cref="Read(ParseResult, Terminal)"/>
     public static SweepSpec Read(string file, Terminal terminal) =>
-        SpecInput.Read(SweepFile.Read(file).RequireFolders(), terminal);
+        SpecInput.Read(SweepFile.Read(file).RequireFolders(), terminal).Given;
 
     /// <param name="steps">Number of measured steps. The trial gets additional steps to warm up, until its first report.</param>
     public static SweepSpec Create(SweepSpec spec, int workers, int steps)
@@ -35,7 +35,7 @@ internal static class BenchSpec
         one.Resources ??= new Resources();
         one.Resources.Workers = WorkerCount.Exactly(workers);
         one.Trial.Evaluation = null;
-        one.Trial.ReportEvery = Math.Min(steps, SweepDefaults.Apply(spec).Trial.ReportEvery);
+        one.Trial.ReportEvery = Math.Min(steps, ResolvedSpec.Of(spec).Complete.Trial.ReportEvery);
         one.Trial.Steps = one.Trial.ReportEvery + steps;
         one.Trial.Checkpoint = new CheckpointSpec { Every = one.Trial.Steps };
         return one;
@@ -45,14 +45,14 @@ internal static class BenchSpec
     public static string Write(SweepSpec spec, string folder)
     {
         var path = Path.Combine(folder, "spec.json");
-        File.WriteAllText(path, JsonFormatter.Default.Format(SweepDefaults.Apply(spec)));
+        File.WriteAllText(path, JsonFormatter.Default.Format(ResolvedSpec.Of(spec).Complete));
         return path;
     }
 
     /// <summary>Returns whether a spec is valid. If not, prints its errors.</summary>
     public static bool IsValid(SweepSpec spec, Terminal terminal)
     {
-        var violations = SweepSpecRules.Check(spec);
+        var violations = SweepSpecRules.Check(ResolvedSpec.Of(spec));
         foreach (var violation in violations)
         {
             terminal.WriteError($"{violation.Field}: {violation.Description}");

@@ -43,7 +43,7 @@ internal sealed record BenchTrial(TrialSpec Spec, TrainingConfig Config, Dataset
     {
         try
         {
-            var complete = SweepDefaults.Apply(spec);
+            var complete = ResolvedSpec.Of(spec).Complete;
             var trial = SweepPlan.Resolve(
                 complete,
                 TrialSearch.DrawNext(SweepPlan.Create(complete, DateTimeOffset.UnixEpoch))!

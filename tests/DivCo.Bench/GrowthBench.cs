@@ -23,7 +23,7 @@ internal static class GrowthBench
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        var spec = SweepDefaults.Apply(BenchSpec.Read(arguments, terminal));
+        var spec = ResolvedSpec.Of(BenchSpec.Read(arguments, terminal)).Complete;
         var report = new BenchReport("growth");
         var samples = await WatchRunAsync(arguments.GetValue(Arguments.File)!, spec.Trial.Steps, cancel);
         var total = (long)spec.Limits.MaxTrials * spec.Trial.Steps;

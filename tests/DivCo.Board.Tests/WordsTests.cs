@@ -65,24 +65,26 @@ public sealed class WordsTests
             State = state,
             Counts = new() { Total = total },
         };
-        Assert.Equal(2, DisplayText.CountPlanned(new Sweep { Spec = SweepDefaults.Apply(spec), Status = status }));
+        Assert.Equal(2, DisplayText.CountPlanned(new Sweep { Spec = ResolvedSpec.Of(spec).Complete, Status = status }));
     }
 
     /// <summary>The default data set depends on the task, so this spec doesn't name one.</summary>
     [Fact]
     public void A_sweep_over_tasks_is_described_without_a_data_set()
     {
-        var spec = SweepDefaults.Apply(
-            new SweepSpec
-            {
-                Name = "x",
-                Method = "grid",
-                Parameters =
+        var spec = ResolvedSpec
+            .Of(
+                new SweepSpec
                 {
-                    ["task"] = new() { Values = { Value.ForString("paired"), Value.ForString("unpaired") } },
-                },
-            }
-        );
+                    Name = "x",
+                    Method = "grid",
+                    Parameters =
+                    {
+                        ["task"] = new() { Values = { Value.ForString("paired"), Value.ForString("unpaired") } },
+                    },
+                }
+            )
+            .Complete;
         Assert.Equal(["divco", "grid search"], DisplayText.About(new Sweep { Spec = spec }));
     }
 }

@@ -66,21 +66,23 @@ public sealed class BeforeTrainingTests : IDisposable
                 },
             },
         };
-        Assert.Equal(expected, DeviceAssignment.CountUsable(SweepDefaults.Apply(spec), machine));
+        Assert.Equal(expected, DeviceAssignment.CountUsable(ResolvedSpec.Of(spec).Complete, machine));
     }
 
     [Fact]
     public void A_trial_gets_a_device_for_each_shard_unless_its_workers_are_set()
     {
         var spec = new SweepSpec { Trial = new() { BatchSize = 64 } };
-        var open = DeviceAssignment.Complete(spec);
+        var open = DeviceAssignment.Complete(ResolvedSpec.Of(spec));
         Assert.Equal(2, DeviceAssignment.CountUsable(open, devices: 2));
         Assert.Null(DeviceAssignment.ExplainIdle(open, [DeviceChoice.Cpu(4)]));
         Assert.Mentions(DeviceAssignment.ExplainIdle(open, [DeviceChoice.Cpu(8)]), "4", "8", "trial.shards.data: 8");
 
         spec.Resources = new() { Workers = WorkerCount.Exactly(1) };
-        Assert.Equal(1, DeviceAssignment.CountUsable(DeviceAssignment.Complete(spec), devices: 8));
-        Assert.Null(DeviceAssignment.ExplainIdle(DeviceAssignment.Complete(spec), [DeviceChoice.Cuda([0, 1])]));
+        Assert.Equal(1, DeviceAssignment.CountUsable(DeviceAssignment.Complete(ResolvedSpec.Of(spec)), devices: 8));
+        Assert.Null(
+            DeviceAssignment.ExplainIdle(DeviceAssignment.Complete(ResolvedSpec.Of(spec)), [DeviceChoice.Cuda([0, 1])])
+        );
     }
 
     [Theory]

@@ -107,7 +107,7 @@ public sealed class ContinuingTests
         new()
         {
             Id = id,
-            Spec = SweepDefaults.Apply(new SweepSpec { Name = "photos", Trial = trial }),
+            Spec = ResolvedSpec.Of(new SweepSpec { Name = "photos", Trial = trial }).Complete,
             Status = new SweepStatus { Best = $"{id}/0", Trials = { new Trial { State = State.Running } } },
         };
 

@@ -78,7 +78,7 @@ public sealed class DataCheckTests : IDisposable
 
         Write("a", parameters: "{dataset.path: {values: [a, b]}}");
         var (code, _) = await DataCheck.RunAsync(
-            SweepDefaults.Apply(SweepFile.Read(Sweep).Spec),
+            SweepFile.Read(Sweep).Resolved,
             new Terminal(TextWriter.Null, TextWriter.Null, live: false),
             TestContext.Current.CancellationToken,
             preview: Path.Combine(_folder, "x-preview.png")

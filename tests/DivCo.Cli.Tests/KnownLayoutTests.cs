@@ -164,7 +164,7 @@ public sealed class KnownLayoutTests : IDisposable
         var call = await Divco.RunAsync(["init", root, "--file", sweep, .. words[3..]]);
         Assert.True(call.Code == 0, call.Error);
         Assert.True(File.Exists(_folder.File("sweep-preview.png")));
-        var trial = SweepDefaults.Resolve(SweepDefaults.Apply(SweepFile.Read(sweep).Spec), []);
+        var trial = SweepDefaults.Resolve(SweepFile.Read(sweep).Resolved.Complete, []);
         Assert.Equal(task, trial.Task);
 
         var tree = new FolderTree(root);

@@ -20,17 +20,19 @@ public sealed class OfflineCheckpointTests : IDisposable
     [InlineData(true)]
     public void Images_are_prepared_as_they_were_for_training(bool crop)
     {
-        var spec = SweepDefaults.Apply(
-            new SweepSpec
-            {
-                Name = "x",
-                Trial = new TrialSpec
+        var spec = ResolvedSpec
+            .Of(
+                new SweepSpec
                 {
-                    Task = "paired",
-                    Dataset = new DatasetSpec { Name = "image-folder", Path = "drawings" },
-                },
-            }
-        );
+                    Name = "x",
+                    Trial = new TrialSpec
+                    {
+                        Task = "paired",
+                        Dataset = new DatasetSpec { Name = "image-folder", Path = "drawings" },
+                    },
+                }
+            )
+            .Complete;
         var trial = SweepDefaults.Resolve(spec, []);
         var written = new CheckpointFolder(_folder).Write(
             new TrainingSnapshot(2, [new TensorRecord("a", [1], new float[] { 1 })], []),

@@ -25,7 +25,9 @@ public sealed class RecipeTests
     [Fact]
     public void The_demo_begins_with_its_baseline_and_tries_each_weight_once()
     {
-        var spec = SweepDefaults.Apply(SweepFile.Read(Path.Combine(Repository(), "examples/fashion-demo.yaml")).Spec);
+        var spec = ResolvedSpec
+            .Of(SweepFile.Read(Path.Combine(Repository(), "examples/fashion-demo.yaml")).Spec)
+            .Complete;
         var weights = spec.Parameters["lambda_contra"].Initial.Select(weight => weight.NumberValue).ToList();
         Assert.Equal(spec.Limits.MaxTrials, weights.Count);
         Assert.Equal(0, weights[0]);
@@ -37,8 +39,10 @@ public sealed class RecipeTests
     [MemberData(nameof(Files))]
     public void The_trials_of_every_recipe_pass_the_check_of_a_checkpoints_settings(string path)
     {
-        var spec = SweepDefaults.Apply(SweepFile.Read(path).Spec);
-        Assert.All(CheckedTrials.Select(spec), trial => Assert.Empty(SweepSpecRules.CheckResolved(trial)));
+        var spec = SweepFile.Read(path).Resolved.Complete;
+        Assert.All(CheckedTrials.Select(ResolvedSpec.Of(spec)), trial =>
+            Assert.Empty(SweepSpecRules.CheckResolved(trial))
+        );
     }
 
     [Theory]
@@ -59,10 +63,10 @@ public sealed class RecipeTests
                 Evaluation = new EvaluationSpec(),
             },
         };
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         Assert.All(spec.Parameters[field].Values, value =>
             Assert.Empty(
-                SweepSpecRules.CheckResolved(SweepDefaults.Resolve(SweepDefaults.Apply(spec), [new(field, value)]))
+                SweepSpecRules.CheckResolved(SweepDefaults.Resolve(ResolvedSpec.Of(spec).Complete, [new(field, value)]))
             )
         );
     }

@@ -33,7 +33,7 @@ public sealed class ShardsAndThreadsTests
     [InlineData("batch_size=2 resources.workers=3", "trial.shards.data: 3", "multiple of 3")]
     public void Workers_without_shards_get_the_fix(string fields, params string[] words)
     {
-        var violations = SweepSpecRules.Check(Complete(fields));
+        var violations = SweepSpecRules.Check(ResolvedSpec.Of(Complete(fields)));
         Assert.Mentions(violations.Single(one => one.Field == "resources.workers").Description, words);
     }
 
@@ -54,7 +54,7 @@ public sealed class ShardsAndThreadsTests
     public void A_setting_of_the_built_in_tasks_is_refused_for_a_loop_with_its_fix(
         string field,
         params string[] words
-    ) => Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(Complete(field)))}", words);
+    ) => Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(Complete(field))))}", words);
 
     [Fact]
     public void Each_process_gets_whole_workers()
@@ -85,14 +85,14 @@ public sealed class ShardsAndThreadsTests
     public void A_step_takes_no_shards_from_the_suggestions_for_a_folder()
     {
         var draft = Draft("seed=1").Suggest("spec: {trial: {batch_size: 64, shards: {data: 4}}}");
-        var trial = SweepDefaults.Apply(draft.Resolve().Spec).Trial;
+        var trial = draft.Resolve().Resolved.Complete.Trial;
         Assert.Equal((64, 1), (trial.BatchSize, trial.Shards.Data));
     }
 
     private static SweepDraft Draft(string fields) =>
         SweepDraft.Empty.Change(FieldChanges.Parse(["module=train.py:Step", .. fields.Split(' ')]));
 
-    private static SweepSpec Complete(string fields) => DeviceAssignment.Complete(Draft(fields).Resolve().Spec);
+    private static SweepSpec Complete(string fields) => DeviceAssignment.Complete(Draft(fields).Resolve().Resolved);
 
     private static DeviceChoice[] Parse(string servers) =>
         [.. servers.Split(' ').Select(text => DeviceChoice.Parse(text)!)];

@@ -190,7 +190,7 @@ public sealed class StepTrustTests : IDisposable
         var trials = values
             .Select(value => FieldChanges.Parse([$"arguments.a={value}"]))
             .Select(change => SweepDraft.Parse("s.yaml", WriteSweep(_step, "seed: 0")).Change(change).Resolve())
-            .Select(file => SweepDefaults.Resolve(SweepDefaults.Apply(file.Spec), []))
+            .Select(file => SweepDefaults.Resolve(file.Resolved.Complete, []))
             .ToList();
         Assert.Equal(values.Length, trials.Select(TrialHash.Of).Distinct().Count());
         Assert.Equal(("tensors", "python"), (trials[0].Task, trials[0].Dataset.Name));

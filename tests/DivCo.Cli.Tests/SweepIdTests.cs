@@ -124,13 +124,15 @@ public sealed class SweepIdTests : IDisposable
     private SweepFolder Write(string id, int steps, string code = "1", string rows = "1", State state = State.Succeeded)
     {
         var folder = Results.GetSweep(id);
-        var spec = SweepDefaults.Apply(
-            new()
-            {
-                Name = "faces",
-                Trial = new() { Steps = steps },
-            }
-        );
+        var spec = ResolvedSpec
+            .Of(
+                new()
+                {
+                    Name = "faces",
+                    Trial = new() { Steps = steps },
+                }
+            )
+            .Complete;
         var status = new SweepStatus
         {
             State = state,

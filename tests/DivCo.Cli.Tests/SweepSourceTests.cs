@@ -147,7 +147,7 @@ public sealed class SweepSourceTests : IDisposable
 
         var contrastive = await Resolve(photos, Classes, "parameters.tau=[0.1, 1]");
         Assert.Empty(contrastive.Errors);
-        Assert.Equal("divco", SweepDefaults.Apply(contrastive.Spec).Trial.DiversityLoss);
+        Assert.Equal("divco", contrastive.Resolved.Complete.Trial.DiversityLoss);
 
         var unfit = await Resolve(photos, Classes, "diversity_loss=none", "negatives=4");
         Assert.Equal("trial.negatives", Assert.Single(unfit.Errors).Field);
@@ -161,7 +161,7 @@ public sealed class SweepSourceTests : IDisposable
         var source = await Open(Photos.Write(At("photos")), Classes, change);
         source = source with { Proposal = source.Proposal! with { HasGpus = true } };
         var file = source.Resolve();
-        Assert.Same(file.Spec, await source.BeginAsync(file, trainsHere, Terminal, Cancel));
+        Assert.Same(file.Resolved, await source.BeginAsync(file, trainsHere, Terminal, Cancel));
     }
 
     [Theory]
@@ -173,14 +173,14 @@ public sealed class SweepSourceTests : IDisposable
         var source = await Open(Photos.Write(At("photos")), Classes);
         var size = source.Proposal!.Size with { StepSeconds = stepSeconds };
         var began = (source with { Proposal = source.Proposal with { Size = size } }).Resolve().Spec;
-        var earlier = SweepDefaults.Apply(began);
+        var earlier = ResolvedSpec.Of(began).Complete;
         earlier.Limits.MaxTrials += 3;
         Assert.NotEqual(earlier.Trial.Steps, source.Resolve().Spec.Trial.Steps);
         Assert.Equal(
             earlier,
-            SweepDefaults.Apply(
-                source.Continue(source.Resolve(), new(new() { Spec = earlier }, CallObserver.Observe(source.Resolve())))
-            )
+            source
+                .Continue(source.Resolve(), new(new() { Spec = earlier }, CallObserver.Observe(source.Resolve())))
+                .Complete
         );
     }
 
@@ -260,8 +260,10 @@ public sealed class SweepSourceTests : IDisposable
     public async Task Trials_are_kept_unless_a_change_concerns_their_weights(string change, bool? keepsTrials)
     {
         const string Sweep = "{steps: 100, shards.data: 2, model.image_size: 32, parameters.tau: [0.5, 1]}";
-        var before = SweepDefaults.Apply((await Resolve(Sweep)).Spec);
-        var changes = SettingChanges.List(before, SweepDefaults.Apply((await Resolve(Sweep, change)).Spec), _ => true);
+        var before = ResolvedSpec.Of((await Resolve(Sweep)).Spec).Complete;
+        var changes = SettingChanges.List(before, ResolvedSpec.Of((await Resolve(Sweep, change)).Spec).Complete, _ =>
+            true
+        );
         Assert.Equal(keepsTrials, changes.Count == 0 ? null : changes.TrueForAll(one => one.KeepsTrials));
     }
 

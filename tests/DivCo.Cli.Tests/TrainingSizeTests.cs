@@ -57,6 +57,6 @@ public sealed class TrainingSizeTests
             Steps = size.Steps,
             Checkpoint = new() { Every = size.CheckpointEvery },
         };
-        Assert.Empty(SweepSpecRules.Check(SweepDefaults.Apply(new SweepSpec { Name = "x", Trial = trial })));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(new SweepSpec { Name = "x", Trial = trial })));
     }
 }

@@ -44,7 +44,7 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
                 Dataset = dataset,
             },
         };
-        var trial = SweepDefaults.Resolve(SweepDefaults.Apply(spec), []);
+        var trial = SweepDefaults.Resolve(ResolvedSpec.Of(spec).Complete, []);
         var facts = new CheckpointFacts(
             "x/0",
             TrialHash.Of(trial),

@@ -7,9 +7,9 @@ public sealed class PairedTrialTests
     [Fact]
     public void The_task_alone_becomes_a_trial_with_the_published_settings()
     {
-        var complete = SweepDefaults.Apply(Specs.Of("""{"name": "p", "trial": {"task": "paired"}}"""));
-        Assert.Empty(SweepSpecRules.Check(complete));
-        Assert.Equal(complete, SweepDefaults.Apply(complete));
+        var complete = ResolvedSpec.Of(Specs.Of("""{"name": "p", "trial": {"task": "paired"}}""")).Complete;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(complete)));
+        Assert.Equal(complete, ResolvedSpec.Of(complete).Complete);
         var trial = complete.Trial;
         Assert.Equal(
             ("edges-to-fashion", "bicycle_gan", 64, 8, 1),
@@ -41,10 +41,10 @@ public sealed class PairedTrialTests
         double? z
     )
     {
-        var complete = SweepDefaults.Apply(
-            Specs.Of($$"""{"name": "p", "trial": {"task": "paired", "diversity_loss": "{{objective}}"} }""")
-        );
-        Assert.Empty(SweepSpecRules.Check(complete));
+        var complete = ResolvedSpec
+            .Of(Specs.Of($$"""{"name": "p", "trial": {"task": "paired", "diversity_loss": "{{objective}}"} }"""))
+            .Complete;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(complete)));
         var trial = complete.Trial;
         Assert.Equal(
             (encoder, ms, z),
@@ -60,12 +60,14 @@ public sealed class PairedTrialTests
         int latentDim
     )
     {
-        var complete = SweepDefaults.Apply(
-            Specs.Of(
-                $$"""{"name": "p", "trial": {"task": "paired", "diversity_loss": "{{objective}}", "model": {"architecture": "pix2pix"} } }"""
+        var complete = ResolvedSpec
+            .Of(
+                Specs.Of(
+                    $$"""{"name": "p", "trial": {"task": "paired", "diversity_loss": "{{objective}}", "model": {"architecture": "pix2pix"} } }"""
+                )
             )
-        );
-        Assert.Empty(SweepSpecRules.Check(complete));
+            .Complete;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(complete)));
         Assert.Equal(
             (latentDim, false, true),
             (complete.Trial.Model.LatentDim, complete.Trial.HasLambdaKl, complete.Trial.HasLambdaL1)
@@ -80,8 +82,10 @@ public sealed class PairedTrialTests
     public void Only_pix2pix_may_have_no_latents_if_no_term_needs_them(string task, string objective, bool isAllowed)
     {
         var found = SweepSpecRules.Check(
-            Specs.Of(
-                $$"""{"name": "p", "trial": {"task": "{{task}}", "diversity_loss": "{{objective}}", "model": {"architecture": "pix2pix", "latentDim": 0} } }"""
+            ResolvedSpec.Of(
+                Specs.Of(
+                    $$"""{"name": "p", "trial": {"task": "{{task}}", "diversity_loss": "{{objective}}", "model": {"architecture": "pix2pix", "latentDim": 0} } }"""
+                )
             )
         );
         Assert.Equal(isAllowed, found.All(violation => violation.Field != "trial.model.latent_dim"));
@@ -111,7 +115,8 @@ public sealed class PairedTrialTests
     [InlineData("""{"model": {"architecture": "pix2pix"}}""", "trial.model.architecture")]
     [InlineData("""{"lambdaKl": 1}""", "trial.lambda_kl")]
     public void A_field_without_a_use_is_refused_by_name(string trial, string field) =>
-        Assert.Contains(SweepSpecRules.Check(Specs.Of($$"""{"name": "p", "trial": {{trial}}}""")), violation =>
-            violation.Field == field
+        Assert.Contains(
+            SweepSpecRules.Check(ResolvedSpec.Of(Specs.Of($$"""{"name": "p", "trial": {{trial}}}"""))),
+            violation => violation.Field == field
         );
 }

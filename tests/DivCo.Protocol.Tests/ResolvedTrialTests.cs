@@ -31,21 +31,23 @@ public sealed class ResolvedTrialTests
         double? z
     )
     {
-        var searched = SweepDefaults.Apply(
-            Specs.Of(
-                """
-                {"name": "s", "seed": 3, "method": "grid", "parameters": {"diversity_loss": {"values": ["none", "mode_seeking", "latent_regression", "divco"]}, "seed": {"values": [1, 2]}}}
-                """
+        var searched = ResolvedSpec
+            .Of(
+                Specs.Of(
+                    """
+                    {"name": "s", "seed": 3, "method": "grid", "parameters": {"diversity_loss": {"values": ["none", "mode_seeking", "latent_regression", "divco"]}, "seed": {"values": [1, 2]}}}
+                    """
+                )
             )
-        );
-        Assert.Empty(SweepSpecRules.Check(searched));
+            .Complete;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(searched)));
         Assert.Equal(8, searched.Limits.MaxTrials);
         Assert.All(_contrastive, path => Assert.Null(ParameterPath.Get(searched.Trial, path)));
 
         var trial = Resolve(searched, ("diversity_loss", Value.ForString(objective)), ("seed", Value.ForNumber(2)));
-        var alone = SweepDefaults
-            .Apply(Specs.Of($$"""{"name": "s", "trial": {"diversity_loss": "{{objective}}", "seed": 2} }"""))
-            .Trial;
+        var alone = ResolvedSpec
+            .Of(Specs.Of($$"""{"name": "s", "trial": {"diversity_loss": "{{objective}}", "seed": 2} }"""))
+            .Complete.Trial;
         Assert.Equal(alone, trial);
         Assert.Equal(
             (contra, ms, z),
@@ -63,13 +65,15 @@ public sealed class ResolvedTrialTests
     [Fact]
     public void What_is_set_for_some_objectives_is_left_out_of_the_trials_of_others()
     {
-        var spec = SweepDefaults.Apply(
-            Specs.Of(
-                """
-                {"name": "s", "parameters": {"diversity_loss": {"values": ["none", "divco"]}, "lambda_contra": {"values": [0.5, 2]}}, "trial": {"negatives": 4, "tau": 0.3}}
-                """
+        var spec = ResolvedSpec
+            .Of(
+                Specs.Of(
+                    """
+                    {"name": "s", "parameters": {"diversity_loss": {"values": ["none", "divco"]}, "lambda_contra": {"values": [0.5, 2]}}, "trial": {"negatives": 4, "tau": 0.3}}
+                    """
+                )
             )
-        );
+            .Complete;
         var divco = Resolve(spec, ("diversity_loss", Value.ForString("divco")), ("lambda_contra", Value.ForNumber(2)));
         Assert.Equal((2.0, 4, 0.3, 0.001), (divco.LambdaContra, divco.Negatives, divco.Tau, divco.Radius));
         var none = Resolve(spec, ("diversity_loss", Value.ForString("none")), ("lambda_contra", Value.ForNumber(2)));
@@ -79,27 +83,29 @@ public sealed class ResolvedTrialTests
     [Fact]
     public void Every_objective_has_an_extra_code_unless_it_is_turned_off_or_there_are_no_latents()
     {
-        var spec = SweepDefaults.Apply(
-            Specs.Of(
-                """
-                {"name": "s", "parameters": {"model.latent_dim": {"values": [0, 8]}}, "trial": {"task": "paired", "diversity_loss": "none", "model": {"architecture": "pix2pix"}}}
-                """
+        var spec = ResolvedSpec
+            .Of(
+                Specs.Of(
+                    """
+                    {"name": "s", "parameters": {"model.latent_dim": {"values": [0, 8]}}, "trial": {"task": "paired", "diversity_loss": "none", "model": {"architecture": "pix2pix"}}}
+                    """
+                )
             )
-        );
+            .Complete;
         Assert.False(Resolve(spec, ("model.latent_dim", Value.ForNumber(0))).ExtraCode);
         Assert.True(Resolve(spec, ("model.latent_dim", Value.ForNumber(8))).ExtraCode);
 
         spec.Trial.ExtraCode = false;
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         Assert.False(Resolve(spec, ("model.latent_dim", Value.ForNumber(8))).ExtraCode);
     }
 
     [Fact]
     public void A_weight_adds_its_term_and_the_settings_of_the_term()
     {
-        var trial = SweepDefaults
-            .Apply(Specs.Of("""{"name": "c", "trial": {"diversity_loss": "mode_seeking", "lambdaContra": 0.1}}"""))
-            .Trial;
+        var trial = ResolvedSpec
+            .Of(Specs.Of("""{"name": "c", "trial": {"diversity_loss": "mode_seeking", "lambdaContra": 0.1}}"""))
+            .Complete.Trial;
         Assert.Equal((1.0, 0.1, 10, false), (trial.LambdaMs, trial.LambdaContra, trial.Negatives, trial.HasLambdaZ));
     }
 

@@ -12,7 +12,7 @@ public sealed class SweepDifferenceTests
     [InlineData("steps", 77)]
     public void The_refusal_of_another_spec_names_the_field_that_differs(string field, int value)
     {
-        var stored = SweepDefaults.Apply(new SweepSpec { Name = "x", Trial = new TrialSpec() });
+        var stored = ResolvedSpec.Of(new SweepSpec { Name = "x", Trial = new TrialSpec() }).Complete;
         var given = new SweepSpec(stored)
         {
             Trial = ParameterPath.With(stored.Trial, [new(field, Value.ForNumber(value))]),

@@ -8,9 +8,9 @@ public sealed class UnpairedTrialTests
     [Fact]
     public void The_task_alone_becomes_a_trial_with_the_published_settings()
     {
-        var complete = SweepDefaults.Apply(Specs.Of("""{"name": "u", "trial": {"task": "unpaired"}}"""));
-        Assert.Empty(SweepSpecRules.Check(complete));
-        Assert.Equal(complete, SweepDefaults.Apply(complete));
+        var complete = ResolvedSpec.Of(Specs.Of("""{"name": "u", "trial": {"task": "unpaired"}}""")).Complete;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(complete)));
+        Assert.Equal(complete, ResolvedSpec.Of(complete).Complete);
         var trial = complete.Trial;
         Assert.Equal(
             ("sneakers-to-boots", 64, 8, 1, false),
@@ -39,9 +39,9 @@ public sealed class UnpairedTrialTests
         double? z
     )
     {
-        var trial = SweepDefaults
-            .Apply(Specs.Of($$"""{"name": "u", "trial": {"task": "unpaired", "diversity_loss": "{{objective}}"} }"""))
-            .Trial;
+        var trial = ResolvedSpec
+            .Of(Specs.Of($$"""{"name": "u", "trial": {"task": "unpaired", "diversity_loss": "{{objective}}"} }"""))
+            .Complete.Trial;
         Assert.Equal(
             (encoder, ms, z),
             (trial.HasEncoder, trial.HasLambdaMs ? trial.LambdaMs : null, trial.HasLambdaZ ? trial.LambdaZ : null)
@@ -51,10 +51,10 @@ public sealed class UnpairedTrialTests
     [Fact]
     public void A_cycle_has_no_fields_of_attributes_and_contents()
     {
-        var complete = SweepDefaults.Apply(
-            Specs.Of("""{"name": "u", "trial": {"task": "unpaired", "reconstruction": "cycle"}}""")
-        );
-        Assert.Empty(SweepSpecRules.Check(complete));
+        var complete = ResolvedSpec
+            .Of(Specs.Of("""{"name": "u", "trial": {"task": "unpaired", "reconstruction": "cycle"}}"""))
+            .Complete;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(complete)));
         Assert.Equal(
             (false, false, true, "content"),
             (
@@ -83,21 +83,24 @@ public sealed class UnpairedTrialTests
     [InlineData("""{"reconstruction": "cycle"}""", "trial.reconstruction")]
     [InlineData("""{"lambdaL1": 1}""", "trial.lambda_l1")]
     public void A_field_without_a_use_is_refused_by_name(string trial, string field) =>
-        Assert.Contains(SweepSpecRules.Check(Specs.Of($$"""{"name": "u", "trial": {{trial}}}""")), violation =>
-            violation.Field == field
+        Assert.Contains(
+            SweepSpecRules.Check(ResolvedSpec.Of(Specs.Of($$"""{"name": "u", "trial": {{trial}}}"""))),
+            violation => violation.Field == field
         );
 
     [Fact]
     public void Searched_objectives_are_resolved_trial_by_trial()
     {
-        var spec = SweepDefaults.Apply(
-            Specs.Of(
-                """
-                {"name": "u", "method": "grid", "parameters": {"diversity_loss": {"values": ["none", "divco"]}, "reconstruction": {"values": ["cycle", "cross_cycle"]}}, "trial": {"task": "unpaired"}}
-                """
+        var spec = ResolvedSpec
+            .Of(
+                Specs.Of(
+                    """
+                    {"name": "u", "method": "grid", "parameters": {"diversity_loss": {"values": ["none", "divco"]}, "reconstruction": {"values": ["cycle", "cross_cycle"]}}, "trial": {"task": "unpaired"}}
+                    """
+                )
             )
-        );
-        Assert.Empty(SweepSpecRules.Check(spec));
+            .Complete;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         Assert.Equal((false, false), (spec.Trial.HasEncoder, spec.Trial.HasContentUpdates));
         var trial = SweepDefaults.Resolve(
             spec,

@@ -72,7 +72,9 @@ public sealed class ExactnessTests
     {
         foreach (var objective in Objectives.All)
         {
-            var trial = SweepDefaults.Apply(new SweepSpec { Trial = new() { DiversityLoss = objective.Name } }).Trial;
+            var trial = ResolvedSpec
+                .Of(new SweepSpec { Trial = new() { DiversityLoss = objective.Name } })
+                .Complete.Trial;
             var config = TestTrials.Config(2) with { Steps = 1, Spec = trial, Terms = [new(objective.Name, 0.5)] };
             var alone = Train(config, 1);
             Assert.Equal(alone, Train(config, 2));

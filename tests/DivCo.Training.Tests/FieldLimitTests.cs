@@ -61,15 +61,15 @@ public sealed class FieldLimitTests
             Assert.Equal(1_000_000, TrainingConfig.Parse(spec.Trial, step => step).CudnnWorkspaceMib)
         ),
         ["epochs"] = ("trial.epochs", "loader.examples=3", spec =>
-            Assert.Equal(Largest("trial.steps"), SweepDefaults.Apply(spec).Trial.Steps)
+            Assert.Equal(Largest("trial.steps"), ResolvedSpec.Of(spec).Complete.Trial.Steps)
         ),
         ["rows of an epoch"] = (
             "trial.loader.examples trial.batch_size",
             $"module=train.py:Step@sha256:{new string('a', 64)} epochs=2",
-            spec => Assert.Equal(2 * (int.MaxValue / 8192), SweepDefaults.Apply(spec).Trial.Steps)
+            spec => Assert.Equal(2 * (int.MaxValue / 8192), ResolvedSpec.Of(spec).Complete.Trial.Steps)
         ),
         ["loader"] = ("trial.loader.batch_size", $"module=train.py:Step@sha256:{new string('a', 64)}", spec =>
-            Assert.Equal(8192, SweepDefaults.Apply(spec).Trial.BatchSize)
+            Assert.Equal(8192, ResolvedSpec.Of(spec).Complete.Trial.BatchSize)
         ),
         ["negatives"] = ("trial.negatives trial.shards.negatives", "model.norm=instance contrast_every=1", Train),
         ["width"] = (
@@ -133,7 +133,7 @@ public sealed class FieldLimitTests
     {
         var (fields, trial, use) = _cases[name];
         var spec = Create(fields, trial);
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         use(spec);
     }
 
@@ -147,7 +147,7 @@ public sealed class FieldLimitTests
         spec.Trial.Dataset.InputLabelMap = Value.ForList([
             .. Enumerable.Range(0, 256).Select(label => Value.ForNumber(label)),
         ]);
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         var request = DatasetRequest.For(Parse(spec), Split.Train, null) with { Path = tree.Root, LoadSize = null };
         var pairs = (ImagePairs)DatasetCatalog.Open(request);
         var input = new float[pairs.InputLength];
@@ -167,7 +167,7 @@ public sealed class FieldLimitTests
             $"optimizer.schedule=linear optimizer.decay_from={last} checkpoint.every=1"
         );
         spec.EarlyTerminate.MinSteps = last;
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         Assert.Equal(1, Parse(spec).Optimizer.Schedule.Factor(last));
         DecideStopping(spec);
     }
@@ -176,9 +176,11 @@ public sealed class FieldLimitTests
     public void A_shard_that_no_array_can_hold_is_refused()
     {
         const string fields = "trial.batch_size trial.negatives trial.model.latent_dim";
-        var refusal = Assert.Single(SweepSpecRules.Check(Create(fields, "shards.data=1 contrast_every=1")));
+        var refusal = Assert.Single(
+            SweepSpecRules.Check(ResolvedSpec.Of(Create(fields, "shards.data=1 contrast_every=1")))
+        );
         Assert.Mentions($"{refusal}", "trial.shards.data", $"{8192 * 1027}", "65536");
-        Assert.Empty(SweepSpecRules.Check(Create(fields, "shards.data=256 contrast_every=1")));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(Create(fields, "shards.data=256 contrast_every=1"))));
     }
 
     /// <summary>These ranges have more values than an int can count.</summary>
@@ -255,7 +257,7 @@ public sealed class FieldLimitTests
             };
         }
 
-        return SweepDefaults.Apply(spec);
+        return ResolvedSpec.Of(spec).Complete;
 
         void Set(string path, Value value)
         {

@@ -19,7 +19,7 @@ public sealed class OverlappingUpdatesTests
     [Fact]
     public void Each_network_has_its_own_optimizer_and_every_update_counts() => _ = Ranks.Run(1, communicator =>
         {
-            var spec = SweepDefaults.Apply(new SweepSpec { Trial = TrialSpec.Parser.ParseJson(Trial) });
+            var spec = ResolvedSpec.Of(new SweepSpec { Trial = TrialSpec.Parser.ParseJson(Trial) }).Complete;
             var task = new OverlappingUpdates(TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path));
             using var state = new TrainingState(task);
             using var runner = new UpdateRunner(task, communicator, ActivationMemory.AllShards);
@@ -65,7 +65,7 @@ public sealed class OverlappingUpdatesTests
                 {"steps": 4, "shards": {"data": 1},
                  "optimizer": {"lr": 0.01, "beta1": 0.5, "epsilon": 0.5, "weight_decay": 2, "ema_decay": 0.1}}
                 """;
-            var spec = SweepDefaults.Apply(new SweepSpec { Trial = TrialSpec.Parser.ParseJson(trial) });
+            var spec = ResolvedSpec.Of(new SweepSpec { Trial = TrialSpec.Parser.ParseJson(trial) }).Complete;
             var config = TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path);
             (int Step, string Update)[] skips = [(0, "a"), (1, "b"), (2, "both")];
             using var first = new TrainingState(new OverlappingUpdates(config) { Factor = Factor });

@@ -44,10 +44,11 @@ internal static class ExtendCommand
             request.Priority = resources.Priority;
         }
 
+        ResolvedSpec? asked = null;
         if (arguments.GetValue(File) is { } path)
         {
             var file = await CodePacker.ReadAsync(path, arguments, terminal, cancel);
-            request.Spec = SpecInput.Read(file, terminal);
+            asked = SpecInput.Read(file, terminal);
         }
         else if (request is { MoreTrials: 0, Confirm: false, Limits: null, HasPriority: false })
         {
@@ -58,18 +59,16 @@ internal static class ExtendCommand
         }
 
         using var connection = NearestServer.Connect(arguments, cancel);
-        if (request.Spec is { } asked && (TrainingWay.Of(asked) == TrainingWay.Python || EpochFields.AreSet(asked)))
+        if (asked is { Given: var given } && (TrainingWay.Of(given) == TrainingWay.Python || EpochFields.AreSet(given)))
         {
-            request.Spec = KeepFindings(
-                asked,
-                (await connection.GetSweepAsync(request.Id!, cancellationToken: cancel)).Spec
-            );
+            var stored = await connection.GetSweepAsync(request.Id!, cancellationToken: cancel);
+            asked = ResolvedSpec.Of(KeepFindings(given, stored.Spec));
         }
 
         if (connection.Folder is not null)
         {
             var before = await connection.GetSweepAsync(request.Id!, cancellationToken: cancel);
-            var amendment = new SweepAmendment(before, Plan(before.Spec, request), SendAsync);
+            var amendment = new SweepAmendment(before, Plan(asked?.Complete ?? before.Spec, request), SendAsync);
             return await RunCommand.TrainAsync(arguments, amendment, terminal, cancel);
         }
 
@@ -93,9 +92,9 @@ internal static class ExtendCommand
 
         async Task<Sweep> SendAsync(ClusterConnection server)
         {
-            if (request.Spec is not null)
+            if (asked is not null)
             {
-                request.Spec = await SweepUpload.SendAsync(server, request.Spec, terminal, cancel);
+                request.Spec = await SweepUpload.SendAsync(server, asked, terminal, cancel);
             }
 
             return await server.Sweeps.ExtendAsync(request, server.CheckDeadline);
@@ -111,14 +110,13 @@ internal static class ExtendCommand
         return spec;
     }
 
-    private static SweepSpec Plan(SweepSpec stored, ExtendRequest request)
+    private static ResolvedSpec Plan(SweepSpec complete, ExtendRequest request)
     {
-        var asked = (request.Spec ?? stored).Clone();
-        asked.Confirm |= request.Confirm;
-        var planned = DeviceAssignment.Complete(asked);
+        var planned = complete.Clone();
+        planned.Confirm |= request.Confirm;
         planned.Limits.MergeFrom(request.Limits ?? new Limits());
         planned.Limits.MaxTrials += request.MoreTrials;
-        return planned;
+        return ResolvedSpec.Of(planned);
     }
 
     /// <summary>Returns a spec that has only the fields of <c>--set</c>. The server checks their ranges.</summary>

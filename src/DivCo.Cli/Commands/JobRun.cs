@@ -187,11 +187,11 @@ internal sealed class JobRun(
         // 1. Check the sweep, and divide the devices of all tasks.
         var chosen = await run.PrepareAsync(spec =>
         {
-            _code = SweepCode.Of(spec).Add(run.Amendment?.Planned);
+            _code = SweepCode.Of(spec).Add(run.Amendment?.Planned.Complete);
             folder.Write(note => note with { Code = _code });
             return ListDevicesAsync(stop.Token);
         });
-        var complete = DeviceAssignment.Complete(chosen.Spec);
+        var complete = DeviceAssignment.Complete(chosen.Resolved);
         var notes = await WaitForAllAsync(note => note.Devices is not null);
         await results.ReserveSweepAsync(chosen.Id, terminal.WriteInfo, stop.Token);
         var shares = Divide([.. notes.Select(note => note.Devices!)]);

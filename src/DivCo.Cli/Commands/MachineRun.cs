@@ -43,7 +43,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
 
         await servers.Folder.ReserveSweepAsync(chosen.Id, terminal.WriteInfo, cancel);
         await EnsureServersAsync(chosen);
-        DescribeDevices(chosen.Id, Plan(chosen.Spec), _devices);
+        DescribeDevices(chosen.Id, Plan(chosen.Resolved), _devices);
         return await sweep.TrainAsync(await servers.UseAsync(), servers.Folder);
     }
 
@@ -62,7 +62,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
     }
 
     /// <summary>Starts the servers during the check of a step, if that check can't change their settings.</summary>
-    private async Task StartEarlyAsync(SweepSpec spec, RecordedSweep? earlier)
+    private async Task StartEarlyAsync(ResolvedSpec spec, RecordedSweep? earlier)
     {
         // To a server, the check would look like another program that fills its GPU.
         if (_machine.Gpus.Count > 0)
@@ -72,7 +72,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
 
         // A proof can only be compared with the instructions that have made it. Checkpoints choose those of the servers.
         run.Instructions = CpuInstructions.Predict(earlier?.Call.Step?.HardwareClass);
-        if (earlier is null && spec.Trial is not { HasStartFrom: true })
+        if (earlier is null && spec.Complete.Trial is not { HasStartFrom: true })
         {
             CpuInstructions.Select(hardwareClass: null);
             await StartServersAsync(spec);
@@ -100,13 +100,13 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
 
         if (!servers.HasBegun || CpuInstructions.Wanted != early)
         {
-            await StartServersAsync(chosen.Spec);
+            await StartServersAsync(chosen.Resolved);
         }
     }
 
-    private SweepSpec Plan(SweepSpec spec) => DeviceAssignment.Complete(run.Amendment?.Planned ?? spec);
+    private SweepSpec Plan(ResolvedSpec spec) => DeviceAssignment.Complete(run.Amendment?.Planned ?? spec);
 
-    private Task StartServersAsync(SweepSpec spec)
+    private Task StartServersAsync(ResolvedSpec spec)
     {
         var folder = servers.Folder;
         var planned = Plan(spec);
@@ -121,7 +121,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
             (each, i) =>
                 run.CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
                 {
-                    Code = SweepCode.Of(spec).Add(run.Amendment?.Planned),
+                    Code = SweepCode.Of(spec.Complete).Add(run.Amendment?.Planned.Complete),
                     ChooseDevices = ChoosesAtEachStart(planned) ? ChooseForNextStart : null,
                 }
         );

@@ -56,7 +56,7 @@ internal sealed class RunCommand(
     /// <exception cref="CommandException">There are errors, which were printed.</exception>
     public async Task<ChosenSweep> PrepareAsync(
         Func<SweepSpec, Task> checkMachine,
-        Func<SweepSpec, RecordedSweep?, Task>? beforeSlowCheck = null
+        Func<ResolvedSpec, RecordedSweep?, Task>? beforeSlowCheck = null
     )
     {
         using var snapshot = new FolderSnapshot();
@@ -64,7 +64,7 @@ internal sealed class RunCommand(
         if (amendment is { Folder: var stored })
         {
             var resumed = await CheckAsync(ReadStored(stored), checkMachine, beforeSlowCheck, RecallAsync);
-            return new(stored.Id, resumed.Spec, Call: null);
+            return new(stored.Id, resumed.Resolved, Call: null);
         }
 
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel, () => ForkServer.Prepare(Instructions));
@@ -100,16 +100,16 @@ internal sealed class RunCommand(
     private async Task<SweepFile> CheckAsync(
         SweepFile written,
         Func<SweepSpec, Task> checkMachine,
-        Func<SweepSpec, RecordedSweep?, Task>? beforeSlowCheck,
+        Func<ResolvedSpec, RecordedSweep?, Task>? beforeSlowCheck,
         Func<Task<RecordedSweep?>> findEarlier
     )
     {
         if (written.Errors.Count == 0)
         {
-            await checkMachine(DeviceAssignment.Complete(written.Spec));
+            await checkMachine(DeviceAssignment.Complete(written.Resolved));
             if (beforeSlowCheck is not null && LocalRuntime.Of(TrainingWay.Of(written.Spec)).HasSlowCheck)
             {
-                await beforeSlowCheck(written.Spec, await findEarlier());
+                await beforeSlowCheck(written.Resolved, await findEarlier());
             }
         }
 
@@ -132,10 +132,7 @@ internal sealed class RunCommand(
             SweepTrust.Require(spec, sweep, sweep.Root, Options.TrustsCode);
         }
 
-        return file with
-        {
-            Spec = spec,
-        };
+        return file.WithSpec(spec);
     }
 
     private async Task<SweepFile> CheckCodeAndImagesAsync(SweepFile written)
@@ -144,7 +141,7 @@ internal sealed class RunCommand(
         var code = CheckCodeAsync(written);
         var hasImages =
             written.HasUsableDataset
-            && await DataCheck.RunAsync(written.Spec, terminal, cancel, withNamed: true, codeCheck: code)
+            && await DataCheck.RunAsync(written.Resolved, terminal, cancel, withNamed: true, codeCheck: code)
                 is (ExitCode.Ok, _);
         var file = await code;
         return hasImages && file.Errors.Count == 0 ? file : throw new CommandException(ExitCode.Usage);

@@ -5,6 +5,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
 
@@ -12,7 +13,7 @@ namespace DivCo.Cli.Commands;
 /// <param name="Before">The sweep as its folder has it.</param>
 /// <param name="Planned">A spec with the code and the limits that the servers will need.</param>
 /// <param name="Send">Sends the request to a server.</param>
-internal sealed record SweepAmendment(Sweep Before, SweepSpec Planned, Func<ClusterConnection, Task<Sweep>> Send)
+internal sealed record SweepAmendment(Sweep Before, ResolvedSpec Planned, Func<ClusterConnection, Task<Sweep>> Send)
 {
     /// <summary>False if the request itself says which of the stopped trials continue.</summary>
     public bool ResumesAll { get; init; } = true;
@@ -34,7 +35,9 @@ internal sealed record SweepAmendment(Sweep Before, SweepSpec Planned, Func<Clus
 
     /// <summary>Returns the request that resumes a sweep or one of its trials.</summary>
     public static SweepAmendment ForResuming(Sweep sweep, ResumeRequest request) =>
-        new(sweep, sweep.Spec, server => server.Sweeps.ResumeAsync(request, server.CheckDeadline).ResponseAsync)
+        new(sweep, ResolvedSpec.Of(sweep.Spec), server =>
+            server.Sweeps.ResumeAsync(request, server.CheckDeadline).ResponseAsync
+        )
         {
             ResumesAll = false,
         };

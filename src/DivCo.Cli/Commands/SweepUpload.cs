@@ -15,11 +15,11 @@ internal static class SweepUpload
 {
     /// <summary>Sends the code and the weights, and the images at absolute paths that only this machine has.</summary>
     /// <param name="isNew">True to also report on the images that the cluster has already, if this machine sees them too.</param>
-    /// <returns>The spec with the names under which the cluster has the files.</returns>
+    /// <returns>The given spec with the names under which the cluster has the files.</returns>
     /// <exception cref="CommandException">A file can't be used, or the cluster refuses it.</exception>
     public static async Task<SweepSpec> SendAsync(
         ClusterConnection connection,
-        SweepSpec spec,
+        ResolvedSpec spec,
         Terminal terminal,
         CancellationToken cancel,
         bool isNew = false
@@ -27,7 +27,7 @@ internal static class SweepUpload
     {
         // The address says nothing: a forwarded port looks like this machine.
         List<string> own = [];
-        var paths = DatasetFields.PathsIn(spec).Select(one => one.Path).Distinct();
+        var paths = DatasetFields.PathsIn(spec.Given).Select(one => one.Path).Distinct();
         var visible = paths.Where(Path.IsPathRooted).Where(DatasetCatalog.Exists).ToList();
         foreach (var path in visible)
         {
@@ -41,7 +41,7 @@ internal static class SweepUpload
             throw new CommandException(code);
         }
 
-        var sent = await new Transfer(connection, terminal, cancel).UploadModulesAsync(spec);
+        var sent = await new Transfer(connection, terminal, cancel).UploadModulesAsync(spec.Given);
         foreach (var path in own)
         {
             var name = await SendImagesAsync(new Transfer(connection, terminal, cancel), spec, path, terminal, cancel);
@@ -53,16 +53,13 @@ internal static class SweepUpload
 
     private static async Task<string> SendImagesAsync(
         Transfer transfer,
-        SweepSpec spec,
+        ResolvedSpec spec,
         string path,
         Terminal terminal,
         CancellationToken cancel
     )
     {
-        var requests = SweepDatasets
-            .List(SweepDefaults.Apply(spec), dataRoot: null)
-            .Take(SweepDatasets.MaxChecked + 1)
-            .ToList();
+        var requests = SweepDatasets.List(spec.Complete, dataRoot: null).Take(SweepDatasets.MaxChecked + 1).ToList();
         if (requests.Count is 0 or > SweepDatasets.MaxChecked)
         {
             throw new CommandException(

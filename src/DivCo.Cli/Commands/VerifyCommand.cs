@@ -26,7 +26,7 @@ internal static class VerifyCommand
             file = await PythonStepCheck.ObserveAsync(file, terminal, cancel);
         }
 
-        var spec = SpecInput.Read(file, terminal);
+        var spec = SpecInput.Read(file, terminal).Given.Clone();
         if (spec.Trial is { HasStartFrom: true } trial)
         {
             terminal.WriteNotice($"the runs start at step 0, not from {trial.StartFrom}");
@@ -37,14 +37,14 @@ internal static class VerifyCommand
         var counts = arguments.GetValue(VerifyArguments.Workers) is { Length: > 0 } given
             ? given
             : VerifyPlan.DefaultWorkerCounts(spec);
-        if (WorkerCount.SuggestMoreShards(SweepDefaults.Apply(spec), workers: 2) is { } shards)
+        if (WorkerCount.SuggestMoreShards(file.Resolved.Complete, workers: 2) is { } shards)
         {
             terminal.WriteInfo($"one shard allows only one worker; to compare several, set {shards}");
         }
 
         var kill = arguments.GetValue(VerifyArguments.Kill);
         var processes = arguments.GetValue(VerifyArguments.Processes);
-        var steps = VerifyPlan.Steps(spec, arguments.GetValue(VerifyArguments.Steps));
+        var steps = VerifyPlan.Steps(file.Resolved, arguments.GetValue(VerifyArguments.Steps));
         if (VerifyPlan.FindErrors(spec, counts, kill, processes, steps) is { Count: > 0 } errors)
         {
             throw new CommandException(ExitCode.Usage, [.. errors]);

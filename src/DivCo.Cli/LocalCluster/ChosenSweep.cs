@@ -13,9 +13,12 @@ namespace DivCo.Cli.LocalCluster;
 
 /// <summary>The sweep that a command starts or continues, on its own servers or on a cluster.</summary>
 /// <param name="Call">Null if the command compares nothing, because it only resumes or extends the sweep.</param>
-internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
+internal sealed record ChosenSweep(string Id, ResolvedSpec Resolved, SweepCall? Call)
 {
     private const int Attempts = 4;
+
+    /// <summary>The spec to submit, without defaults.</summary>
+    public SweepSpec Spec => Resolved.Given;
 
     /// <summary>The sweep's result. Null unless a server would have nothing to do for this call.</summary>
     public Sweep? Finished { get; init; }
@@ -68,7 +71,7 @@ internal sealed record ChosenSweep(string Id, SweepSpec Spec, SweepCall? Call)
         var sweep = await server.Sweeps.SubmitAsync(request, server.CheckDeadline);
 
         // The command has already shown the warnings about the settings, with their places in the file.
-        var shown = SweepSpecRules.Warnings(uploaded).Select(warning => $"{warning}").ToHashSet();
+        var shown = SweepSpecRules.Warnings(Resolved).Select(warning => $"{warning}").ToHashSet();
         var notice = string.Join('\n', sweep.SubmitNotice.Split('\n').Where(line => !shown.Contains(line)));
         if (notice != "")
         {

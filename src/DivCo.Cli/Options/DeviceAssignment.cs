@@ -8,9 +8,9 @@ namespace DivCo.Cli.Options;
 internal static class DeviceAssignment
 {
     /// <summary>Returns a spec with its defaults, as the servers of <c>divco run</c> will train it. Don't submit the result.</summary>
-    public static SweepSpec Complete(SweepSpec given)
+    public static SweepSpec Complete(ResolvedSpec spec)
     {
-        var complete = SweepDefaults.Apply(given);
+        var complete = spec.Complete.Clone();
         complete.Resources = WorkerCount.OpenIfAbsent(complete.Resources);
         return complete;
     }

@@ -1,19 +1,19 @@
 using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol.V1;
+using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Spec;
 
 /// <summary>Steps that all commands take with the sweep that they have read.</summary>
 internal static class SpecInput
 {
-    /// <summary>Prints the findings of a sweep file, and returns its spec as written, without defaults.</summary>
+    /// <summary>Prints the findings of a sweep file, and returns its spec.</summary>
     /// <exception cref="CommandException">The file has errors.</exception>
-    public static SweepSpec Read(SweepFile file, Terminal terminal)
+    public static ResolvedSpec Read(SweepFile file, Terminal terminal)
     {
         WriteFindings(file, terminal);
-        return file.Errors.Count == 0 ? file.Spec : throw new CommandException(ExitCode.Usage);
+        return file.Errors.Count == 0 ? file.Resolved : throw new CommandException(ExitCode.Usage);
     }
 
     /// <summary>Prints the summary of a sweep's step, and its warnings and errors with line and column.</summary>

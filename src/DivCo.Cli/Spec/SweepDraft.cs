@@ -110,7 +110,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
     {
         if (Given is null)
         {
-            return new(Path, new(), Errors, []);
+            return new(Path, ResolvedSpec.Of(new()), Errors, []);
         }
 
         var suggested = AdaptSuggestions();

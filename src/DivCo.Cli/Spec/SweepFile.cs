@@ -8,14 +8,17 @@ using DivCo.Training.Settings;
 namespace DivCo.Cli.Spec;
 
 /// <summary>A sweep file: an envelope (apiVersion, kind, metadata.name) around the fields of <see cref="SweepSpec"/>.</summary>
-/// <param name="Spec">The spec as written, without defaults. Use the spec only if the file has no errors.</param>
+/// <param name="Resolved">Use it only if the file has no errors.</param>
 internal sealed record SweepFile(
     string Path,
-    SweepSpec Spec,
+    ResolvedSpec Resolved,
     IReadOnlyList<Finding> Errors,
     IReadOnlyList<Finding> Warnings
 )
 {
+    /// <summary>The spec as written, without defaults.</summary>
+    public SweepSpec Spec => Resolved.Given;
+
     /// <summary>Line and column of each field. The keys are paths such as <c>trial.tau</c>.</summary>
     public IReadOnlyDictionary<string, Place> Places { get; init; } = new Dictionary<string, Place>();
 
@@ -121,9 +124,10 @@ internal sealed record SweepFile(
         var ambiguous = DatasetPaths.Resolve(spec, FindFolder);
         spec = LocateWeights(spec, FindFolder, reader);
         spec = UploadFields.ReplaceValues(spec, value => packedSteps.GetValueOrDefault(value, value));
+        var resolved = ResolvedSpec.Of(spec);
         errors.AddRange(
             SweepSpecRules
-                .Check(spec)
+                .Check(resolved)
                 .Concat(SpecNotes.Refuse(spec, IsOfUser))
                 .Where(violation => !reader.UnreadableFields.Any(broken => Overlaps(broken, violation.Field)))
                 .Select(violation => Locate(violation, reader.Places))
@@ -131,8 +135,8 @@ internal sealed record SweepFile(
         var warnings =
             errors.Count > 0
                 ? []
-                : SweepSpecRules.Warnings(spec).Concat(ambiguous).Select(warning => Locate(warning, reader.Places));
-        return new(path, spec, InOrder(errors), [.. warnings]) { Places = reader.Places };
+                : SweepSpecRules.Warnings(resolved).Concat(ambiguous).Select(warning => Locate(warning, reader.Places));
+        return new(path, resolved, InOrder(errors), [.. warnings]) { Places = reader.Places };
 
         bool IsOfUser(string field) => !isStored || reader.Places.GetValueOrDefault(field).Kind != PlaceKind.File;
 
@@ -166,6 +170,9 @@ internal sealed record SweepFile(
                 .Select(missing => missing with { Description = missing.Description + advice }),
             []
         );
+
+    /// <summary>Returns a copy with a changed spec, and with the defaults of that one. Doesn't check it.</summary>
+    public SweepFile WithSpec(SweepSpec changed) => this with { Resolved = ResolvedSpec.Of(changed) };
 
     /// <summary>Returns a copy that also contains the errors and warnings of a later check.</summary>
     public SweepFile With(IEnumerable<Violation> errors, IEnumerable<Violation> warnings) =>

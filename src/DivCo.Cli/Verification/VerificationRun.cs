@@ -15,7 +15,7 @@ namespace DivCo.Cli.Verification;
 /// <param name="root">Folder in which each run creates its own folder.</param>
 internal sealed class VerificationRun(
     PlannedRun plan,
-    SweepSpec spec,
+    ResolvedSpec spec,
     string? executable,
     DeviceChoice machine,
     string root,
@@ -58,12 +58,12 @@ internal sealed class VerificationRun(
     )
     {
         var options = DeviceAssignment
-            .Assign(machine, stage.Devices.Select(workers => workers * WorkerCount.FindMostThreads(spec)))
+            .Assign(machine, stage.Devices.Select(workers => workers * WorkerCount.FindMostThreads(spec.Complete)))
             .Select(
                 (devices, i) =>
                     new LocalServerOptions(executable, $"silo-{i}", folder, $"{devices}")
                     {
-                        Code = SweepCode.Of(spec),
+                        Code = SweepCode.Of(spec.Complete),
                         StopAfterStep = stage.StopAfter,
                         // Kill the process in the middle of a gradient exchange, when some ranks may finish the update and others can't.
                         KillPoint =

@@ -53,9 +53,9 @@ internal static class VerifyPlan
     }
 
     /// <summary>Returns the number of steps of each run: as many as the user asked for, but not more than the trial has.</summary>
-    public static int Steps(SweepSpec spec, int asked)
+    public static int Steps(ResolvedSpec spec, int asked)
     {
-        var given = EpochFields.AreSet(spec) ? CheckedTrials.Select(SweepDefaults.Apply(spec)).First() : spec.Trial;
+        var given = EpochFields.AreSet(spec.Given) ? CheckedTrials.Select(spec).First() : spec.Given.Trial;
         return given is { HasSteps: true } trial ? Math.Min(asked, trial.Steps) : asked;
     }
 
@@ -83,7 +83,7 @@ internal static class VerifyPlan
     /// <summary>
     /// Returns the user's spec, limited to one trial. Everything that affects the weights stays as it is, so the trial keeps its hash.
     /// </summary>
-    public static SweepSpec SpecFor(SweepSpec spec, PlannedRun run)
+    public static ResolvedSpec SpecFor(SweepSpec spec, PlannedRun run)
     {
         var one = spec.Clone();
         one.Limits ??= new Limits();
@@ -97,7 +97,7 @@ internal static class VerifyPlan
             run.Killed || run.Resumed
                 ? WorkerCount.Between(1, run.Last.Workers)
                 : WorkerCount.Exactly(run.Last.Workers);
-        return one;
+        return ResolvedSpec.Of(one);
     }
 
     private static IReadOnlyList<Violation> FindViolations(SweepSpec spec, int workers) =>

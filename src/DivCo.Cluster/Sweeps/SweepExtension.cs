@@ -110,7 +110,7 @@ internal static class SweepExtension
 
         next.Limits.MaxTrials += moreTrials + CountOutside(state, next);
         var refusal = SweepControl.FindResumeRefusal(state with { Spec = next }, null)
-            ?? Join(SweepSpecRules.Check(next).Concat(Check(state, next)))
+            ?? Join(SweepSpecRules.Check(ResolvedSpec.Of(next)).Concat(Check(state, next)))
             ?? CheckFailureLimit(state, next)
             ?? (moreTrials > 0 ? CheckSearchEnd(state, next) ?? CheckExhausted(state, next) : null)
             ?? CheckExistingTrials(state, next);

@@ -44,10 +44,9 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
     }
 
     /// <summary>Returns the estimate for a sweep's largest trial.</summary>
-    /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
     /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
-    public static TrialMemory EstimateLargest(SweepSpec complete) =>
-        new FieldValues(complete)
+    public static TrialMemory EstimateLargest(ResolvedSpec spec) =>
+        new FieldValues(spec.Complete)
             .Corners.Select(trial => Estimate(TrainingConfig.Parse(trial, path => path)))
             .MaxBy(memory => memory.GpuBytes)!;
 

@@ -103,7 +103,7 @@ public sealed class ArgumentTests
     {
         var spec = Read(Create());
         spec.Trial.Arguments["a"] = Value.Parser.ParseJson(json);
-        Assert.Equal("trial.arguments.a", Assert.Single(SweepSpecRules.Check(spec)).Field);
+        Assert.Equal("trial.arguments.a", Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(spec))).Field);
     }
 
     [Theory]
@@ -115,7 +115,7 @@ public sealed class ArgumentTests
         var dimension = new SearchSpace(spec.Parameters).Dimensions[0];
         Assert.Equal(lowest, ArgumentValue.Format(dimension.ValueAt(0)));
         Assert.Equal(0.25, dimension.CoordinateOf(dimension.ValueAt(0)));
-        Assert.Equal(dimension.ValueAt(0), CheckedTrials.Select(spec).First().Arguments["a"]);
+        Assert.Equal(dimension.ValueAt(0), CheckedTrials.Select(ResolvedSpec.Of(spec)).First().Arguments["a"]);
     }
 
     private static Gen<Value> Generate(int depth)
@@ -161,7 +161,8 @@ public sealed class ArgumentTests
         var spec = Read(Create($"arguments.value={text}", $"parameters.arguments.other=[{text}]"));
         Assert.Equal(value, spec.Trial.Arguments["value"]);
         Assert.Equal([value], spec.Parameters["arguments.other"].Values);
-        Assert.Equal(spec, Read(SweepDraft.Parse("spec.yaml", SweepDocument.Write(spec))));
+        var stored = SweepDraft.Parse("spec.yaml", SweepDocument.Write(spec)) with { IsStored = true };
+        Assert.Equal(spec, Read(stored));
         Assert.Equal(spec.Trial, TrialFile.Read(TrialFile.Write(spec.Trial)));
 
         var trial = new Trial { Parameters = { ["arguments.other"] = value } };
@@ -183,6 +184,6 @@ public sealed class ArgumentTests
     {
         var file = draft.Resolve();
         Assert.Empty(file.Errors);
-        return SweepDefaults.Apply(file.Spec);
+        return file.Resolved.Complete;
     }
 }

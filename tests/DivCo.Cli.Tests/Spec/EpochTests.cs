@@ -23,9 +23,9 @@ public sealed class EpochTests
     {
         var file = Resolve($"epochs: 3, {fields}");
         Assert.Empty(file.Errors);
-        var complete = SweepDefaults.Apply(file.Spec);
+        var complete = file.Resolved.Complete;
         Assert.Equal((steps, batchSize), (complete.Trial.Steps, complete.Trial.BatchSize));
-        Assert.Empty(SweepSpecRules.Check(complete));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(complete)));
     }
 
     [Fact]
@@ -40,7 +40,7 @@ public sealed class EpochTests
     {
         var file = Resolve("epochs: 2, parameters: {arguments.batch_norm: [10, 20], arguments.n: [10, 999, 30]}");
         file = ApplyLoader(file, ObserveBatchSize);
-        Assert.Empty(SweepSpecRules.Check(file.Spec));
+        Assert.Empty(SweepSpecRules.Check(file.Resolved));
         Assert.Equal([20, 8], ListSteps(file, "arguments.n", 10, 30));
 
         // The step fails with more than its 100 rows.
@@ -60,13 +60,13 @@ public sealed class EpochTests
     {
         var file = Resolve("epochs: 2, parameters: {arguments.n: [10]}");
         file = ApplyLoader(file, trial => (int)trial.Arguments["n"].NumberValue);
-        var stored = SweepDefaults.Apply(new(file.Spec) { Goal = { new Metric { Name = "recent_loss" } } });
+        var stored = ResolvedSpec.Of(new(file.Spec) { Goal = { new Metric { Name = "recent_loss" } } }).Complete;
 
         file = Resolve("epochs: 2, parameters: {arguments.n: [10, 30]}");
-        file = file with { Spec = ExtendCommand.KeepFindings(file.Spec, stored) };
+        file = file.WithSpec(ExtendCommand.KeepFindings(file.Spec, stored));
         Assert.Equal([20, 8], ListSteps(file, "arguments.n", 10, 30));
         var state = SweepPlan.Create(stored, DateTimeOffset.UnixEpoch);
-        Assert.Empty(SweepExtension.Check(state, SweepDefaults.Apply(file.Spec)));
+        Assert.Empty(SweepExtension.Check(state, file.Resolved.Complete));
     }
 
     [Theory]
@@ -99,8 +99,8 @@ public sealed class EpochTests
     [Fact]
     public void More_epochs_keep_the_trials()
     {
-        var before = SweepDefaults.Apply(Resolve("steps: 3").Spec);
-        var now = SweepDefaults.Apply(Resolve("epochs: 2, loader: {examples: 100}").Spec);
+        var before = ResolvedSpec.Of(Resolve("steps: 3").Spec).Complete;
+        var now = ResolvedSpec.Of(Resolve("epochs: 2, loader: {examples: 100}").Spec).Complete;
         var changes = SettingChanges.List(before, now, _ => false);
         Assert.NotEmpty(changes);
         Assert.All(changes, change => Assert.True(change.KeepsTrials));
@@ -137,11 +137,11 @@ public sealed class EpochTests
 
     private static SweepFile ApplyLoader(SweepFile file, Func<TrialSpec, int?> observe)
     {
-        var first = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First();
+        var first = CheckedTrials.Select(file.Resolved).First();
         return LoaderCheck.Apply(file, first, new() { Examples = 100, BatchSize = 10 }, observe);
     }
 
     private static IEnumerable<int> ListSteps(SweepFile file, string path, params int[] values) =>
         from value in values
-        select SweepDefaults.Resolve(SweepDefaults.Apply(file.Spec), [new(path, Value.ForNumber(value))]).Steps;
+        select SweepDefaults.Resolve(file.Resolved.Complete, [new(path, Value.ForNumber(value))]).Steps;
 }

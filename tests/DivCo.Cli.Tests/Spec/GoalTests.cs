@@ -15,7 +15,7 @@ public sealed class GoalTests
     public void Each_form_is_read_and_stored_and_replaces_an_earlier_goal(string goal, string stored)
     {
         var file = Read($"goal: {goal}");
-        var complete = SweepDefaults.Apply(file.Spec);
+        var complete = file.Resolved.Complete;
 
         Assert.Empty(file.Errors);
         Assert.Equal(stored, SweepGoal.Format(complete));

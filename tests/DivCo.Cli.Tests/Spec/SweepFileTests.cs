@@ -419,7 +419,7 @@ public sealed class SweepFileTests
         var spec = SweepFile.Parse("f", Valid).Spec;
         foreach (
             var written in (SweepSpec[])
-                [spec, SweepDefaults.Apply(spec), SweepDefaults.Apply(new SweepSpec { Name = "2026" })]
+                [spec, ResolvedSpec.Of(spec).Complete, ResolvedSpec.Of(new SweepSpec { Name = "2026" }).Complete]
         )
         {
             var file = SweepFile.Parse("f", SweepDocument.Write(written));

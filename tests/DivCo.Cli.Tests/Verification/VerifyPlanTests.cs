@@ -41,17 +41,17 @@ public sealed class VerifyPlanTests
     {
         foreach (var run in VerifyPlan.PlanRuns([1, 3], kill: true, processes: 2, steps: 6))
         {
-            var planned = VerifyPlan.SpecFor(Spec, run);
+            var planned = VerifyPlan.SpecFor(Spec, run).Given;
             Assert.Equal(
-                TrialHash.Of(SweepDefaults.Apply(Spec).Trial),
-                TrialHash.Of(SweepDefaults.Apply(planned).Trial)
+                TrialHash.Of(ResolvedSpec.Of(Spec).Complete.Trial),
+                TrialHash.Of(ResolvedSpec.Of(planned).Complete.Trial)
             );
             Assert.Equal(
                 (1, 1, run.Last.Workers),
                 (planned.Limits.MaxTrials, planned.Limits.MaxConcurrent, WorkerCount.FindAsked(planned.Resources))
             );
             Assert.Equal(run.Killed || run.Resumed ? 1 : run.Last.Workers, WorkerCount.FindLeast(planned.Resources));
-            Assert.Empty(SweepSpecRules.Check(planned));
+            Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(planned)));
         }
     }
 
@@ -78,7 +78,10 @@ public sealed class VerifyPlanTests
 
     [Fact]
     public void No_run_is_longer_than_the_trial() =>
-        Assert.Equal((6, 100), (VerifyPlan.Steps(Spec, 6), VerifyPlan.Steps(Spec, 1000)));
+        Assert.Equal(
+            (6, 100),
+            (VerifyPlan.Steps(ResolvedSpec.Of(Spec), 6), VerifyPlan.Steps(ResolvedSpec.Of(Spec), 1000))
+        );
 
     [Theory]
     [InlineData("aaaa", "")]

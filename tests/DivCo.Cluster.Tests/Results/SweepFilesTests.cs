@@ -186,22 +186,24 @@ public sealed class SweepFilesTests : IDisposable
 
     internal static Sweep Sweep()
     {
-        var spec = SweepDefaults.Apply(
-            new SweepSpec
-            {
-                Name = "demo",
-                Goal = { new Metric { Name = "diversity" } },
-                Parameters =
+        var spec = ResolvedSpec
+            .Of(
+                new SweepSpec
                 {
-                    ["tau"] = new ParameterSpec
+                    Name = "demo",
+                    Goal = { new Metric { Name = "diversity" } },
+                    Parameters =
                     {
-                        Distribution = "log_uniform",
-                        Min = 0.1,
-                        Max = 1,
+                        ["tau"] = new ParameterSpec
+                        {
+                            Distribution = "log_uniform",
+                            Min = 0.1,
+                            Max = 1,
+                        },
                     },
-                },
-            }
-        );
+                }
+            )
+            .Complete;
         var trial = new Trial
         {
             Id = "demo/0",

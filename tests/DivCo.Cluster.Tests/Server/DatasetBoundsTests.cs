@@ -38,15 +38,17 @@ public sealed class DatasetBoundsTests
     }
 
     private static SweepSpec Spec(string path) =>
-        SweepDefaults.Apply(
-            new SweepSpec
-            {
-                Method = "grid",
-                Trial = new TrialSpec
+        ResolvedSpec
+            .Of(
+                new SweepSpec
                 {
-                    Task = "class_conditional",
-                    Dataset = new DatasetSpec { Name = "image-folder", Path = path },
-                },
-            }
-        );
+                    Method = "grid",
+                    Trial = new TrialSpec
+                    {
+                        Task = "class_conditional",
+                        Dataset = new DatasetSpec { Name = "image-folder", Path = path },
+                    },
+                }
+            )
+            .Complete;
 }

@@ -14,18 +14,20 @@ public sealed class SubmitRequestTests
     [InlineData("", "first", "first")]
     [InlineData("own", "first", "own")]
     public void The_name_defaults_to_the_id(string name, string id, string expected) =>
-        Assert.Equal(expected, Cluster.Server.SweepService.Complete(new SweepSpec { Name = name }, id).Name);
+        Assert.Equal(expected, Cluster.Server.SweepService.Resolve(new SweepSpec { Name = name }, id).Complete.Name);
 
     [Fact]
     public void The_longest_id_gives_a_valid_name() =>
         Assert.Empty(
-            SweepSpecRules.Check(Cluster.Server.SweepService.Complete(new(), new string('a', SweepId.MaxLength)))
+            SweepSpecRules.Check(Cluster.Server.SweepService.Resolve(new(), new string('a', SweepId.MaxLength)))
         );
 
     [Fact]
     public void The_message_has_all_errors()
     {
-        var violations = SweepSpecRules.Check(new SweepSpec { Name = "Bad Name", Method = "annealing" });
+        var violations = SweepSpecRules.Check(
+            ResolvedSpec.Of(new SweepSpec { Name = "Bad Name", Method = "annealing" })
+        );
 
         Assert.Mentions(ApiErrors.InvalidSpec(violations).Status.Detail, "Bad Name", "annealing");
     }

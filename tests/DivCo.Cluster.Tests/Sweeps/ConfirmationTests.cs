@@ -121,7 +121,7 @@ public sealed class ConfirmationTests
     {
         var spec = CreateGrid(1);
         spec.Parameters.Clear();
-        Assert.Contains(SweepSpecRules.Check(SweepDefaults.Apply(spec)), violation => violation.Field == "confirm");
+        Assert.Contains(SweepSpecRules.Check(ResolvedSpec.Of(spec)), violation => violation.Field == "confirm");
     }
 
     internal static double Weight(TrialRecord trial) => trial.Parameters.Fields["lambda_contra"].NumberValue;
@@ -133,7 +133,7 @@ public sealed class ConfirmationTests
         spec.Confirm = true;
         spec.Parameters.Clear();
         spec.Parameters["lambda_contra"] = new() { Values = { weights.Select(Value.ForNumber) } };
-        return SweepDefaults.Apply(spec);
+        return ResolvedSpec.Of(spec).Complete;
     }
 
     private static double PreferHeavy(TrialRecord trial, int index) => (index / 1000.0) - Weight(trial);

@@ -228,7 +228,7 @@ public sealed class DecisionFileTests : IDisposable
                 Eta = 3,
             }
             : null;
-        return SweepPlan.Create(SweepDefaults.Apply(spec), DateTimeOffset.UnixEpoch) with
+        return SweepPlan.Create(ResolvedSpec.Of(spec).Complete, DateTimeOffset.UnixEpoch) with
         {
             SubmittedBy = "alice",
             Team = "vision",

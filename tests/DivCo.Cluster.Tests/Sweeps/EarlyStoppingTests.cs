@@ -60,7 +60,7 @@ public sealed class EarlyStoppingTests
     {
         var spec = Specs.Random(maxTrials: 2, maxConcurrent: 2);
         spec.EarlyTerminate = new EarlyTerminate { Patience = 1 };
-        var state = SweepPlan.Next(SweepPlan.Create(SweepDefaults.Apply(spec), DateTimeOffset.UnixEpoch));
+        var state = SweepPlan.Next(SweepPlan.Create(ResolvedSpec.Of(spec).Complete, DateTimeOffset.UnixEpoch));
         Assert.False(state.Spec!.EarlyTerminate.HasType);
         Assert.Equal(spec.EarlyTerminate, SweepPlan.CreateOrder(state, state.Trials[0]).EarlyTerminate);
 

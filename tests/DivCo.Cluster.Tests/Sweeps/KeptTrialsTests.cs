@@ -81,9 +81,14 @@ public sealed class KeptTrialsTests
 
     private static CoordinatorState Begin()
     {
-        var spec = SweepDefaults.Apply(
-            new SweepSpec(Specs.Random(maxTrials: 5, maxConcurrent: 4)) { EarlyTerminate = new() { Type = "median" } }
-        );
+        var spec = ResolvedSpec
+            .Of(
+                new SweepSpec(Specs.Random(maxTrials: 5, maxConcurrent: 4))
+                {
+                    EarlyTerminate = new() { Type = "median" },
+                }
+            )
+            .Complete;
         var old = SweepPlan.Next(SweepPlan.Create(spec, DateTimeOffset.UnixEpoch));
         TrialRecord[] trials =
         [

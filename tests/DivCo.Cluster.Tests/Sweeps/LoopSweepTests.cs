@@ -23,13 +23,17 @@ public sealed class LoopSweepTests
     public void Any_name_can_be_the_goal_with_a_direction(string name)
     {
         Assert.DoesNotContain(
-            SweepSpecRules.Check(CreateSpec(new() { Type = "asha", Patience = 3 }, name)),
+            SweepSpecRules.Check(ResolvedSpec.Of(CreateSpec(new() { Type = "asha", Patience = 3 }, name))),
             IsAboutGoal
         );
 
         var spec = CreateSpec(rule: null, name);
         spec.Goal[0].ClearDirection();
-        Assert.Mentions(Assert.Single(SweepSpecRules.Check(spec), IsAboutGoal).ToString(), name, "direction");
+        Assert.Mentions(
+            Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(spec)), IsAboutGoal).ToString(),
+            name,
+            "direction"
+        );
 
         static bool IsAboutGoal(Violation violation) => violation.Field.Split('.')[0] is "goal" or "early_terminate";
     }
@@ -114,7 +118,7 @@ public sealed class LoopSweepTests
         spec.Trial.Loader = new() { Examples = 32, BatchSize = 16 };
         spec.Trial.ClearBatchSize();
         spec.Parameters[path] = new() { Values = { Value.ForNumber(27), Value.ForNumber(81) } };
-        var state = Begin(SweepDefaults.Apply(spec));
+        var state = Begin(ResolvedSpec.Of(spec).Complete);
         Assert.Equal(minSteps, TrialScores.BuildCurves(state).MinSteps);
         Assert.All(state.Trials, trial => Assert.True(StepScale.For(state.Spec!, trial).IsSame));
     }
@@ -227,31 +231,33 @@ public sealed class LoopSweepTests
         Assert.Equal(column, HistoryTable.NameColumn(metric));
 
     private static SweepSpec CreateSpec(EarlyTerminate? rule, params string[] goals) =>
-        SweepDefaults.Apply(
-            new SweepSpec
-            {
-                Name = "loop",
-                Method = "random",
-                Goal = { goals.Select(name => new Metric { Name = name, Direction = "minimize" }) },
-                Parameters =
+        ResolvedSpec
+            .Of(
+                new SweepSpec
                 {
-                    ["arguments.lr"] = new ParameterSpec
+                    Name = "loop",
+                    Method = "random",
+                    Goal = { goals.Select(name => new Metric { Name = name, Direction = "minimize" }) },
+                    Parameters =
                     {
-                        Distribution = "log_uniform",
-                        Min = 0.1,
-                        Max = 10,
+                        ["arguments.lr"] = new ParameterSpec
+                        {
+                            Distribution = "log_uniform",
+                            Min = 0.1,
+                            Max = 10,
+                        },
                     },
-                },
-                Limits = new() { MaxTrials = 20, MaxFailed = 10 },
-                EarlyTerminate = rule,
-                Trial = new()
-                {
-                    Module = $"train.py:main@sha256:{new string('a', 64)}",
-                    Steps = 900,
-                    Checkpoint = new() { Every = CheckpointSteps.Never },
-                },
-            }
-        );
+                    Limits = new() { MaxTrials = 20, MaxFailed = 10 },
+                    EarlyTerminate = rule,
+                    Trial = new()
+                    {
+                        Module = $"train.py:main@sha256:{new string('a', 64)}",
+                        Steps = 900,
+                        Checkpoint = new() { Every = CheckpointSteps.Never },
+                    },
+                }
+            )
+            .Complete;
 
     /// <param name="trials">Number of trials that train at once.</param>
     private static CoordinatorState Begin(EarlyTerminate? rule, string[] goals, int trials = 3)
@@ -281,7 +287,7 @@ public sealed class LoopSweepTests
             BatchSize = 4,
             Argument = "size",
         };
-        return SweepDefaults.Apply(spec);
+        return ResolvedSpec.Of(spec).Complete;
     }
 
     /// <summary>Reports a validation after each of the first epochs.</summary>

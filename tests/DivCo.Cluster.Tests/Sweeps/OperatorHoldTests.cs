@@ -12,7 +12,7 @@ public sealed class OperatorHoldTests
 
     private CoordinatorState _state = new()
     {
-        Spec = SweepDefaults.Apply(new SweepSpec()),
+        Spec = ResolvedSpec.Of(new SweepSpec()).Complete,
         SubmittedBy = _owner.Name,
         Trials =
         [

@@ -35,9 +35,9 @@ public sealed class OriginTests
         spec.EarlyTerminate = minSteps is { } first ? new EarlyTerminate { MinSteps = first } : null;
         spec.Trial.StartFrom = "other/0";
         spec.Trial.Origin = StartFields.FormatOrigin(40, new string('a', 64));
-        spec = SweepDefaults.Apply(spec);
+        spec = ResolvedSpec.Of(spec).Complete;
 
-        Assert.Equal(refused, SweepSpecRules.Check(spec).SingleOrDefault()?.Field);
+        Assert.Equal(refused, SweepSpecRules.Check(ResolvedSpec.Of(spec)).SingleOrDefault()?.Field);
         if (refused is null)
         {
             Assert.Equal(SweepPhase.Succeeded, PaperSweep.Run(spec, (trial, _) => trial.Index).Phase);

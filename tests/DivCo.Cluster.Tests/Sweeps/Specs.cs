@@ -9,47 +9,49 @@ namespace DivCo.Cluster.Tests.Sweeps;
 internal static class Specs
 {
     public static SweepSpec Random(int maxTrials = 6, int maxConcurrent = 2, int maxFailed = 2) =>
-        SweepDefaults.Apply(
-            new SweepSpec
-            {
-                Name = "plan",
-                Seed = 7,
-                Method = "random",
-                Goal =
+        ResolvedSpec
+            .Of(
+                new SweepSpec
                 {
-                    new Metric { Name = "loss_g", Direction = "minimize" },
-                },
-                Parameters =
-                {
-                    ["tau"] = new ParameterSpec { Values = { Value.ForNumber(0.1), Value.ForNumber(1) } },
-                    ["lambda_contra"] = new ParameterSpec
+                    Name = "plan",
+                    Seed = 7,
+                    Method = "random",
+                    Goal =
                     {
-                        Distribution = "log_uniform",
-                        Min = 0.1,
-                        Max = 10,
+                        new Metric { Name = "loss_g", Direction = "minimize" },
                     },
-                },
-                Limits = new Limits
-                {
-                    MaxTrials = maxTrials,
-                    MaxConcurrent = maxConcurrent,
-                    MaxFailed = maxFailed,
-                },
-                Resources = new Resources { Workers = WorkerCount.Exactly(1) },
-                Trial = new TrialSpec
-                {
-                    Task = "class_conditional",
-                    Dataset = new DatasetSpec { Name = "modes" },
-                    Steps = 100,
-                    Checkpoint = new CheckpointSpec
+                    Parameters =
                     {
-                        Every = 10,
-                        KeepLast = 2,
-                        KeepBest = 1,
+                        ["tau"] = new ParameterSpec { Values = { Value.ForNumber(0.1), Value.ForNumber(1) } },
+                        ["lambda_contra"] = new ParameterSpec
+                        {
+                            Distribution = "log_uniform",
+                            Min = 0.1,
+                            Max = 10,
+                        },
                     },
-                },
-            }
-        );
+                    Limits = new Limits
+                    {
+                        MaxTrials = maxTrials,
+                        MaxConcurrent = maxConcurrent,
+                        MaxFailed = maxFailed,
+                    },
+                    Resources = new Resources { Workers = WorkerCount.Exactly(1) },
+                    Trial = new TrialSpec
+                    {
+                        Task = "class_conditional",
+                        Dataset = new DatasetSpec { Name = "modes" },
+                        Steps = 100,
+                        Checkpoint = new CheckpointSpec
+                        {
+                            Every = 10,
+                            KeepLast = 2,
+                            KeepBest = 1,
+                        },
+                    },
+                }
+            )
+            .Complete;
 
     public static CheckpointEntry Checkpoint(int step, double lossG, uint epoch = 1) =>
         new(

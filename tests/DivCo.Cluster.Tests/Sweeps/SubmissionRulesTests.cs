@@ -7,7 +7,7 @@ namespace DivCo.Cluster.Tests.Sweeps;
 
 public sealed class SubmissionRulesTests
 {
-    private static readonly SweepSpec _spec = SweepDefaults.Apply(Specs.Random(maxTrials: 2, maxConcurrent: 1));
+    private static readonly SweepSpec _spec = ResolvedSpec.Of(Specs.Random(maxTrials: 2, maxConcurrent: 1)).Complete;
     private static readonly SweepFolder _folder = new("/nowhere/faces");
 
     private static readonly CoordinatorState _hers = SweepPlan.Create(_spec, DateTimeOffset.UnixEpoch) with

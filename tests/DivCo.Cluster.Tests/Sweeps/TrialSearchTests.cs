@@ -42,19 +42,21 @@ public sealed class TrialSearchTests
     [Fact]
     public void Every_searched_task_has_a_data_set_of_its_own()
     {
-        var spec = SweepDefaults.Apply(
-            new SweepSpec
-            {
-                Name = "x",
-                Parameters =
+        var spec = ResolvedSpec
+            .Of(
+                new SweepSpec
                 {
-                    ["task"] = new ParameterSpec
+                    Name = "x",
+                    Parameters =
                     {
-                        Values = { Value.ForString("class_conditional"), Value.ForString("paired") },
+                        ["task"] = new ParameterSpec
+                        {
+                            Values = { Value.ForString("class_conditional"), Value.ForString("paired") },
+                        },
                     },
-                },
-            }
-        );
+                }
+            )
+            .Complete;
         Assert.Equal(
             [("fashion-mnist", DatasetKind.LabelledImages), ("edges-to-fashion", DatasetKind.ImagePairs)],
             SweepDatasets.List(spec, dataRoot: null).Select(set => (set.Name, set.Kind!.Value))
@@ -100,7 +102,7 @@ public sealed class TrialSearchTests
         var spec = Specs.Random(maxTrials: 30, maxConcurrent: 4);
         spec.Method = "auto";
         spec.Order = "logical";
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         var sweeps = Enumerable
             .Range(0, 3)
             .Select(seed =>
@@ -125,7 +127,7 @@ public sealed class TrialSearchTests
         spec.Method = method;
         spec.Parameters["lambda_contra"].Initial.Add([Value.ForNumber(0.123456789), Value.ForNumber(7)]);
         spec.Parameters["tau"].Initial.Add(Value.ForNumber(1));
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
 
         var trials = PaperSweep.Run(spec, (_, index) => index).Trials;
         var weights = trials.Select(trial => trial.Parameters.Fields["lambda_contra"].NumberValue).ToList();
@@ -133,7 +135,12 @@ public sealed class TrialSearchTests
         Assert.Equal(1, trials[0].Parameters.Fields["tau"].NumberValue);
 
         spec.Parameters["lambda_contra"].Initial.Add(Value.ForNumber(11));
-        Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(spec))}", "lambda_contra.initial[2]", "11", "0.1 to 10");
+        Assert.Mentions(
+            $"{Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(spec)))}",
+            "lambda_contra.initial[2]",
+            "11",
+            "0.1 to 10"
+        );
     }
 
     [Fact]
@@ -146,7 +153,7 @@ public sealed class TrialSearchTests
             MinSteps = 20,
             Eta = 3,
         };
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         var state = PaperSweep.Run(spec, (trial, _) => trial.Parameters.Fields["lambda_contra"].NumberValue);
         Assert.Equal((SweepPhase.Succeeded, 30), (state.Phase, state.Trials.Count));
 

@@ -52,7 +52,7 @@ public sealed class TriedCombinationsTests
         spec.Trial.ClearLambdaContra();
         spec.Trial.ClearTau();
         spec.Limits.MaxTrials = 4;
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
 
         // tau only matters for the objective divco. So all trials with the objective none would have the same settings, and only one of them runs.
         var state = PaperSweep.Run(spec, (_, index) => index);

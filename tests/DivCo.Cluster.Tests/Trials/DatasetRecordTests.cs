@@ -145,7 +145,7 @@ public sealed class DatasetRecordTests : IDisposable
             spec.Parameters["dataset.path"] = new ParameterSpec { Values = { paths.Select(Value.ForString) } };
         }
 
-        return SweepDefaults.Apply(spec);
+        return ResolvedSpec.Of(spec).Complete;
     }
 
     private static TrainingConfig Config(string path) =>

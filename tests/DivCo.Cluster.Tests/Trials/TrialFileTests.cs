@@ -10,8 +10,8 @@ public sealed class TrialFileTests
     [Fact]
     public void A_trial_is_read_as_it_was_written_with_the_same_hash()
     {
-        var trial = SweepDefaults
-            .Apply(
+        var trial = ResolvedSpec
+            .Of(
                 new SweepSpec
                 {
                     Name = "a",
@@ -19,7 +19,7 @@ public sealed class TrialFileTests
                     Trial = new TrialSpec { Tau = 1.0 / 3 },
                 }
             )
-            .Trial;
+            .Complete.Trial;
         var text = TrialFile.Write(trial);
         Assert.Contains("\"batch_size\": 32", text, StringComparison.Ordinal);
         Assert.Equal(trial, TrialFile.Read(text));

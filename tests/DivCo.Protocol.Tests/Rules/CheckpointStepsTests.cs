@@ -27,24 +27,26 @@ public sealed class CheckpointStepsTests
     [InlineData(10_007, 10_007)]
     public void Each_evaluated_step_gets_a_checkpoint(int evaluated, int expected)
     {
-        var spec = SweepDefaults.Apply(
-            new()
-            {
-                Trial = new()
+        var spec = ResolvedSpec
+            .Of(
+                new()
                 {
-                    Steps = 100_000,
-                    Evaluation = new() { Every = evaluated },
-                },
-            }
-        );
+                    Trial = new()
+                    {
+                        Steps = 100_000,
+                        Evaluation = new() { Every = evaluated },
+                    },
+                }
+            )
+            .Complete;
         Assert.Equal(expected, spec.Trial.Checkpoint.Every);
     }
 
     [Fact]
     public void The_samples_of_an_evaluation_at_every_checkpoint_count()
     {
-        var trial = SweepDefaults
-            .Apply(
+        var trial = ResolvedSpec
+            .Of(
                 new()
                 {
                     Trial = new()
@@ -54,7 +56,7 @@ public sealed class CheckpointStepsTests
                     },
                 }
             )
-            .Trial;
+            .Complete.Trial;
         Assert.InRange(trial.Checkpoint.Every, 1500, 5000);
         Assert.Equal(trial.Checkpoint.Every, trial.Evaluation.Every);
     }

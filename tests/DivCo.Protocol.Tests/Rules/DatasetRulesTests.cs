@@ -42,8 +42,8 @@ public sealed class DatasetRulesTests
     public void Cifar_10_is_in_colour_unless_the_model_says_otherwise()
     {
         var spec = Spec(new DatasetSpec { Name = "cifar-10" });
-        Assert.Empty(SweepSpecRules.Check(spec));
-        var complete = SweepDefaults.Apply(spec).Trial;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
+        var complete = ResolvedSpec.Of(spec).Complete.Trial;
         Assert.Equal((3, true, false), (complete.Model.Channels, complete.Dataset.HasFlip, complete.Dataset.Flip));
         spec.Trial.Model = new ModelSpec { Channels = 1 };
         Assert.Mentions(string.Join('\n', Violations(spec)), "trial.model.channels:", "1", "cifar-10", "3");
@@ -53,8 +53,8 @@ public sealed class DatasetRulesTests
     public void A_folder_has_a_path_and_a_size_to_load()
     {
         var spec = Spec(new DatasetSpec { Name = "image-folder", Path = "flowers" });
-        Assert.Empty(SweepSpecRules.Check(spec));
-        var complete = SweepDefaults.Apply(spec).Trial;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
+        var complete = ResolvedSpec.Of(spec).Complete.Trial;
         Assert.Equal(
             (3, 32, false),
             (complete.Model.Channels, (int)complete.Dataset.LoadSize.NumberValue, complete.Dataset.Flip)
@@ -78,7 +78,7 @@ public sealed class DatasetRulesTests
         spec.Trial.Evaluation = new EvaluationSpec();
         spec.Goal.Clear();
         spec.Goal.Add(new Metric { Name = "mode_coverage" });
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         spec.Trial.Model = new ModelSpec { ImageSize = Value.ForNumber(64) };
         Assert.Mentions(string.Join('\n', Violations(spec)), "trial.model.image_size:", "64", "fills", "32");
     }
@@ -97,7 +97,7 @@ public sealed class DatasetRulesTests
     [Fact]
     public void Older_sets_keep_their_complete_spec()
     {
-        var trial = SweepDefaults.Apply(Spec(new DatasetSpec { Name = "fashion-mnist" })).Trial;
+        var trial = ResolvedSpec.Of(Spec(new DatasetSpec { Name = "fashion-mnist" })).Complete.Trial;
         Assert.Equal(new DatasetSpec { Name = "fashion-mnist" }, trial.Dataset);
         Assert.Equal(1, trial.Model.Channels);
     }
@@ -112,5 +112,5 @@ public sealed class DatasetRulesTests
     private static IEnumerable<string> Check(DatasetSpec dataset) => Violations(Spec(dataset));
 
     private static IEnumerable<string> Violations(SweepSpec spec) =>
-        SweepSpecRules.Check(spec).Select(violation => $"{violation.Field}: {violation.Description}");
+        SweepSpecRules.Check(ResolvedSpec.Of(spec)).Select(violation => $"{violation.Field}: {violation.Description}");
 }

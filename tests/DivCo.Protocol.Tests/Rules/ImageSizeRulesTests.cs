@@ -12,7 +12,7 @@ public sealed class ImageSizeRulesTests
     [InlineData("unpaired", """ "image_size": [360, 640]""")]
     [InlineData("unpaired", """ "image_size": 1024, "channels": 32""")]
     public void Sizes_that_the_networks_take_are_allowed(string task, string model) =>
-        Assert.Empty(SweepSpecRules.Check(Spec(task, model)));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(Spec(task, model))));
 
     [Theory]
     [InlineData("class_conditional", """ "image_size": 7""", "trial.model.image_size", "7", "use 8")]
@@ -33,7 +33,7 @@ public sealed class ImageSizeRulesTests
         "bicycle_gan"
     )]
     public void Other_sizes_are_refused_with_the_nearest_ones(string task, string model, params string[] expected) =>
-        Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(Spec(task, model)))}", expected);
+        Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(Spec(task, model))))}", expected);
 
     [Theory]
     [InlineData("[32, 50, 64]", "50", "48", "52")]
@@ -42,13 +42,16 @@ public sealed class ImageSizeRulesTests
     {
         var spec = Spec("unpaired", "");
         spec.Parameters["model.image_size"] = ParameterSpec.Parser.ParseJson($$"""{"values": {{values}}}""");
-        Assert.Mentions($"{Assert.Single(SweepSpecRules.Check(spec))}", ["parameters.model.image_size", .. expected]);
+        Assert.Mentions(
+            $"{Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(spec)))}",
+            ["parameters.model.image_size", .. expected]
+        );
     }
 
     [Fact]
     public void A_rectangle_is_loaded_an_eighth_larger_and_is_part_of_the_hash_and_the_file()
     {
-        var complete = SweepDefaults.Apply(Spec("paired", """ "image_size": [360, 640]"""));
+        var complete = ResolvedSpec.Of(Spec("paired", """ "image_size": [360, 640]""")).Complete;
         Assert.Equal(new ImageSize(405, 720), ImageSize.Of(complete.Trial.Dataset.LoadSize));
         Assert.Mentions(TrialHash.CanonicalText(complete.Trial), "model.image_size=[360,640]");
         Assert.Mentions(SweepDocument.Write(complete), "image_size: [360, 640]");

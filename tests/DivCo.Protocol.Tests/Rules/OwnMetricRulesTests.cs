@@ -18,7 +18,7 @@ public sealed class OwnMetricRulesTests
     [Fact]
     public void Their_modules_are_found_and_replaced()
     {
-        Assert.Empty(SweepSpecRules.Check(_spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(_spec)));
         var found = UploadFields.ValuesIn(UploadFields.ReplaceValues(_spec, file => $"/{file}")).ToList();
         Assert.Equal([("parameters.metrics.edge.values[0]", "/b.py:M"), ("trial.metrics.psnr", "/c.py:M")], found);
         Assert.All(found, file => Assert.True(UploadFields.Contains(file.Field)));
@@ -27,7 +27,10 @@ public sealed class OwnMetricRulesTests
     [Fact]
     public void A_searched_file_reaches_the_trial_and_its_hash()
     {
-        var trial = SweepDefaults.Resolve(SweepDefaults.Apply(_spec), [new("metrics.edge", Value.ForString("b.py:M"))]);
+        var trial = SweepDefaults.Resolve(
+            ResolvedSpec.Of(_spec).Complete,
+            [new("metrics.edge", Value.ForString("b.py:M"))]
+        );
         Assert.Equal("b.py:M", trial.Metrics["edge"]);
         Assert.Mentions(TrialHash.CanonicalText(trial), "metrics.edge", "b.py:M");
     }
@@ -40,7 +43,9 @@ public sealed class OwnMetricRulesTests
     public void A_mistake_is_reported_at_its_field(string trial, string field) =>
         Assert.Equal(
             field,
-            Assert.Single(SweepSpecRules.Check(Specs.Of($$"""{"name": "n", "trial": {{trial}} }"""))).Field
+            Assert
+                .Single(SweepSpecRules.Check(ResolvedSpec.Of(Specs.Of($$"""{"name": "n", "trial": {{trial}} }"""))))
+                .Field
         );
 
     [Fact]
@@ -48,7 +53,7 @@ public sealed class OwnMetricRulesTests
     {
         var spec = _spec.Clone();
         spec.Goal[0].ClearDirection();
-        Assert.Equal("goal", Assert.Single(SweepSpecRules.Check(SweepDefaults.Apply(spec))).Field);
+        Assert.Equal("goal", Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(spec))).Field);
     }
 
     [Theory]
@@ -58,17 +63,11 @@ public sealed class OwnMetricRulesTests
     public void The_number_of_metrics_is_limited(int count, int errors)
     {
         var metrics = Enumerable.Range(0, count).ToDictionary(i => $"a{i}", _ => "a.py:M");
-        Assert.Equal(
-            errors,
-            SweepSpecRules
-                .Check(
-                    new()
-                    {
-                        Name = "n",
-                        Trial = new() { Metrics = { metrics } },
-                    }
-                )
-                .Count
-        );
+        var spec = new SweepSpec
+        {
+            Name = "n",
+            Trial = new() { Metrics = { metrics } },
+        };
+        Assert.Equal(errors, SweepSpecRules.Check(ResolvedSpec.Of(spec)).Count);
     }
 }

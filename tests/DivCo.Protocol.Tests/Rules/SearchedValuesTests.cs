@@ -33,7 +33,7 @@ public sealed class SearchedValuesTests
         var spec = Sweep(parameters, trial);
         spec.Goal.Clear();
         spec.Goal.Add(new Metric { Name = metric });
-        Assert.Empty(SweepSpecRules.Check(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
     }
 
     [Theory]
@@ -63,7 +63,7 @@ public sealed class SearchedValuesTests
         "trial.model.image_size"
     )]
     public void A_sweep_with_an_invalid_trial_is_refused(string parameters, string trial, string field) =>
-        Assert.Equal(field, Assert.Single(SweepSpecRules.Check(Sweep(parameters, trial))).Field);
+        Assert.Equal(field, Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(Sweep(parameters, trial)))).Field);
 
     [Fact]
     public void An_invalid_trial_is_found_among_more_corners_than_can_be_listed()
@@ -84,8 +84,9 @@ public sealed class SearchedValuesTests
             .Select(path => $$""" "{{path}}": {"values": [0.1, 0.2]}""")
             .Concat(_parameters[..2])
             .Append(_parameters[3]);
-        var violation = Assert.Single(SweepSpecRules.Check(Sweep(string.Join(',', parameters), "")), one =>
-            $"{one}".Contains("lambda_z")
+        var violation = Assert.Single(
+            SweepSpecRules.Check(ResolvedSpec.Of(Sweep(string.Join(',', parameters), ""))),
+            one => $"{one}".Contains("lambda_z")
         );
         Assert.Equal("parameters.model.architecture", violation.Field);
     }
@@ -99,8 +100,8 @@ public sealed class SearchedValuesTests
             from first in _parameters.Index()
             from second in _parameters.Skip(first.Index + 1)
             let spec = Sweep($"{first.Item},{second}", trial)
-            where SweepSpecRules.Check(spec).Count == 0
-            select SweepDefaults.Apply(spec)
+            where SweepSpecRules.Check(ResolvedSpec.Of(spec)).Count == 0
+            select ResolvedSpec.Of(spec).Complete
         ).ToList();
         Assert.InRange(accepted.Count, 20, 150);
         foreach (var spec in accepted)
@@ -109,7 +110,7 @@ public sealed class SearchedValuesTests
             for (var number = 0; number < space.Combinations; number++)
             {
                 var trial = SweepDefaults.Resolve(spec, space.Combination(number));
-                Assert.Empty(SweepSpecRules.Check(new SweepSpec { Name = "alone", Trial = trial }));
+                Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(new SweepSpec { Name = "alone", Trial = trial })));
             }
         }
     }

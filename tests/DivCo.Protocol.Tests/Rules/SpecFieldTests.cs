@@ -18,7 +18,7 @@ public sealed class SpecFieldTests
                 """, "diversity_loss": "none", "optimizer": {"schedule": "linear"}""",
                 """, "dataset": {"name": "image-folder", "path": "x"}""",
             ]
-        select SweepDefaults.Apply(Specs.Of($$"""{"name": "f", "trial": {"task": "{{task}}"{{trial}} } }""")),
+        select ResolvedSpec.Of(Specs.Of($$"""{"name": "f", "trial": {"task": "{{task}}"{{trial}} } }""")).Complete,
     ];
 
     [Fact]
@@ -46,7 +46,7 @@ public sealed class SpecFieldTests
 
     [Fact]
     public void Every_default_is_a_value_that_its_own_row_allows() =>
-        Assert.All(_sweeps, sweep => Assert.Empty(SweepSpecRules.Check(sweep)));
+        Assert.All(_sweeps, sweep => Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(sweep))));
 
     [Theory]
     [InlineData("")]
@@ -55,13 +55,15 @@ public sealed class SpecFieldTests
     public void Task_tensors_has_no_fields_for_images(string parameters, params string[] refused)
     {
         var trial = $$"""{"task": "tensors", "module": "{{new string('0', 64)}}" }""";
-        var sweep = SweepDefaults.Apply(
-            Specs.Of(
-                $$"""{"name": "f", "limits": {"max_trials": 1}, "parameters": { {{parameters}} }, "trial": {{trial}} }"""
+        var sweep = ResolvedSpec
+            .Of(
+                Specs.Of(
+                    $$"""{"name": "f", "limits": {"max_trials": 1}, "parameters": { {{parameters}} }, "trial": {{trial}} }"""
+                )
             )
-        );
+            .Complete;
         Assert.Equal(new DatasetSpec { Name = "python" }, sweep.Trial.Dataset);
-        Assert.Equal(refused, SweepSpecRules.Check(sweep).Select(error => error.Field));
+        Assert.Equal(refused, SweepSpecRules.Check(ResolvedSpec.Of(sweep)).Select(error => error.Field));
     }
 
     /// <summary>Clients have no libtorch. No test of this project loads it in another way.</summary>
@@ -89,7 +91,7 @@ public sealed class SpecFieldTests
                 ParameterPath.Set(said, field.Path, field.Default!.Implied!);
                 Assert.Equal(
                     TrialHash.Of(trial),
-                    TrialHash.Of(SweepDefaults.Apply(new SweepSpec { Name = "f", Trial = said }).Trial)
+                    TrialHash.Of(ResolvedSpec.Of(new SweepSpec { Name = "f", Trial = said }).Complete.Trial)
                 );
                 Assert.Equal(
                     TrialHash.Of(trial),

@@ -8,9 +8,9 @@ public sealed class SweepDefaultsTests
     [Fact]
     public void A_spec_with_a_name_alone_becomes_complete_and_valid()
     {
-        var complete = SweepDefaults.Apply(new SweepSpec { Name = "x" });
+        var complete = ResolvedSpec.Of(new SweepSpec { Name = "x" }).Complete;
 
-        Assert.Empty(SweepSpecRules.Check(complete));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(complete)));
         Assert.Equal(
             [
                 "content_updates",
@@ -70,8 +70,10 @@ public sealed class SweepDefaultsTests
     [Fact]
     public void Activations_of_all_shards_are_kept_by_default()
     {
-        Assert.Equal(SweepSpecRules.AllShards, SweepDefaults.Apply(Specs.Valid()).Resources.ActivationMemory);
-        var less = SweepDefaults.Apply(Specs.Of("""{"name": "m", "resources": {"activation_memory": "one_shard"}}"""));
+        Assert.Equal(SweepSpecRules.AllShards, ResolvedSpec.Of(Specs.Valid()).Complete.Resources.ActivationMemory);
+        var less = ResolvedSpec
+            .Of(Specs.Of("""{"name": "m", "resources": {"activation_memory": "one_shard"}}"""))
+            .Complete;
         Assert.Equal(SweepSpecRules.OneShard, less.Resources.ActivationMemory);
     }
 
@@ -79,28 +81,28 @@ public sealed class SweepDefaultsTests
     public void Applying_twice_changes_nothing_and_the_argument_stays_as_it_was()
     {
         var spec = Specs.Valid();
-        var once = SweepDefaults.Apply(spec);
+        var once = ResolvedSpec.Of(spec).Complete;
 
         Assert.Equal(Specs.Valid(), spec);
-        Assert.Equal(once, SweepDefaults.Apply(once));
+        Assert.Equal(once, ResolvedSpec.Of(once).Complete);
     }
 
     [Fact]
     public void Searched_fields_get_no_default_and_the_seed_of_the_trial_is_that_of_the_spec()
     {
-        var complete = SweepDefaults.Apply(Specs.Valid());
+        var complete = ResolvedSpec.Of(Specs.Valid()).Complete;
 
         Assert.False(complete.Trial.HasTau);
         Assert.False(complete.Trial.HasLambdaContra);
         Assert.True(complete.Trial.HasRadius);
         Assert.Equal(42UL, complete.Trial.Seed);
         var seeds = Specs.Of("""{"name": "s", "seed": 7, "parameters": {"seed": {"values": [1, 2]}}}""");
-        Assert.False(SweepDefaults.Apply(seeds).Trial.HasSeed);
+        Assert.False(ResolvedSpec.Of(seeds).Complete.Trial.HasSeed);
     }
 
     [Fact]
     public void Absent_workers_stay_absent_because_the_server_decides() =>
-        Assert.Null(SweepDefaults.Apply(new SweepSpec()).Resources.Workers);
+        Assert.Null(ResolvedSpec.Of(new SweepSpec()).Complete.Resources.Workers);
 
     [Theory]
     [InlineData("loss_g", "minimize")]
@@ -113,32 +115,32 @@ public sealed class SweepDefaultsTests
     public void The_goal_follows_the_metric(string metric, string goal) =>
         Assert.Equal(
             goal,
-            SweepDefaults.Apply(new SweepSpec { Goal = { new Metric { Name = metric } } }).Goal[0].Direction
+            ResolvedSpec.Of(new SweepSpec { Goal = { new Metric { Name = metric } } }).Complete.Goal[0].Direction
         );
 
     [Fact]
     public void A_trial_with_an_evaluation_runs_it_at_every_checkpoint_by_default()
     {
-        var evaluation = SweepDefaults
-            .Apply(Specs.Of("""{"name": "e", "trial": {"evaluation": {}, "checkpoint": {"every": 70}}}"""))
-            .Trial.Evaluation;
+        var evaluation = ResolvedSpec
+            .Of(Specs.Of("""{"name": "e", "trial": {"evaluation": {}, "checkpoint": {"every": 70}}}"""))
+            .Complete.Trial.Evaluation;
         Assert.Equal((70, 2000), (evaluation.Every, evaluation.Samples));
-        Assert.Null(SweepDefaults.Apply(new SweepSpec { Name = "x" }).Trial.Evaluation);
+        Assert.Null(ResolvedSpec.Of(new SweepSpec { Name = "x" }).Complete.Trial.Evaluation);
     }
 
     [Fact]
     public void A_grid_runs_all_its_trials() =>
         Assert.Equal(
             6,
-            SweepDefaults
-                .Apply(
+            ResolvedSpec
+                .Of(
                     Specs.Of(
                         """
                         {"name": "g", "method": "grid", "parameters": {"tau": {"values": [0.1, 1]}, "radius": {"values": [0.1, 1, 2]}}}
                         """
                     )
                 )
-                .Limits.MaxTrials
+                .Complete.Limits.MaxTrials
         );
 
     [Theory]
@@ -149,5 +151,5 @@ public sealed class SweepDefaultsTests
     [InlineData("""{"trial": {"batchSize": 64, "module": "a.py:A"}, "resources": {"workers": 4}}""", 1)]
     [InlineData("""{"trial": {"batchSize": 64}, "parameters": {"module": {"values": ["a.py:A", "a.py:B"]}}}""", 1)]
     public void Data_shards_leave_sixteen_conditions_each_and_a_step_has_one(string json, int shards) =>
-        Assert.Equal(shards, SweepDefaults.Apply(Specs.Of(json)).Trial.Shards.Data);
+        Assert.Equal(shards, ResolvedSpec.Of(Specs.Of(json)).Complete.Trial.Shards.Data);
 }

@@ -7,7 +7,7 @@ namespace DivCo.Protocol.Tests.Rules;
 public sealed class SweepSpecRulesTests
 {
     [Fact]
-    public void A_sensible_spec_breaks_no_rule() => Assert.Empty(SweepSpecRules.Check(Specs.Valid()));
+    public void A_sensible_spec_breaks_no_rule() => Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(Specs.Valid())));
 
     [Theory]
     [InlineData("""{"name": "Fashion"}""", "name", "a-z, 0-9")]
@@ -296,21 +296,24 @@ public sealed class SweepSpecRulesTests
         var spec = new SweepSpec { Name = "x" };
         spec.MergeFrom(Specs.Of(json));
 
-        var violation = Assert.Single(SweepSpecRules.Check(spec));
+        var violation = Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
 
         Assert.Equal(field, violation.Field);
         Assert.Mentions(violation.Description, values);
-        Assert.Equal(SweepSpecRules.Check(spec), SweepSpecRules.Check(SweepDefaults.Apply(spec)));
+        var stored = ResolvedSpec.Of(spec).Complete;
+        Assert.Equal([violation], SweepSpecRules.Check(ResolvedSpec.Of(stored)));
     }
 
     [Fact]
     public void A_trial_may_grow_to_as_many_workers_as_it_has_shards() =>
         Assert.Empty(
             SweepSpecRules.Check(
-                Specs.Of(
-                    """
-                    {"name": "e", "resources": {"workers": [1, 4]}, "trial": {"batchSize": 64, "shards": {"data": 4}}}
-                    """
+                ResolvedSpec.Of(
+                    Specs.Of(
+                        """
+                        {"name": "e", "resources": {"workers": [1, 4]}, "trial": {"batchSize": 64, "shards": {"data": 4}}}
+                        """
+                    )
                 )
             )
         );
@@ -326,7 +329,7 @@ public sealed class SweepSpecRulesTests
         );
         Assert.Equal(
             ["name", "method", "parameters.taw", "trial.tau", "trial.shards.data", "resources.workers"],
-            SweepSpecRules.Check(spec).Select(violation => violation.Field)
+            SweepSpecRules.Check(ResolvedSpec.Of(spec)).Select(violation => violation.Field)
         );
     }
 
@@ -342,13 +345,13 @@ public sealed class SweepSpecRulesTests
             );
         }
 
-        Assert.Contains("104976 combinations", Assert.Single(SweepSpecRules.Check(spec)).Description);
+        Assert.Contains("104976 combinations", Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(spec))).Description);
         var list = new SweepSpec { Name = "l" };
         list.Parameters.Add(
             "tau",
             new ParameterSpec { Values = { Enumerable.Range(1, 1001).Select(i => Value.ForNumber(i)) } }
         );
-        Assert.Equal("parameters.tau.values", Assert.Single(SweepSpecRules.Check(list)).Field);
+        Assert.Equal("parameters.tau.values", Assert.Single(SweepSpecRules.Check(ResolvedSpec.Of(list))).Field);
     }
 
     [Fact]
@@ -372,7 +375,10 @@ public sealed class SweepSpecRulesTests
     public void A_search_over_radii_that_cannot_matter_gets_a_warning(string search, int warnings)
     {
         var spec = Specs.Of($$"""{"name": "n", "parameters": {"radius": {{search}} } }""");
-        Assert.Equal(warnings, SweepSpecRules.Warnings(spec).Count(warning => warning.Field == "parameters.radius"));
+        Assert.Equal(
+            warnings,
+            SweepSpecRules.Warnings(ResolvedSpec.Of(spec)).Count(warning => warning.Field == "parameters.radius")
+        );
     }
 
     [Fact]
@@ -381,7 +387,7 @@ public sealed class SweepSpecRulesTests
         var spec = Specs.Of(
             """{"name": "n", "parameters": {"lambda_contra": {"values": [0, 1]}, "tau": {"values": [0.1, 0.3, 1]}}}"""
         );
-        Assert.Equal(4, TrialCount.CountDifferent(SweepDefaults.Apply(spec)));
+        Assert.Equal(4, TrialCount.CountDifferent(ResolvedSpec.Of(spec).Complete));
     }
 
     [Fact]
@@ -391,12 +397,14 @@ public sealed class SweepSpecRulesTests
             """{"name": "n", "parameters": {"diversity_loss": {"values": ["mode_seeking", "divco"]}}, "trial": {"lambdaContra": 2}}"""
         );
 
-        Assert.Empty(SweepSpecRules.Check(spec));
-        Assert.Equal("trial.lambda_contra", Assert.Single(SweepSpecRules.Warnings(spec)).Field);
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
+        Assert.Equal("trial.lambda_contra", Assert.Single(SweepSpecRules.Warnings(ResolvedSpec.Of(spec))).Field);
         Assert.Empty(
             SweepSpecRules.Warnings(
-                Specs.Of(
-                    """{"name": "n", "parameters": {"diversity_loss": {"values": ["none", "divco"]}}, "trial": {"lambdaContra": 2}}"""
+                ResolvedSpec.Of(
+                    Specs.Of(
+                        """{"name": "n", "parameters": {"diversity_loss": {"values": ["none", "divco"]}}, "trial": {"lambdaContra": 2}}"""
+                    )
                 )
             )
         );
@@ -408,7 +416,10 @@ public sealed class SweepSpecRulesTests
     public void Trials_that_would_take_turns_on_GPUs_get_a_warning(string other, int warnings)
     {
         var spec = Specs.Of($$"""{"name": "n", "parameters": {"precision": {"values": ["tf32", "{{other}}"]} } }""");
-        Assert.Equal(warnings, SweepSpecRules.Warnings(spec).Count(warning => warning.Field == "parameters.precision"));
+        Assert.Equal(
+            warnings,
+            SweepSpecRules.Warnings(ResolvedSpec.Of(spec)).Count(warning => warning.Field == "parameters.precision")
+        );
     }
 
     [Fact]
@@ -416,8 +427,8 @@ public sealed class SweepSpecRulesTests
     {
         var spec = Specs.Of("""{"name": "n", "trial": {"shards": {"negatives": 2}}}""");
 
-        Assert.Empty(SweepSpecRules.Check(spec));
-        var warning = Assert.Single(SweepSpecRules.Warnings(spec));
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
+        var warning = Assert.Single(SweepSpecRules.Warnings(ResolvedSpec.Of(spec)));
         Assert.Equal("trial.model.norm", warning.Field);
         Assert.Contains("norm: instance", warning.Description);
     }
@@ -441,7 +452,7 @@ public sealed class SweepSpecRulesTests
             var spec = Specs.Of(
                 $$"""{"name": "n", {{fields}}, "trial": {"task": "{{task}}", "shards": {{shards}} } }"""
             );
-            return new(SweepDefaults.Apply(spec).Trial) { Shards = null };
+            return new(ResolvedSpec.Of(spec).Complete.Trial) { Shards = null };
         }
     }
 }

@@ -47,7 +47,7 @@ public sealed class UploadFieldsTests
         Assert.Equal(
             [("a.py:M", 10, 0.1), ("b.py:M", 10, 0.1), ("a.py:M", 100, 0.1)],
             CheckedTrials
-                .Select(SweepDefaults.Apply(sweep))
+                .Select(ResolvedSpec.Of(sweep))
                 .Select(trial => (trial.Metrics["m"], trial.Model.LatentDim, trial.Tau))
         );
     }
@@ -72,11 +72,11 @@ public sealed class UploadFieldsTests
             wrong,
             NameOf(
                 SweepSpecRules
-                    .Check(UploadFields.ReplaceValues(spec, path => UploadName.Join(path, _hash)))
+                    .Check(ResolvedSpec.Of(UploadFields.ReplaceValues(spec, path => UploadName.Join(path, _hash))))
                     .Select(error => error.Field)
             )
         );
-        Assert.Equal(wrong, NameOf(SweepSpecRules.Check(spec).Select(error => error.Field)));
+        Assert.Equal(wrong, NameOf(SweepSpecRules.Check(ResolvedSpec.Of(spec)).Select(error => error.Field)));
 
         static string NameOf(IEnumerable<string> fields) => fields.SingleOrDefault("").Split('.')[^1];
     }
@@ -84,8 +84,8 @@ public sealed class UploadFieldsTests
     [Fact]
     public void Another_file_is_another_trial()
     {
-        var one = SweepDefaults.Apply(UploadFields.ReplaceValues(_spec, _ => _hash));
-        var other = SweepDefaults.Apply(UploadFields.ReplaceValues(_spec, _ => new string('b', 64)));
+        var one = ResolvedSpec.Of(UploadFields.ReplaceValues(_spec, _ => _hash)).Complete;
+        var other = ResolvedSpec.Of(UploadFields.ReplaceValues(_spec, _ => new string('b', 64))).Complete;
         Assert.NotEqual(TrialHash.Of(one.Trial), TrialHash.Of(other.Trial));
     }
 

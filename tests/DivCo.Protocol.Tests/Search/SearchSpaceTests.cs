@@ -36,15 +36,17 @@ public sealed class SearchSpaceTests
     [Fact]
     public void A_point_has_only_what_its_trial_uses()
     {
-        var spec = SweepDefaults.Apply(
-            Specs.Of(
-                """
-                {"name": "s", "parameters": {"diversity_loss": {"values": ["divco", "mode_seeking", "none"]},
-                 "tau": {"distribution": "uniform", "min": 0.1, "max": 1}, "lambda_ms": {"distribution": "log_uniform", "min": 0.1, "max": 10},
-                 "optimizer.lr": {"distribution": "log_uniform", "min": 0.0001, "max": 0.01} } }
-                """
+        var spec = ResolvedSpec
+            .Of(
+                Specs.Of(
+                    """
+                    {"name": "s", "parameters": {"diversity_loss": {"values": ["divco", "mode_seeking", "none"]},
+                     "tau": {"distribution": "uniform", "min": 0.1, "max": 1}, "lambda_ms": {"distribution": "log_uniform", "min": 0.1, "max": 10},
+                     "optimizer.lr": {"distribution": "log_uniform", "min": 0.0001, "max": 0.01} } }
+                    """
+                )
             )
-        );
+            .Complete;
         var space = SweepSpace.Create(spec);
         Assert.Equal(
             ["diversity_loss", "lambda_ms", "optimizer.lr", "tau"],

@@ -34,13 +34,13 @@ public sealed class TrialEvaluationTests
         );
 
     private static TrialSpec Complete(EvaluationSpec? evaluation) =>
-        SweepDefaults
-            .Apply(
+        ResolvedSpec
+            .Of(
                 new SweepSpec
                 {
                     Name = "x",
                     Trial = new TrialSpec { Evaluation = evaluation },
                 }
             )
-            .Trial;
+            .Complete.Trial;
 }

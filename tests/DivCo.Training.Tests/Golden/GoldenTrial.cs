@@ -14,7 +14,7 @@ internal sealed record GoldenTrial(TrainingConfig Config, Dataset Data)
 
     /// <summary>Returns the only trial of a sweep file in this folder. The file spells out its settings, so that a new default changes no result.</summary>
     public static GoldenTrial Read(string file) =>
-        Open(SweepDefaults.Resolve(SweepDefaults.Apply(Parse(file)), []), file);
+        Open(SweepDefaults.Resolve(ResolvedSpec.Of(Parse(file)).Complete, []), file);
 
     /// <summary>Returns the first trial of a file in <c>examples/paper</c>, with the data set and the sizes of a file in this folder.</summary>
     public static GoldenTrial Read(string file, string paper)
@@ -29,7 +29,7 @@ internal sealed record GoldenTrial(TrainingConfig Config, Dataset Data)
     /// <summary>Returns the trial with seed 1 of a file in <c>examples/paper</c>.</summary>
     public static TrialSpec ReadPaper(string paper, string objective) =>
         SweepDefaults.Resolve(
-            SweepDefaults.Apply(Parse($"Paper/{paper}.yaml")),
+            ResolvedSpec.Of(Parse($"Paper/{paper}.yaml")).Complete,
             [new("diversity_loss", Value.ForString(objective)), new("seed", Value.ForNumber(1))]
         );
 

@@ -142,7 +142,7 @@ internal static class FakeSweep
         var sweep = new Sweep
         {
             Id = id,
-            Spec = SweepDefaults.Apply(spec),
+            Spec = ResolvedSpec.Of(spec).Complete,
             Status = new()
             {
                 State = State.Running,

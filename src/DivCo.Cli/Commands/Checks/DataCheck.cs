@@ -42,7 +42,7 @@ internal static class DataCheck
     /// <param name="withDetails">True to also say how training changes the images.</param>
     /// <param name="codeCheck">The check of the sweep's own metrics, whose results come first. Null if there is none.</param>
     public static async Task<(ExitCode Code, JsonArray? Found)> RunAsync(
-        SweepSpec spec,
+        ResolvedSpec spec,
         Terminal terminal,
         CancellationToken cancel,
         string? preview = null,
@@ -53,8 +53,8 @@ internal static class DataCheck
     {
         var found = new JsonArray();
         var code = ExitCode.Ok;
-        var needsTest = spec.Goal.Any(metric => MetricNames.IsEvaluated(metric?.Name ?? ""));
-        var trials = SelectTrials(SweepDefaults.Apply(spec))
+        var needsTest = spec.Given.Goal.Any(metric => MetricNames.IsEvaluated(metric?.Name ?? ""));
+        var trials = SelectTrials(spec.Complete)
             .Where(trial => !trial.HasModule)
             .Where(trial =>
                 trial.Dataset.Name == KnownDataset.ImageFolder || preview is not null || (withNamed && HasFiles(trial))

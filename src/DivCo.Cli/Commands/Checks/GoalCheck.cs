@@ -22,7 +22,7 @@ internal static class GoalCheck
             return file.Spec.Goal.Count == 0 ? AdviseGoal(file) : file;
         }
 
-        var complete = SweepDefaults.Apply(file.Spec);
+        var complete = file.Resolved.Complete;
         file = file.With(GoalRules.CheckWithoutValidation(complete).Concat(CheckNames(complete, curves)), []);
         var notice =
             $"trials are ranked by {MetricNames.RecentLoss}, {KnownMetrics.Describe(MetricNames.RecentLoss)}; "

@@ -21,7 +21,7 @@ internal static class LoaderCheck
             return file;
         }
 
-        var trial = CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).First();
+        var trial = CheckedTrials.Select(file.Resolved).First();
         try
         {
             if (PythonStepCheck.OpenRows(PythonStepCheck.Parse(trial), trial) is not { } images)
@@ -30,7 +30,7 @@ internal static class LoaderCheck
             }
 
             file = SetLoader(file, new() { Examples = BatchSource.For(images).Count });
-            return file.With(SweepSpecRules.Check(file.Spec), []);
+            return file.With(SweepSpecRules.Check(file.Resolved), []);
         }
         catch (DatasetException e)
         {
@@ -65,7 +65,7 @@ internal static class LoaderCheck
         }
 
         var loader = found.Clone();
-        var complete = SweepDefaults.Apply(file.Spec);
+        var complete = file.Resolved.Complete;
         if (found.HasBatchSize && FindArgument(complete, trial, found.BatchSize, observe) is { } argument)
         {
             loader.Argument = argument;
@@ -119,6 +119,6 @@ internal static class LoaderCheck
         var spec = file.Spec.Clone();
         spec.Trial ??= new();
         spec.Trial.Loader = loader;
-        return file with { Spec = spec };
+        return file.WithSpec(spec);
     }
 }

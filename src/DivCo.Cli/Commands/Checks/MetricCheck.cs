@@ -17,8 +17,8 @@ internal static class MetricCheck
     /// <returns>The sweep file, with an error for each module that doesn't fit a trial.</returns>
     public static SweepFile Run(SweepFile file, bool isThorough, CancellationToken cancel)
     {
-        var complete = SweepDefaults.Apply(file.Spec);
-        var trials = CheckedTrials.Select(complete);
+        var complete = file.Resolved.Complete;
+        var trials = CheckedTrials.Select(file.Resolved);
         var checks = trials.SelectMany(ListModules, (trial, module) => (Trial: trial, module.Path, module.Value));
         HashSet<string> failed = [];
         foreach (var (trial, path, value) in checks.Where(check => !failed.Contains(check.Value)))

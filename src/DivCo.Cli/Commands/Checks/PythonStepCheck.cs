@@ -120,7 +120,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             : file;
 
     private static List<TrialSpec> SelectTrials(SweepFile file) =>
-        [.. CheckedTrials.Select(SweepDefaults.Apply(file.Spec)).DistinctBy(trial => trial.Module)];
+        [.. CheckedTrials.Select(file.Resolved).DistinctBy(trial => trial.Module)];
 
     private static string FindField(SweepFile file, TrialSpec trial) =>
         PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Module).Field;
@@ -230,7 +230,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         using var deadline = new CheckDeadline(kill);
         try
         {
-            var resources = SweepDefaults.Apply(file.Spec).Resources;
+            var resources = file.Resolved.Complete.Resources;
             var host = CreateHost(gpu, Instructions, resources) with
             {
                 Printed = IsThorough ? terminal.WriteNotice : Keep,

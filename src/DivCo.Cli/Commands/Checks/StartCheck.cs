@@ -49,8 +49,7 @@ internal static class StartCheck
 
         void Compare(OfflineCheckpoint source)
         {
-            var spec = SweepDefaults.Apply(file.Spec);
-            spec.Trial.Origin = SourceCheckpoint.OriginOf(source.Manifest);
+            var spec = file.Resolved.WithOrigin(SourceCheckpoint.OriginOf(source.Manifest));
             file = file.With(SweepSpecRules.Check(spec), []);
             var descriptions = CheckedTrials.Select(spec).Select(trial => Describe(trial, source.Folder));
             taken = string.Join('\n', descriptions.Distinct());

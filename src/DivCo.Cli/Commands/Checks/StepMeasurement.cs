@@ -22,16 +22,16 @@ internal static class StepMeasurement
     private const int FewestSteps = 4;
 
     /// <summary>Returns the seconds of a step of the sweep's first trial. If the training fails, prints the reason and returns null.</summary>
-    /// <param name="spec">The spec with its defaults.</param>
     /// <param name="results">The results folder, which knows the GPUs of other runs. Null for the usual one.</param>
     public static async Task<double?> MeasureAsync(
-        SweepSpec spec,
+        ResolvedSpec resolved,
         int seconds,
         string? results,
         Terminal terminal,
         CancellationToken cancel
     )
     {
+        var spec = resolved.Complete;
         var first = SearchMethods
             .Get(spec.Method)
             .Method.Next(

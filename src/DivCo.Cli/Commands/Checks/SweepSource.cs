@@ -4,7 +4,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
-using DivCo.Protocol.V1;
 using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Commands;
@@ -131,7 +130,7 @@ internal sealed record SweepSource(
     /// <summary>Returns the spec of a new sweep, and prints the settings that divco chose.</summary>
     /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
     /// <param name="trainsHere">True if this machine trains the sweep, so that its speed can decide the number of steps.</param>
-    public async Task<SweepSpec> BeginAsync(
+    public async Task<ResolvedSpec> BeginAsync(
         SweepFile file,
         bool trainsHere,
         Terminal terminal,
@@ -144,15 +143,15 @@ internal sealed record SweepSource(
         if (trainsHere && Proposal is { HasGpus: true } && file.Suggestions.ContainsKey("steps"))
         {
             var results = CommandLine.GetValue(Arguments.Results);
-            file = ResolveAgain(await Proposal.MeasureAsync(file.Spec, results, terminal, cancel));
+            file = ResolveAgain(await Proposal.MeasureAsync(file.Resolved, results, terminal, cancel));
         }
 
-        var spec = file.Spec;
         var chosen = file.Suggestions.Select(field => $"{field.Key}={field.Value}").ToList();
-        if (CheckpointSteps.DependOnStep(spec))
+        if (CheckpointSteps.DependOnStep(file.Spec))
         {
-            spec = CheckpointSteps.Fill(spec, CheckpointSteps.Choose(spec, validates));
-            chosen.AddRange(validates ? [] : [$"{CheckpointSteps.Path}={spec.Trial.Checkpoint.Every}"]);
+            var every = CheckpointSteps.Choose(file.Spec, validates);
+            file = file.WithSpec(CheckpointSteps.Fill(file.Spec, every));
+            chosen.AddRange(validates ? [] : [$"{CheckpointSteps.Path}={every}"]);
         }
 
         if (chosen.Count > 0)
@@ -160,12 +159,12 @@ internal sealed record SweepSource(
             terminal.WriteDetail($"chosen by divco, unless you set them: {string.Join(", ", chosen)}");
         }
 
-        return spec;
+        return file.Resolved;
     }
 
     /// <summary>Returns the call's spec for continuing an earlier sweep. It keeps what divco has measured for that sweep, or <c>divco extend</c> has changed.</summary>
     /// <param name="file">The result of <see cref="Resolve"/>, without errors.</param>
-    public SweepSpec Continue(SweepFile file, RecordedSweep old)
+    public ResolvedSpec Continue(SweepFile file, RecordedSweep old)
     {
         var earlier = old.Sweep.Spec;
         var spec = file.Spec.Clone();
@@ -176,7 +175,7 @@ internal sealed record SweepSource(
             && earlier.Trial.Steps > 0
         )
         {
-            spec = ResolveAgain(Proposal with { Size = Proposal.Size.WithSteps(earlier.Trial.Steps) }).Spec;
+            spec = ResolveAgain(Proposal with { Size = Proposal.Size.WithSteps(earlier.Trial.Steps) }).Spec.Clone();
         }
 
         if (CallObserver.HashSettings(file) == old.Call.Settings)
@@ -193,7 +192,7 @@ internal sealed record SweepSource(
         var keepsPeriod =
             old.Call.LeavesOpen($"trial.{CheckpointSteps.Path}") && spec.Trial?.Evaluation is not { HasEvery: true };
         var every = keepsPeriod ? earlier.Trial.Checkpoint?.Every : CheckpointSteps.Choose(spec, file.Validates);
-        return CheckpointSteps.Fill(spec, every);
+        return ResolvedSpec.Of(CheckpointSteps.Fill(spec, every));
     }
 
     private static SweepDraft ReadDraft(string source, ParseResult arguments) =>

@@ -44,7 +44,7 @@ internal static class ValidateCommand
         var preview = arguments.GetValue(Preview) ? Path.GetFullPath($"{file.Spec.Name}-preview.png") : null;
         var (imageCheckCode, images) = written.HasUsableDataset
             ? await DataCheck.RunAsync(
-                written.Spec,
+                written.Resolved,
                 terminal,
                 cancel,
                 preview,
@@ -53,7 +53,7 @@ internal static class ValidateCommand
             )
             : (ExitCode.Usage, null);
         var code = file.Errors.Count == 0 ? imageCheckCode : ExitCode.Usage;
-        var complete = code == ExitCode.Ok ? DeviceAssignment.Complete(file.Spec) : null;
+        var complete = code == ExitCode.Ok ? DeviceAssignment.Complete(file.Resolved) : null;
         if (terminal.Json)
         {
             // The error messages so far are about images, so their field is trial.dataset.
@@ -110,7 +110,7 @@ internal static class ValidateCommand
     {
         try
         {
-            return (file, file.Errors.Count == 0 ? TrialMemory.EstimateLargest(SweepDefaults.Apply(file.Spec)) : null);
+            return (file, file.Errors.Count == 0 ? TrialMemory.EstimateLargest(file.Resolved) : null);
         }
         catch (TrainingConfigException e) when (e.Message.Split(": ", 2) is [var field, var reason])
         {

@@ -21,7 +21,7 @@ internal static class FirstSweep
         var task = DatasetKinds.TaskOf(survey.Kind);
         var recipe = TrainingRecipe.Choose(task, size, proposal.HasFewImages);
         var trial = new TrialSpec { Task = task, BatchSize = size.Batch };
-        var shards = ChooseShards(SweepDefaults.Apply(new SweepSpec { Trial = trial }), proposal);
+        var shards = ChooseShards(ResolvedSpec.Of(new SweepSpec { Trial = trial }).Complete, proposal);
         var patterns = string.Concat(
             from setting in survey.Patterns.List()
             select $"\n      {setting.Field.Split('.')[^1]}: {Quote(setting.Value)}"

@@ -72,7 +72,7 @@ internal sealed record ImageProposal(
 
     /// <summary>Trains a sweep's first trial for some seconds, and returns a copy with the steps that fit into the time. If that fails, prints why.</summary>
     public async Task<ImageProposal> MeasureAsync(
-        SweepSpec spec,
+        ResolvedSpec spec,
         string? results,
         Terminal terminal,
         CancellationToken cancel
@@ -81,13 +81,7 @@ internal sealed record ImageProposal(
         terminal.WriteInfo(
             $"measuring the time of a step: {MeasuredSeconds} s of training and a checkpoint, which takes minutes for large networks on a CPU"
         );
-        var seconds = await StepMeasurement.MeasureAsync(
-            SweepDefaults.Apply(spec),
-            MeasuredSeconds,
-            results,
-            terminal,
-            cancel
-        );
+        var seconds = await StepMeasurement.MeasureAsync(spec, MeasuredSeconds, results, terminal, cancel);
         return this with { Size = Size with { StepSeconds = (seconds / Speedup) ?? Size.StepSeconds } };
     }
 

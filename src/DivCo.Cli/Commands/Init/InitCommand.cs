@@ -120,7 +120,7 @@ internal static class InitCommand
         }
 
         var preview = $"{Path.ChangeExtension(file, null)}-preview.png";
-        var (code, images) = await DataCheck.RunAsync(sweep.Spec, terminal, cancel, preview, withDetails: true);
+        var (code, images) = await DataCheck.RunAsync(sweep.Resolved, terminal, cancel, preview, withDetails: true);
         if (code != ExitCode.Ok)
         {
             return code;
@@ -129,7 +129,7 @@ internal static class InitCommand
         // GPUs differ too much in speed for an estimate.
         if (options.Hours is not null || hasGpus)
         {
-            proposal = await proposal.MeasureAsync(sweep.Spec, results: null, terminal, cancel);
+            proposal = await proposal.MeasureAsync(sweep.Resolved, results: null, terminal, cancel);
         }
 
         await System.IO.File.WriteAllTextAsync(file, proposal.Write(path), cancel);

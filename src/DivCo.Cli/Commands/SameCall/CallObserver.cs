@@ -23,7 +23,7 @@ internal static class CallObserver
     /// <exception cref="CommandException">A file can't be read.</exception>
     public static SweepCall Observe(SweepFile file)
     {
-        var spec = SweepDefaults.Apply(file.Spec);
+        var spec = file.Resolved.Complete;
         var paths = SettingChanges
             .ListPathArguments(spec)
             .Select(one => new NamedInput(InputUse.Place, $"arguments.{one.Name}", one.Path.StringValue));
@@ -53,7 +53,7 @@ internal static class CallObserver
     /// <summary>Returns the <see cref="SweepCall.Settings"/> of a sweep.</summary>
     public static string HashSettings(SweepFile file)
     {
-        var spec = SweepDefaults.Apply(file.Spec);
+        var spec = file.Resolved.Complete;
         var settings = SettingChanges.RemoveHashes(SettingChanges.WithResourcesOf(spec, new() { Name = spec.Name }));
         if (settings.Trial.Dataset is { HasPath: true } images && IsPlace(spec, images.Path))
         {

@@ -5,7 +5,6 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -87,7 +86,7 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
         return new Sweep
         {
             Id = folder.Id,
-            Spec = record?.Spec ?? SweepDefaults.Apply(file.Spec),
+            Spec = record?.Spec ?? file.Resolved.Complete,
             Status = status,
         };
     }

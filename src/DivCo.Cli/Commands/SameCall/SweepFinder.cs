@@ -95,7 +95,7 @@ internal sealed class SweepFinder(
         List<Sweep> alike = [];
         foreach (var sweep in await ListNamesakesAsync(all, file.Spec))
         {
-            var conflicts = ListChanges(sweep.Spec, file.Spec)
+            var conflicts = ListChanges(sweep.Spec, file.Resolved)
                 .Where(one => !one.KeepsTrials)
                 .Select(one => one.Field)
                 .ToList();
@@ -125,23 +125,27 @@ internal sealed class SweepFinder(
     }
 
     /// <param name="origin">The weights that <c>start_from</c> names now. Null to take them for those of the old sweep.</param>
-    private static List<SettingChange> ListChanges(SweepSpec old, SweepSpec given, string? origin = null)
+    private static List<SettingChange> ListChanges(SweepSpec old, ResolvedSpec resolved, string? origin = null)
     {
-        var spec = SweepDefaults.Apply(given);
-        if (spec.Trial is { HasStartFrom: true, HasOrigin: false })
+        if (resolved.Complete.Trial is { HasStartFrom: true, HasOrigin: false })
         {
             // A stored origin may end with a further digest, which only the server compares.
+            var known = old.Trial.HasOrigin ? old.Trial.Origin : null;
             var isSame = origin is null || old.Trial.Origin.StartsWith(origin, StringComparison.Ordinal);
-            ParameterPath.Set(spec.Trial, "origin", isSame ? ParameterPath.Get(old.Trial, "origin") : origin);
+            if ((isSame ? known : origin) is { } meant)
+            {
+                resolved = resolved.WithOrigin(meant);
+            }
         }
 
+        var spec = resolved.Complete;
         return SettingChanges.List(old, spec, path => CallObserver.IsPlace(spec, path));
     }
 
     /// <summary>Returns true if a sweep has trained more steps than a call asks for.</summary>
-    private static bool IsBeyond(RecordedSweep old, SweepSpec given)
+    private static bool IsBeyond(RecordedSweep old, ResolvedSpec resolved)
     {
-        var spec = SweepDefaults.Apply(given);
+        var spec = resolved.Complete;
         if (EpochFields.AreSet(spec))
         {
             return old.Sweep.Status.Trials.Any(trial =>
@@ -196,7 +200,7 @@ internal sealed class SweepFinder(
 
     /// <summary>A call only observes its first trial. With other values for that trial, its results say nothing about the code.</summary>
     private static SweepCall MakeComparable(SweepFile file, SweepCall call, RecordedSweep old) =>
-        ListChanges(old.Sweep.Spec, file.Spec).Exists(one => !one.KeepsTrials || one.Now is ParameterSpec)
+        ListChanges(old.Sweep.Spec, file.Resolved).Exists(one => !one.KeepsTrials || one.Now is ParameterSpec)
             ? call with
             {
                 Step = call.Step?.WithoutComputed(),
@@ -232,8 +236,8 @@ internal sealed class SweepFinder(
     private ChosenSweep Continue(SweepFile file, SweepCall call, RecordedSweep old)
     {
         var spec = source.Continue(file, old);
-        spec = old.IsFinished ? SettingChanges.WithResourcesOf(spec, old.Sweep.Spec) : spec;
-        return new(old.Id, spec, call) { Finished = NeedsNoServer(old, spec) ? old.Sweep : null };
+        spec = old.IsFinished ? ResolvedSpec.Of(SettingChanges.WithResourcesOf(spec.Given, old.Sweep.Spec)) : spec;
+        return new(old.Id, spec, call) { Finished = NeedsNoServer(old, spec.Given) ? old.Sweep : null };
     }
 
     private ChosenSweep KeepTrials(SweepFile file, SweepCall call, RecordedSweep old) =>
@@ -242,7 +246,7 @@ internal sealed class SweepFinder(
     private async Task<ChosenSweep> BeginAsync(SweepFile file, SweepCall call, List<Sweep> all)
     {
         var spec = await source.BeginAsync(file, trainsHere: sweeps.Folder is not null, terminal, cancel);
-        return new(ChosenId ?? FindFreeId(CreateId(spec.Name, call), all), spec, call);
+        return new(ChosenId ?? FindFreeId(CreateId(spec.Given.Name, call), all), spec, call);
     }
 
     private string FindFreeId(string first, List<Sweep> all) =>

@@ -89,7 +89,7 @@ internal sealed class OfflineTrial(
     /// <exception cref="CommandException">They can't be found, or are invalid.</exception>
     public async Task<TrialSpec> ReadSpecAsync()
     {
-        var spec = SweepDefaults.Resolve(SweepDefaults.Apply(Sweep.Spec), Trial.Parameters);
+        var spec = SweepDefaults.Resolve(ResolvedSpec.Of(Sweep.Spec).Complete, Trial.Parameters);
 
         // The sweep's file may have changed since the trial began.
         if (TrialHash.Of(spec) != Trial.TrialHash && await FetchNearestAsync(step: 0) is { } checkpoint)

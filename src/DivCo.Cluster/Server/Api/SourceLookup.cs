@@ -13,28 +13,32 @@ namespace DivCo.Cluster.Server;
 /// <summary>The search for the checkpoint that a sweep's <c>start_from</c> names. The cluster needn't know the sweep that wrote it.</summary>
 internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
 {
-    /// <summary>Sets the spec's <c>origin</c>. A sweep that exists keeps its origin, even if the source has trained on or is gone.</summary>
-    /// <param name="spec">A complete spec, which needn't be valid.</param>
+    /// <summary>Returns the spec with its <c>origin</c>. A sweep that exists keeps its origin, even if the source has trained on or is gone.</summary>
+    /// <param name="spec">It needn't be valid.</param>
     /// <param name="sent">The step that the client has recomputed. Null to look for a checkpoint in the results.</param>
-    /// <returns>Path of the verified checkpoint. Null if the sweep starts at step 0, or has its source already.</returns>
+    /// <returns>The path is that of the verified checkpoint. It's null if the sweep starts at step 0, or has its source already.</returns>
     /// <exception cref="RpcException">There is no such checkpoint, it's damaged, or other weights have replaced those that the sweep started from.</exception>
-    public async Task<string?> SetOrigin(string id, SweepSpec spec, SentSource? sent = null)
+    public async Task<(ResolvedSpec Spec, string? Path)> AddOrigin(
+        string id,
+        ResolvedSpec spec,
+        SentSource? sent = null
+    )
     {
-        var trial = spec.Trial;
+        var trial = spec.Complete.Trial;
         if (!trial.HasStartFrom)
         {
-            return null;
+            return (spec, null);
         }
 
         if (options.GetSweepFolder(id).ReadOrigin() is { } known)
         {
-            if (!trial.HasOrigin)
+            if (trial.HasOrigin)
             {
-                await RefuseIfReplaced(id, trial.StartFrom, known);
-                trial.Origin = known;
+                return (spec, null);
             }
 
-            return null;
+            await RefuseIfReplaced(id, trial.StartFrom, known);
+            return (spec.WithOrigin(known), null);
         }
 
         var source = sent is null
@@ -46,8 +50,7 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
             throw Refuse($"{trial.StartFrom} is now {origin}, not trial.origin; name the step, or remove trial.origin");
         }
 
-        trial.Origin = origin;
-        return source.Path;
+        return (spec.WithOrigin(origin), source.Path);
     }
 
     private static async Task<WrittenCheckpoint> Assemble(SentSource sent, string name)

@@ -28,20 +28,21 @@ internal sealed class SweepAdmission(
 
     /// <summary>Checks the settings, the permission to run code, the caller's right to read the images, the uploads and the data, in this order.</summary>
     /// <param name="id">Id of the sweep, whose results may exist even if the sweep is new to this cluster.</param>
-    /// <param name="spec">The complete spec of the new trials.</param>
+    /// <param name="resolved">The spec of the new trials.</param>
     /// <param name="existing">The sweep that gets the trials. Null for a new sweep.</param>
     /// <param name="hasSucceeded">True if the submission repeats a sweep that has succeeded.</param>
     /// <returns>The spec to store. For images that have moved, it has the path under which the sweep knows them.</returns>
     /// <exception cref="RpcException">A check failed.</exception>
     public async Task<SweepSpec> Check(
         string id,
-        SweepSpec spec,
+        ResolvedSpec resolved,
         Sweep? existing,
         ServerCallContext context,
         bool hasSucceeded = false
     )
     {
-        Refuse([.. SweepSpecRules.Check(spec), .. EpochFields.CheckCounted(spec)]);
+        var spec = resolved.Complete;
+        Refuse([.. SweepSpecRules.Check(resolved), .. EpochFields.CheckCounted(spec)]);
         var call = existing is null ? null : SweepCall.Read(options.GetSweepFolder(id));
         Refuse(options.CheckCode(call?.Locate(spec) ?? spec));
         await CheckDevices(spec);

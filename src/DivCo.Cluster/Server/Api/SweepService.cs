@@ -41,30 +41,31 @@ internal sealed class SweepService(
             throw ApiErrors.InvalidSpec([new("spec", "is missing; give it the settings, as in a sweep file")]);
         }
 
-        var spec = Complete(request.Spec, request.Id);
+        var resolved = Resolve(request.Spec, request.Id);
         if (request.Id != "" && !SweepId.IsValid(request.Id))
         {
             throw ApiErrors.InvalidSpec([
-                .. SweepSpecRules.Check(spec),
+                .. SweepSpecRules.Check(resolved),
                 new("id", $"'{request.Id}' is not a sweep id; expected {SweepId.Allowed}"),
             ]);
         }
 
-        var id = request.Id != "" ? request.Id : SweepId.Create(spec.Name);
+        var id = request.Id != "" ? request.Id : SweepId.Create(resolved.Complete.Name);
         RefuseOutsideRun(id);
         using var sent = request.SourceManifest.IsEmpty ? null : new SentSource(request.SourceManifest.Memory, uploads);
         var given = request.Call.IsEmpty ? null : ParseCall(request);
-        var source = await _sources.SetOrigin(id, spec, sent);
+        (resolved, var source) = await _sources.AddOrigin(id, resolved, sent);
+        var spec = resolved.Complete;
         string? kept = null;
         if (request.Continues is not null)
         {
-            kept = await KeepTrials(id, spec, given, request, context);
+            kept = await KeepTrials(id, resolved, given, request, context);
         }
 
         RefuseIfInOtherRun(id);
         var existing = await GetCoordinator(id).Get(withTrials: false);
         var hasSucceeded = existing is { Status.State: State.Succeeded };
-        var known = await _admission.Check(id, spec, existing: null, context, hasSucceeded);
+        var known = await _admission.Check(id, resolved, existing: null, context, hasSucceeded);
         var requester = GetRequester(context);
         var recorded = SweepCall.Read(options.GetSweepFolder(id));
         var call = given is null ? null : AdmitCall(id, spec, given, recorded, existing, context);
@@ -115,7 +116,7 @@ internal sealed class SweepService(
             kept,
             submitted.Notice,
             .. warnings,
-            .. SweepSpecRules.Warnings(spec).Select(one => $"{one}"),
+            .. SweepSpecRules.Warnings(resolved).Select(one => $"{one}"),
         ];
         answer.SubmitNotice = string.Join('\n', notices.OfType<string>());
         return answer;
@@ -304,13 +305,15 @@ internal sealed class SweepService(
         }
 
         var sweep = await GetForChange(RequireValidId(request.Id), context);
-        var spec = request.Spec is null ? null : Complete(request.Spec, sweep.Spec.Name);
-        if (spec is not null)
+        var resolved = Resolve(request.Spec ?? sweep.Spec, sweep.Spec.Name);
+        SweepSpec? spec = null;
+        if (request.Spec is not null)
         {
-            await _sources.SetOrigin(sweep.Id, spec);
+            (resolved, _) = await _sources.AddOrigin(sweep.Id, resolved);
+            spec = resolved.Complete;
         }
 
-        var known = await _admission.Check(sweep.Id, spec ?? sweep.Spec, sweep, context);
+        var known = await _admission.Check(sweep.Id, resolved, sweep, context);
         var warnings = await _admission.CheckDemand(ReadDemand(request, spec, sweep), sweep.Status.SubmittedBy);
         known = SweepCall.Read(options.GetSweepFolder(sweep.Id))?.WithKnownNames(known) ?? known;
         options.Trust.Admit(CodeInput.List(spec ?? new()));
@@ -328,15 +331,10 @@ internal sealed class SweepService(
     ) => SendLines(request.TrialId, request.Follow, files => files.ReadLog(), responseStream, context);
 
     /// <summary>Returns a spec with its defaults. If it has no name, it gets one from <paramref name="id"/>.</summary>
-    internal static SweepSpec Complete(SweepSpec given, string id)
+    internal static ResolvedSpec Resolve(SweepSpec given, string id)
     {
-        var spec = SweepDefaults.Apply(given);
-        if (spec.Name == "" && SweepId.NameFrom(id) is { } name)
-        {
-            spec.Name = name;
-        }
-
-        return spec;
+        var named = given.Name == "" && SweepId.NameFrom(id) is { } name ? new(given) { Name = name } : given;
+        return ResolvedSpec.Of(named);
     }
 
     private static Requester GetRequester(ServerCallContext context)
@@ -377,7 +375,7 @@ internal sealed class SweepService(
     /// <summary>Gives a sweep another spec or call, after all checks that might refuse them. Returns a warning that names its snapshot.</summary>
     private async Task<string?> KeepTrials(
         string id,
-        SweepSpec spec,
+        ResolvedSpec resolved,
         SweepCall? call,
         SubmitRequest request,
         ServerCallContext context
@@ -390,7 +388,8 @@ internal sealed class SweepService(
         }
 
         // The data may have changed, so they must not be compared with those of the present folder.
-        await _admission.Check(SweepId.Create("new"), spec, existing: null, context);
+        await _admission.Check(SweepId.Create("new"), resolved, existing: null, context);
+        var spec = resolved.Complete;
         await _admission.CheckDemand(spec, sweep.Status.SubmittedBy);
         if (request.TrustCode)
         {

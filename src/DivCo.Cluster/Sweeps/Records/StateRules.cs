@@ -30,8 +30,11 @@ internal static class StateRules
             .OfType<string>()
             .FirstOrDefault();
 
-    private static IEnumerable<Violation> CheckSpec(SweepSpec spec) =>
-        SweepDefaults.Apply(spec).Equals(spec) ? SweepSpecRules.Check(spec) : [new("spec", "lacks some of its fields")];
+    private static IEnumerable<Violation> CheckSpec(SweepSpec stored)
+    {
+        var spec = ResolvedSpec.Of(stored);
+        return spec.Complete.Equals(stored) ? SweepSpecRules.Check(spec) : [new("spec", "lacks some of its fields")];
+    }
 
     private static IEnumerable<string?> ListFaults(CoordinatorState state) =>
         [

@@ -24,9 +24,9 @@ public static class CheckedTrials
     ];
 
     /// <summary>Returns the trial with the first value of every searched field, and one for each other value of a field that decides shapes.</summary>
-    /// <param name="sweep">Output of <see cref="SweepDefaults.Apply"/>.</param>
-    public static IEnumerable<TrialSpec> Select(SweepSpec sweep)
+    public static IEnumerable<TrialSpec> Select(ResolvedSpec spec)
     {
+        var sweep = spec.Complete;
         var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => ListValues(drawn.Key, drawn.Value)[0]);
         var others =
             from path in ParameterPath.In(sweep)

@@ -11,7 +11,7 @@ internal static class CombinationRules
     /// <summary>A positive's squared distance from its query is R² / 6 of a negative's. Up to this radius, that's below 1 %.</summary>
     private const double IdleRadius = 0.2;
 
-    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space) =>
         new[]
         {

@@ -147,7 +147,7 @@ public static class EpochFields
         return Math.Max(1, DivideUp(epochs * batches, CountShards(trial)));
     }
 
-    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space)
     {
         if (space.Corners.Any(trial => FindLoaderBatch(trial) is not null && trial.BatchSize != ChooseBatchSize(trial)))

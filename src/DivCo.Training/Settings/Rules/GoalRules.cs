@@ -31,7 +31,7 @@ public static class GoalRules
     private delegate int PeriodFinder(TrialSpec trial, IEnumerable<Metric> metrics);
 
     /// <summary>Checks that <c>early_terminate</c> gets enough checkpoints from a loop without a validation.</summary>
-    /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="complete">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static IEnumerable<Violation> CheckWithoutValidation(SweepSpec complete)
     {
         var space = new FieldValues(complete);

@@ -10,7 +10,7 @@ internal static class OwnMetricRules
     /// <summary>Returns the metrics that trials of a sweep can be compared by, with the user's own.</summary>
     public static IReadOnlyList<string> MetricsIn(SweepSpec spec) => [.. KnownMetrics.All, .. NamesIn(spec)];
 
-    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static IEnumerable<Violation> Check(SweepSpec spec)
     {
         var names = NamesIn(spec);

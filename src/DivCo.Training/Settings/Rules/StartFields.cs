@@ -45,7 +45,7 @@ public static class StartFields
             ? step
             : 0;
 
-    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space)
     {
         foreach (var path in spec.Parameters.Keys.Intersect(["start_from", "origin"]))

@@ -9,7 +9,7 @@ namespace DivCo.Training.Settings;
 /// <summary>Creates the search space of a sweep. A point has only the parameters that its trial uses.</summary>
 public static class SweepSpace
 {
-    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static SearchSpace Create(SweepSpec spec)
     {
         var searched = ParameterPath.In(spec).Where(spec.Parameters.ContainsKey).Select(TrialFields.Get).ToList();

@@ -44,11 +44,11 @@ public static class SweepSpecRules
         resources.HasRoute ? resources.Route == DirectRoute : isOnGpus;
 
     /// <summary>
-    /// Returns all violations in the order of the fields, or none if the sweep can run. Missing fields count as their defaults.
+    /// Returns all violations in the order of the fields, or none if the sweep can run.
     /// </summary>
-    public static IReadOnlyList<Violation> Check(SweepSpec spec)
+    public static IReadOnlyList<Violation> Check(ResolvedSpec spec)
     {
-        var complete = SweepDefaults.Apply(spec);
+        var complete = spec.Complete;
         var space = new FieldValues(complete);
         return
         [
@@ -76,7 +76,7 @@ public static class SweepSpecRules
         alone.Trial.ClearStartFrom();
         if (violations.Count == 0)
         {
-            violations.AddRange(Check(alone));
+            violations.AddRange(Check(ResolvedSpec.Of(alone)));
         }
 
         if (violations.Count == 0)
@@ -100,9 +100,9 @@ public static class SweepSpecRules
         select new Violation($"parameters.{Violation.Shorten(parameter.Key)}", error);
 
     /// <summary>Returns warnings about settings that can run but are probably a mistake.</summary>
-    public static IReadOnlyList<Violation> Warnings(SweepSpec spec)
+    public static IReadOnlyList<Violation> Warnings(ResolvedSpec spec)
     {
-        var complete = SweepDefaults.Apply(spec);
+        var complete = spec.Complete;
         return [.. CombinationRules.Warn(complete), .. TrainingWay.Of(complete).Warn(complete)];
     }
 

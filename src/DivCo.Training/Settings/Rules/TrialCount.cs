@@ -17,16 +17,16 @@ public static class TrialCount
     private static readonly ConditionalWeakTable<SweepSpec, StrongBox<long?>> _different = [];
 
     /// <summary>Returns how many different trials the search can draw. Null if there are more than a sweep may have.</summary>
-    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static long? CountDifferent(SweepSpec spec) =>
         _different.GetValue(spec, one => new StrongBox<long?>(Count(SweepSpace.Create(one)))).Value;
 
     /// <summary>Returns the maximum number of trials of the sweep, with the repeats of <c>confirm</c>.</summary>
-    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static int Maximum(SweepSpec spec) => CountSearched(spec) + (spec.Confirm ? Repeats : 0);
 
     /// <summary>Returns the maximum number of trials that the search chooses.</summary>
-    /// <param name="spec">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static int CountSearched(SweepSpec spec) =>
         CountDifferent(spec) is { } different ? (int)Math.Min(spec.Limits.MaxTrials, different) : spec.Limits.MaxTrials;
 

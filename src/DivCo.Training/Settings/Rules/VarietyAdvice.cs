@@ -45,7 +45,7 @@ public static class VarietyAdvice
             return "set model.latent_dim: 8 and diversity_loss: divco";
         }
 
-        var settings = SweepDefaults.Resolve(SweepDefaults.Apply(spec), trial.Parameters);
+        var settings = SweepDefaults.Resolve(spec, trial.Parameters);
         return Objectives.All.FirstOrDefault(objective => objective.IsIn(settings)) is { } term
             ? $"raise {term.Weight} above {term.WeightIn(settings):G3}"
             : "set diversity_loss: divco, and search lambda_contra";

@@ -45,7 +45,7 @@ public static class WorkerCount
         IsOpen(resources) ? CountShards(trial) : Read(resources).Max;
 
     /// <summary>Returns the trial of a sweep that has the most shards.</summary>
-    /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="complete">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static TrialSpec FindWidest(SweepSpec complete) => new FieldValues(complete).Corners.MaxBy(CountShards)!;
 
     /// <summary>Returns the fewest workers that are as fast as so many. A step waits for the worker with the most shards, so 4 shards gain nothing from a third.</summary>
@@ -59,7 +59,7 @@ public static class WorkerCount
     }
 
     /// <summary>Returns the setting with which each trial of a sweep can use up to so many workers. Null if it has enough shards.</summary>
-    /// <param name="complete">Output of <see cref="SweepDefaults.Apply"/>.</param>
+    /// <param name="complete">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static string? SuggestMoreShards(SweepSpec complete, int workers)
     {
         var shards = FindWidest(complete).Shards;

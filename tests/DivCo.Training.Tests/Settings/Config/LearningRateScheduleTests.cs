@@ -94,8 +94,10 @@ public sealed class LearningRateScheduleTests
 
     private static TrainingConfig Parse(string trial)
     {
-        var spec = SweepDefaults.Apply(new SweepSpec { Name = "rates", Trial = TrialSpec.Parser.ParseJson(trial) });
-        Assert.Empty(SweepSpecRules.Check(spec));
+        var spec = ResolvedSpec
+            .Of(new SweepSpec { Name = "rates", Trial = TrialSpec.Parser.ParseJson(trial) })
+            .Complete;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         return TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path);
     }
 }

@@ -164,8 +164,8 @@ public sealed class TrainingConfigTests
                         new TrialSpec { Task = task },
                         [new(field.Path, Value.ForString(name))]
                     );
-                    var spec = SweepDefaults.Apply(new SweepSpec { Name = "x", Trial = trial });
-                    if (!SweepSpecRules.Check(spec).Any())
+                    var spec = ResolvedSpec.Of(new SweepSpec { Name = "x", Trial = trial }).Complete;
+                    if (!SweepSpecRules.Check(ResolvedSpec.Of(spec)).Any())
                     {
                         TrainingConfig.Parse(spec.Trial, file => file);
                     }
@@ -181,10 +181,10 @@ public sealed class TrainingConfigTests
 
     private static TrialSpec Complete(string trial)
     {
-        var spec = SweepDefaults.Apply(
-            new SweepSpec { Name = "x", Trial = JsonParser.Default.Parse<TrialSpec>(trial) }
-        );
-        Assert.Empty(SweepSpecRules.Check(spec));
+        var spec = ResolvedSpec
+            .Of(new SweepSpec { Name = "x", Trial = JsonParser.Default.Parse<TrialSpec>(trial) })
+            .Complete;
+        Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         return spec.Trial;
     }
 }
