@@ -1,5 +1,4 @@
 using DivCo.Collectives.Shards;
-using DivCo.Protocol.V1;
 using DivCo.Training.Gan.Alternating;
 using DivCo.Training.Gan.Paired;
 using DivCo.Training.Gan.Unpaired;

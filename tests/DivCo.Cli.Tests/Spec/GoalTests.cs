@@ -1,6 +1,5 @@
 using DivCo.Cli.Spec;
 using DivCo.Protocol;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests.Spec;
 

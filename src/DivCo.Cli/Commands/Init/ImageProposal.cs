@@ -1,6 +1,5 @@
 using DivCo.Cli.Output;
 using DivCo.Protocol;
-using DivCo.Protocol.V1;
 using DivCo.Training.Data;
 using DivCo.Training.Data.Folders;
 using DivCo.Training.Settings;
