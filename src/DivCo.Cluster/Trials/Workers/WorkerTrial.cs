@@ -62,13 +62,16 @@ internal abstract class WorkerTrial(
     /// <inheritdoc cref="QuorumReport.Room"/>
     public virtual int? Room => null;
 
+    /// <summary>True while rank 0 explains a divergence, and this rank only waits. That isn't a stall.</summary>
+    public virtual bool AwaitsExplanation => false;
+
     /// <inheritdoc cref="StepFlag.IsInStep"/>
     public virtual bool IsInStep => false;
 
     /// <summary>Null if the trial computes in this process.</summary>
     public virtual ChildMonitor? Children => null;
 
-    /// <inheritdoc cref="Replica.HasWholeState"/>
+    /// <summary>False if this worker has only some shards' state, or has lost it in the middle of a step.</summary>
     protected virtual bool HasWholeState => true;
 
     /// <summary>That of the current or last training.</summary>
