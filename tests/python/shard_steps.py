@@ -2,8 +2,8 @@
 
 import collections
 import contextlib
-import ctypes
 import copy
+import ctypes
 import hashlib
 import os
 import pathlib
@@ -605,6 +605,14 @@ class MeanTeacher(Single):
         super().train_step(batch)
         for average, value in zip(self.teacher.state_dict().values(), self.G.state_dict().values()):
             average.copy_(0.5 * average + 0.5 * value)
+
+
+class TeacherInDictionary(MeanTeacher):
+    """Its teacher shares a container with the trained network."""
+
+    def prepare(self):
+        super().prepare()
+        self.nets = nn.ModuleDict({"student": self.G, "teacher": self.teacher})
 
 
 class WritesToCache(Single):

@@ -5,7 +5,6 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Protocol;
 using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -65,7 +64,13 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
     /// <summary>Returns a sweep that has neither trials nor counts. Null if the folder has no readable spec.</summary>
     private static Sweep? ReadWithoutSummary(SweepFolder folder)
     {
-        if (!File.Exists(folder.SpecPath) || SweepFile.Read(folder.SpecPath) is not { Errors: [] } file)
+        if (!File.Exists(folder.SpecPath))
+        {
+            return null;
+        }
+
+        var draft = SweepFile.ReadDraft(folder.SpecPath) with { IsStored = true };
+        if (draft.Resolve() is not { Errors: [] } file)
         {
             return null;
         }
@@ -81,7 +86,7 @@ internal sealed record RecordedSweep(Sweep Sweep, SweepCall Call)
         return new Sweep
         {
             Id = folder.Id,
-            Spec = record?.Spec ?? SweepDefaults.Apply(file.Spec),
+            Spec = record?.Spec ?? file.Resolved.Complete,
             Status = status,
         };
     }

@@ -105,6 +105,8 @@ internal sealed class PythonTrial(
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure) =>
         _exhaustion is { } exhaustion ? (QuorumExit.Refused, exhaustion.Reason) : base.Classify(failure);
 
+    protected override bool HasWholeState => Replica?.HasWholeState != false;
+
     protected override PythonReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
         // The child of Preload was killed.
@@ -244,7 +246,7 @@ internal sealed class PythonTrial(
             case ChildException { LacksGoal: true }:
                 return (QuorumExit.LacksGoal, failure.Message);
             case ChildException { Fault: ChildFault.Raised } raised when IsAtStart(raised):
-            case ChildException { Fault: ChildFault.Refused }:
+            case ChildException { IsLasting: true }:
                 return (QuorumExit.Refused, Explain(failure));
             case ChildException { Fault: ChildFault.OutOfMemory or ChildFault.Device or ChildFault.Crash }
                 when Owner.Gpu is not null:
