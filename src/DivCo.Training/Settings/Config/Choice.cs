@@ -26,7 +26,7 @@ public static class Choice
             if (
                 field.Rule is FieldRule.Names known
                 && ParameterPath.Get(trial, field.Path) is string name
-                && !known.Members.Contains(name)
+                && !known.Allows(name)
             )
             {
                 throw new TrainingConfigException(

@@ -75,7 +75,9 @@ public abstract record FieldRule
         public override string Allowed =>
             Members is [var only] ? only : $"one of {string.Join(", ", Members.Append(Others).OfType<string>())}";
 
-        public override bool Allows(Value value) => Members.Contains(value.StringValue) || value.StringValue == Note;
+        public override bool Allows(Value value) => Allows(value.StringValue);
+
+        public bool Allows(string name) => Members.Contains(name) || name == Note;
     }
 
     /// <param name="Pattern">A regular expression. Editors must support it too, because they get it in the JSON Schema.</param>
