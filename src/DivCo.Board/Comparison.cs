@@ -1,5 +1,5 @@
 using DivCo.Board.Pages;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Board;

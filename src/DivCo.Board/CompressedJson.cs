@@ -1,6 +1,6 @@
 using System.IO.Compression;
 using System.Text.Json;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Board;
 

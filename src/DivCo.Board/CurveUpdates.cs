@@ -1,5 +1,5 @@
 using System.Net.ServerSentEvents;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Grpc.Core;
 
 namespace DivCo.Board;

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Board;

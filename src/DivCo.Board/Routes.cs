@@ -1,5 +1,5 @@
+using DivCo.Api.V1;
 using DivCo.Board.Pages;
-using DivCo.Protocol.V1;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http.Extensions;
 using Microsoft.AspNetCore.Http.Features;

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Board;
 

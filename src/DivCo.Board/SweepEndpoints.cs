@@ -1,8 +1,9 @@
 using System.Globalization;
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Board.Pages;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
+using DivCo.Sweeps;
 using Grpc.Core;
 
 namespace DivCo.Board;

@@ -1,7 +1,7 @@
 using System.Net.ServerSentEvents;
+using DivCo.Api.V1;
 using DivCo.Board.Pages;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Board;

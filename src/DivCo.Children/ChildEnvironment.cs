@@ -1,10 +1,9 @@
 using System.Diagnostics;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The Python that runs users' steps, and the environment variables that it gets.</summary>
 public static class ChildEnvironment

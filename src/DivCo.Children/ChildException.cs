@@ -1,9 +1,11 @@
-namespace DivCo.Training.Children;
+using DivCo.Engine.Training;
+
+namespace DivCo.Children;
 
 /// <summary>Thrown when the child process of a user's step fails. The child can't be used afterwards.</summary>
 /// <param name="message">One line that says what is wrong. A traceback or the child's last output may follow.</param>
 public sealed class ChildException(ChildFault fault, string message, Exception? inner = null)
-    : Exception(message, inner)
+    : ProcessException(message, inner)
 {
     private const int MaxLength = 8000;
     private const int ShownLines = 30;
@@ -29,13 +31,13 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     public bool IsBadRow { get; init; }
 
     /// <summary>True if a shard that runs without the others has raised it, perhaps only because their parts of a collective were made up.</summary>
-    internal bool NeedsShards { get; init; }
+    public bool NeedsShards { get; init; }
 
     /// <summary>The step whose samples or metrics have failed. Null if the training has failed.</summary>
     public int? MeasuredStep { get; } = inner is ChildException cause ? cause.MeasuredStep : MeasuringScope.Step;
 
     /// <summary>True if the user's code has raised an exception or broken a rule.</summary>
-    internal bool IsCodeError => Fault is ChildFault.Refused or ChildFault.Raised;
+    public bool IsCodeError => Fault is ChildFault.Refused or ChildFault.Raised;
 
     /// <summary>Returns a refusal that <see cref="IsMissing"/>.</summary>
     public static ChildException Missing(string message, Exception? inner = null) =>
@@ -61,7 +63,7 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
     }
 
     /// <summary>Returns this exception with the name of the shard that it comes from.</summary>
-    internal ChildException InShard(int shard) =>
+    public ChildException InShard(int shard) =>
         new(Fault, $"shard {shard}: {Message}", this)
         {
             IsMissing = IsMissing,
@@ -71,7 +73,7 @@ public sealed class ChildException(ChildFault fault, string message, Exception? 
         };
 
     /// <summary>Keeps the start of a message, and the end of its traceback.</summary>
-    internal static string Shorten(string message) =>
+    public static string Shorten(string message) =>
         message.Length <= MaxLength ? message : $"{message[..(MaxLength / 2)]}\n...\n{message[^(MaxLength / 2)..]}";
 
     /// <summary>Returns the message of an exception of C++ that nothing has caught. After a GPU's fault, PyTorch's destructors throw those.</summary>

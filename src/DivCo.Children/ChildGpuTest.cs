@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The test of one GPU with the Python that runs users' steps. It needs no libtorch.</summary>
 public static class ChildGpuTest

@@ -1,14 +1,14 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Hardware;
+using DivCo.Api.V1;
+using DivCo.Platform;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The place where a user's step runs: a device of this machine, and the owner of the child process.</summary>
 /// <param name="HardwareClass">The device's class for steps in Python.</param>
 public sealed record ChildHost(string HardwareClass)
 {
     /// <summary>The limit of <c>resources.dataloader_workers</c>.</summary>
-    internal const int MostDataloaderWorkers = 64;
+    public const int MostDataloaderWorkers = 64;
 
     /// <summary>UUID of the GPU. Null for a CPU thread.</summary>
     public Guid? Gpu { get; init; }
@@ -74,7 +74,7 @@ public sealed record ChildHost(string HardwareClass)
 
     public HostedShards Shards { get; init; }
 
-    internal ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
+    public ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;
 
     /// <summary>The child's value of CUDA_VISIBLE_DEVICES.</summary>
     internal string VisibleGpus => Gpu is { } own ? string.Join(',', (ShardGpus ?? [own]).Select(GpuNames.Of)) : "";

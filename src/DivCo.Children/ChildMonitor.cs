@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The children of one <see cref="ChildHost"/>, and their unanswered requests. Any thread may use it.</summary>
 public sealed class ChildMonitor

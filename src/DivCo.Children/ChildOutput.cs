@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>Reads what a child prints, line by line, on a thread of its own.</summary>
 internal sealed class ChildOutput

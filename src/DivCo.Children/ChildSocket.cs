@@ -2,10 +2,10 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The Unix socket to a child. It carries lines of text, and open files.</summary>
-internal sealed partial class ChildSocket(Socket socket) : IDisposable
+public sealed partial class ChildSocket(Socket socket) : IDisposable
 {
     private const int MaxLineBytes = 64 << 20;
     private const int MaxFiles = 16;

@@ -1,10 +1,10 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Globalization;
-using DivCo.Protocol;
-using DivCo.Training.Data;
+using DivCo.Engine.Inputs;
+using DivCo.Platform;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>An account of this machine, other than the server's, as which children run.</summary>
 /// <remarks>

@@ -2,9 +2,9 @@ using System.Buffers.Binary;
 using System.IO.Compression;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Children;
 
 /// <summary>
 /// The description in the bundle of a step or a metric, a ZIP archive that <c>divco._bundle.packing</c> writes. All other entries are the user's code, which only a child

@@ -4,9 +4,9 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>
 /// A Python that imports PyTorch once, and then forks each child in milliseconds. It runs no code of a user, so every child is as good as a new
@@ -82,15 +82,14 @@ public sealed class ForkServer
     }
 
     /// <summary>Leaves the files of a child here for two minutes. If that fails, the child ends when the caller closes them.</summary>
-    internal static void Keep(ChildHost host, IReadOnlyList<SafeHandle> files)
+    public static void Keep(ChildHost host, IReadOnlyList<SafeHandle> files)
     {
         var server = GetOrStart(host);
         server._mayKeepChild = server.Ask("keep", host, files, _ => true);
     }
 
     /// <summary>Returns the files of <see cref="Keep"/>, which the caller must close. Empty unless that child has the host's GPU, or both have none.</summary>
-    internal static int[] Take(ChildHost host) =>
-        FindKeeper(host)?.Ask("take", host, [], ChildSocket.ReceiveFiles) ?? [];
+    public static int[] Take(ChildHost host) => FindKeeper(host)?.Ask("take", host, [], ChildSocket.ReceiveFiles) ?? [];
 
     /// <summary>Returns a new child. Waits for the imports first.</summary>
     /// <exception cref="ChildException">There is no such Python, it has ended, or <see cref="ChildHost.Kill"/> was cancelled.</exception>

@@ -4,14 +4,14 @@ using System.IO.Pipes;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using DivCo.Protocol;
+using DivCo.Platform;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The process of a child. Its parent is the <see cref="ForkServer"/>, which reports its exit code.</summary>
 /// <remarks>The kernel kills the child and its loaders when its standard input closes, so none of them outlives this process.</remarks>
-internal sealed partial class ForkedProcess : IDisposable
+public sealed partial class ForkedProcess : IDisposable
 {
     /// <summary>An exit code above this one stands for a signal.</summary>
     public const int Signalled = 128;

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The shards of a loop that a device trains.</summary>
 public enum HostedShards

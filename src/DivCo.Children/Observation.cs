@@ -1,4 +1,4 @@
-namespace DivCo.Training.Data;
+namespace DivCo.Children;
 
 /// <summary>One fact about a step or its data, by which two calls are compared.</summary>
 /// <param name="Name">Its name in a message, such as "the file config.json".</param>
@@ -7,7 +7,7 @@ public sealed record Observation(ObservationKind Kind, string Name, string Value
 {
     private const int MaxLetters = 300;
 
-    internal bool IsValid() => IsPrintable(Name) && IsPrintable(Value);
+    public bool IsValid() => IsPrintable(Name) && IsPrintable(Value);
 
     private static bool IsPrintable(string text) => text.Length <= MaxLetters && !text.Any(char.IsControl);
 }

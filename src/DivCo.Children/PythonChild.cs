@@ -1,15 +1,15 @@
 using System.Net.Sockets;
 using System.Text.Json;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
+using DivCo.Formats;
+using DivCo.Platform;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>
 /// A child Python that computes for one worker. One thread at a time may send it a <see cref="ChildRequest"/>.
 /// The child runs the user's code, so its answers are untrusted input.
 /// </summary>
-internal sealed class PythonChild : IDisposable
+public sealed class PythonChild : IDisposable
 {
     private const int MaxWarnings = 8;
 

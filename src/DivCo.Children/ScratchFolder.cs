@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The temporary folder of a trial's children. It belongs to their user, so the server itself may not be able to enter it.</summary>
 /// <remarks>Each method throws an <see cref="IOException"/> if it fails.</remarks>

@@ -1,7 +1,7 @@
 using System.Diagnostics;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>
 /// The copies of tensors that a trial's workers in this process have on the host. One worker makes each copy, and the others share it, so more
@@ -60,7 +60,7 @@ public sealed class SharedCopies
     }
 
     /// <summary>Waits until no checkpoint that <see cref="BeginWrite"/> has counted still needs its copy.</summary>
-    internal void WaitForWrites()
+    public void WaitForWrites()
     {
         lock (_gate)
         {
@@ -69,13 +69,13 @@ public sealed class SharedCopies
     }
 
     /// <summary>Counts a checkpoint that leaves no room for another copy as being written, until the result is disposed. Workers that regroup meanwhile would make a second copy.</summary>
-    internal IDisposable BeginWrite() => Begin(Phase.Write, () => true, CancellationToken.None);
+    public IDisposable BeginWrite() => Begin(Phase.Write, () => true, CancellationToken.None);
 
     /// <summary>Counts a child as starting, until the result is disposed.</summary>
-    internal IDisposable BeginStart() => Begin(Phase.Start, () => true, CancellationToken.None);
+    public IDisposable BeginStart() => Begin(Phase.Start, () => true, CancellationToken.None);
 
     /// <summary>Waits until a child may construct the module. Its turn lasts until the result is disposed.</summary>
-    internal IDisposable BeginConstruction(CancellationToken cancel) =>
+    public IDisposable BeginConstruction(CancellationToken cancel) =>
         Begin(
             Phase.Construction,
             () => _isModuleSmall || _running.Count(work => work is Phase.Construction) < MaxConstructions,
@@ -83,13 +83,13 @@ public sealed class SharedCopies
         );
 
     /// <summary>Lets all children start at once from now on.</summary>
-    internal void NoteSmallModule() => _isModuleSmall = true;
+    public void NoteSmallModule() => _isModuleSmall = true;
 
     /// <summary>Returns a copy, which the caller must dispose. Waits if another worker is making it.</summary>
     /// <param name="key">Identifies the copy's bytes.</param>
     /// <param name="create">Makes and verifies the copy, unless another worker has it.</param>
     /// <param name="skip">Called instead of <paramref name="create"/> if another worker has it.</param>
-    internal T Get<T>(string key, Func<T> create, Action<T> skip, CancellationToken cancel)
+    public T Get<T>(string key, Func<T> create, Action<T> skip, CancellationToken cancel)
         where T : class, IShareable<T>
     {
         T? shared;
@@ -117,7 +117,7 @@ public sealed class SharedCopies
     }
 
     /// <summary>Lets other workers find a copy by a key, until its owner disposes it. Returns the copy.</summary>
-    internal T Add<T>(string key, T copy)
+    public T Add<T>(string key, T copy)
         where T : class, IShareable<T>
     {
         lock (_gate)
@@ -129,7 +129,7 @@ public sealed class SharedCopies
     }
 
     /// <summary>Returns a copy, which the caller must dispose. Null if no worker has it.</summary>
-    internal T? Find<T>(string key)
+    public T? Find<T>(string key)
         where T : class
     {
         lock (_gate)
@@ -193,7 +193,7 @@ public sealed class SharedCopies
 }
 
 /// <summary>One of several owners of some bytes in memory.</summary>
-internal interface IShareable<out T> : IDisposable
+public interface IShareable<out T> : IDisposable
 {
     bool IsDisposed { get; }
 

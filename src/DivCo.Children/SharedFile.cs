@@ -3,13 +3,13 @@ using System.ComponentModel;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>
 /// A file in memory that a message can hand to a child. Pages that nobody has written take no memory, and a container's small /dev/shm doesn't limit
 /// it. It can grow but never shrink, so a child can't make this process crash.
 /// </summary>
-internal sealed partial class SharedFile : IShareable<SharedFile>
+public sealed partial class SharedFile : IShareable<SharedFile>
 {
     private const int PieceBytes = 1 << 20;
 

@@ -1,13 +1,13 @@
 using System.Buffers.Binary;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>
 /// The state of a user's step as the two files of a checkpoint, in memory. Their lengths vary, because optimizers create their state late. Workers
 /// send each other both lengths, and then both files.
 /// </summary>
-internal sealed record StateFiles(TensorFile Weights, TensorFile Optimizer) : IShareable<StateFiles>
+public sealed record StateFiles(TensorFile Weights, TensorFile Optimizer) : IShareable<StateFiles>
 {
     /// <summary>Number of bytes that <see cref="Encode"/> returns.</summary>
     public long Bytes => (2 * sizeof(long)) + Weights.Bytes + Optimizer.Bytes;

@@ -1,9 +1,9 @@
 using System.Text;
 using System.Text.Json;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>
 /// The messages with which a child creates a step, takes a state and trains one step, and copies of their files. <c>divco/_client/replay.py</c> sends
@@ -31,7 +31,7 @@ public sealed class StepRecording(string folder)
             .ToDictionary();
 
     /// <summary>True if the step has begun, and hasn't ended.</summary>
-    internal bool IsInStep => !_hasEnded && _hasBegun;
+    public bool IsInStep => !_hasEnded && _hasBegun;
 
     private string CollectivesPath => Path.Combine(folder, "collectives");
 
@@ -69,7 +69,7 @@ public sealed class StepRecording(string folder)
     }
 
     /// <summary>Keeps the name and the result of a collective, each after its length. So any one shard can be replayed alone.</summary>
-    internal void AddCollective(ChildRequest request, string name, ReadOnlySpan<byte> result)
+    public void AddCollective(ChildRequest request, string name, ReadOnlySpan<byte> result)
     {
         if (_hasEnded || request is not IReplayed)
         {
@@ -85,7 +85,7 @@ public sealed class StepRecording(string folder)
 
     /// <summary>Ends the recording.</summary>
     /// <param name="result">The state after the step. Null if the step has raised an error.</param>
-    internal void End(StateFiles? result)
+    public void End(StateFiles? result)
     {
         _hasEnded = true;
         Result = result is null ? null : [Copy(result.Weights.File.Handle), Copy(result.Optimizer.File.Handle)];

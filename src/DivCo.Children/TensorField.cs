@@ -1,4 +1,4 @@
-namespace DivCo.Training.Data;
+namespace DivCo.Children;
 
 /// <summary>One of the named tensors of a batch.</summary>
 /// <param name="Shape">Shape of one row.</param>
@@ -6,7 +6,7 @@ namespace DivCo.Training.Data;
 public sealed record TensorField(string Name, long[] Shape, bool IsInteger)
 {
     /// <summary>Size of one row.</summary>
-    internal int Bytes => checked((int)Shape.Aggregate((long)ValueBytes, (product, side) => product * side));
+    public int Bytes => checked((int)Shape.Aggregate((long)ValueBytes, (product, side) => product * side));
 
     internal int ValueBytes => IsInteger ? sizeof(long) : sizeof(float);
 }

@@ -1,11 +1,11 @@
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>A canonical safetensors file in memory. The server writes and checks its header, and a child reads or writes its values.</summary>
-internal sealed class TensorFile : IShareable<TensorFile>
+public sealed class TensorFile : IShareable<TensorFile>
 {
     /// <summary>All owners of the file share it, so that only one of them computes the hash.</summary>
     private readonly StrongBox<string?> _sha256 = new();

@@ -6,8 +6,8 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Training.Hardware;
-using DivCo.Training.Torch;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
 using Microsoft.Extensions.Configuration;
 
 var output = new LossyWriter(Console.Out);

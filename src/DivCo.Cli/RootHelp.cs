@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli;
 

@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
 

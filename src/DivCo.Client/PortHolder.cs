@@ -1,5 +1,5 @@
 using System.Runtime.Versioning;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Client;
 

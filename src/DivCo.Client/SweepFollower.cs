@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Client;

@@ -2,8 +2,8 @@ using System.Numerics;
 using System.Numerics.Tensors;
 using System.Runtime.CompilerServices;
 using DivCo.Collectives.Exchange;
+using DivCo.Collectives.Exchange.V1;
 using DivCo.Collectives.Shards;
-using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives;
 

@@ -1,6 +1,6 @@
 using DivCo.Collectives.Exchange;
+using DivCo.Collectives.Exchange.V1;
 using DivCo.Collectives.Shards;
-using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol.Exchange.V1;
+using DivCo.Collectives.Exchange.V1;
 using Grpc.Core;
 
 namespace DivCo.Collectives;

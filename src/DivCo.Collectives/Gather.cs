@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using DivCo.Collectives.Exchange;
+using DivCo.Collectives.Exchange.V1;
 using DivCo.Collectives.Shards;
-using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives;
 

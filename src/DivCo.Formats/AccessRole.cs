@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The rights of a token's holder. Each role also has the rights of the roles listed before it.</summary>
 public enum AccessRole

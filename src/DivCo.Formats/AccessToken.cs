@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// Bearer tokens of the public API. A token file has a line for each token: <c>name role sha256:hex</c>, with <c>until=time</c> if the token expires.

@@ -4,7 +4,7 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>An argument of a step's constructor as a <see cref="Value"/>. <c>divco/_core/arguments.py</c> decodes it.</summary>
 /// <remarks>

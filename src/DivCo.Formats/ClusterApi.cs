@@ -1,7 +1,7 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Grpc.Core;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>A client of the cluster's API, for one command or one request of a browser.</summary>
 /// <param name="calls">Returns the invoker for a call. It runs at each call, and never before the first.</param>

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// The devices that a user asks for: <c>all</c>, <c>cpu</c>, <c>cpu:2</c>, <c>gpu</c> or <c>cuda</c>, <c>cuda:0,2</c> or <c>0,2</c>. GPUs have the

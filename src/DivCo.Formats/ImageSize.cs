@@ -1,6 +1,6 @@
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Height and width of an image in pixels. A spec has it as a number for a square, or as <c>[height, width]</c>.</summary>
 public readonly record struct ImageSize(int Height, int Width)

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// A bearer token in a file that only one user can read. A server that listens on loopback writes the file, and names it

@@ -1,10 +1,10 @@
 using System.Collections;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Access to the fields of a protobuf message by dotted path, such as <c>model.width</c>. Lists have no path, and of maps only those of a trial.</summary>
 public sealed class MessagePaths

@@ -1,4 +1,6 @@
-namespace DivCo.Protocol;
+using DivCo.Api.V1;
+
+namespace DivCo.Formats;
 
 /// <summary>Names of a trial's metrics. They are part of the API. A loop may use any name for its own values, so ask the trial's way first.</summary>
 public static class MetricNames
@@ -189,7 +191,7 @@ public static class MetricNames
     /// Version 13 has only changed the metrics of pairs, which have a <see cref="SpreadRatio"/>. Version 14 measures patches instead of whole
     /// images. A later one may have changed any.
     /// </remarks>
-    public static bool AreOutdated(int version, IEnumerable<string> names, V1.SweepSpec spec) =>
+    public static bool AreOutdated(int version, IEnumerable<string> names, SweepSpec spec) =>
         version > Version
         || (version < 13 && names.Contains(SpreadRatio))
         || (version < 14 && names.Contains(ImageDistance) && MayHavePatches(spec));
@@ -258,6 +260,6 @@ public static class MetricNames
     /// <summary>Returns true if a metric is the standard error of another one.</summary>
     public static bool IsError(string metric) => metric is ImageDistanceError or FrechetError or KernelError;
 
-    private static bool MayHavePatches(V1.SweepSpec spec) =>
+    private static bool MayHavePatches(SweepSpec spec) =>
         spec.Trial?.Dataset?.Crop == "random" || spec.Parameters.ContainsKey("dataset.crop");
 }

@@ -1,9 +1,9 @@
 using System.Collections;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Access to the fields of a trial by their path below <c>trial</c>, such as <c>tau</c> or <c>model.width</c>.</summary>
 public static class ParameterPath

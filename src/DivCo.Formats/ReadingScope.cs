@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// A receiver for the progress of reading images, such as "reading images: 41,000 of 202,599". Like a logging scope, it applies to all

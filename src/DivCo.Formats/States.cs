@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Extensions for the states of sweeps and trials.</summary>
 public static class States

@@ -1,7 +1,7 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Grpc.Core;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Functions that keep the API's answers about sweeps small, whatever the number of trials.</summary>
 public static class SweepAnswers

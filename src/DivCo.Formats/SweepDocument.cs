@@ -2,11 +2,11 @@ using System.Collections;
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Converts a spec back into a sweep file, so that users can read, change and rerun it.</summary>
 public static class SweepDocument

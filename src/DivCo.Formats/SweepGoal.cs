@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The metrics that rank a sweep's trials.</summary>
 public static class SweepGoal

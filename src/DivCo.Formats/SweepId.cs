@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// Ids of sweeps: 1 to 63 lower-case letters, digits and hyphens, so that they also serve as folder names and DNS labels.

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Upper limits of a single sweep.</summary>
 public static class SweepLimits

@@ -3,10 +3,10 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Hash of a trial's settings. Trials with the same hash train to the same weights.</summary>
 public static class TrialHash

@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Id of a trial, written <c>&lt;sweep&gt;/&lt;index&gt;</c>. The index starts at 0.</summary>
 public readonly record struct TrialId(string Sweep, int Index)

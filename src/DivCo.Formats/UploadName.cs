@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// The value of a setting whose file or folder a client has sent: <c>train.py:Step@sha256:...</c>. The hash identifies the content. The name is only

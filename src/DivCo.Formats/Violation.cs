@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>An error in a spec.</summary>
 /// <param name="Field">Path below the spec, such as <c>trial.tau</c> or <c>parameters.tau.values[2]</c>.</param>

@@ -1,6 +1,6 @@
-using DivCo.Training.Diagnosis;
+using DivCo.Engine.Diagnosis;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The pure functions that say in which steps a user's loop is checked.</summary>
 internal static class AuditSchedule

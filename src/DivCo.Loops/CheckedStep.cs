@@ -1,11 +1,11 @@
 using System.Text.Json;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Children;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>
 /// The live child in which <c>divco run</c> has checked a step. It waits in the <see cref="ForkServer"/> for the first trial on its device, so the

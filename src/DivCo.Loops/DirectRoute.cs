@@ -1,13 +1,13 @@
 using System.Diagnostics;
 using System.Net;
 using System.Runtime.InteropServices;
+using DivCo.Children;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
-using DivCo.Training.Children;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>
 /// The route on which the children of one quorum add up their sums themselves, with <c>divco/_child/training/exchange/direct_route.py</c>. After each task, the ranks share

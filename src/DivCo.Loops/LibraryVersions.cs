@@ -1,6 +1,6 @@
-using DivCo.Training.Children;
+using DivCo.Children;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The comparison of two lists of <see cref="PythonStepDefinition.Libraries"/>.</summary>
 internal static class LibraryVersions

@@ -1,9 +1,9 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Loop;
+using DivCo.Children;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>
 /// Gives the checkpoints of a loop the results of its own validation. A validation that was due is part of its step, so its metrics are in the manifest.

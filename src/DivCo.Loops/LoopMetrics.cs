@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Diagnosis;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The pure functions that choose the metrics of a loop. They keep the user's names, and no name or number of values fails a trial.</summary>
 internal static class LoopMetrics

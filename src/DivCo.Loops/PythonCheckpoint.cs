@@ -1,8 +1,8 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The checks of a Python step's checkpoint that run no code.</summary>
 public static class PythonCheckpoint

@@ -1,16 +1,15 @@
 using System.Diagnostics.CodeAnalysis;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Offline;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Children;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The replica of a user's step. Its tensors are in a child Python, which runs the user's code with the user's PyTorch.</summary>
 /// <remarks>Every member may throw a <see cref="ChildException"/>. The replica must then be discarded.</remarks>
@@ -89,9 +88,9 @@ public sealed class PythonReplica : Replica
     internal StateProof FirstProof => _state.Probe.Proof;
 
     /// <remarks>A proof is only a sample, so it can't show that other libraries compute the same.</remarks>
-    private protected override bool HasLostExactness => _state.HasFailedAudit || _libraryChange is not null;
+    protected override bool HasLostExactness => _state.HasFailedAudit || _libraryChange is not null;
 
-    private protected override int UpdatesPerStep => 1;
+    protected override int UpdatesPerStep => 1;
 
     /// <summary>True for most validations of a loop with many short epochs. Their checkpoints get no audit, and no proof of their own.</summary>
     private bool SkipsChecks => IsValidated && !AuditSchedule.IsAudited(ReadHistory().Validation!);
@@ -128,7 +127,7 @@ public sealed class PythonReplica : Replica
     /// <inheritdoc cref="CheckedStep.Keep"/>
     public void KeepForFirstTrial() => CheckedStep.Keep(_state, _host);
 
-    internal override IStepRunner OpenSteps(TrainingRun run)
+    public override IStepRunner OpenSteps(TrainingRun run)
     {
         if (WaitsForShards)
         {
@@ -143,21 +142,21 @@ public sealed class PythonReplica : Replica
         return new PythonStepRunner(_state, run);
     }
 
-    internal override RunMeasurement OpenMeasurement(
+    public override RunMeasurement OpenMeasurement(
         TrainingRun run,
         CheckpointResults? results,
         PauseExchange exchange,
         CancellationToken abort
     ) => new LoopMeasurement(_state, run, results, exchange, abort);
 
-    internal override bool HasWholeRehearsal(WrittenCheckpoint checkpoint) =>
+    public override bool HasWholeRehearsal(WrittenCheckpoint checkpoint) =>
         CanCompareRehearsal(checkpoint.Manifest)
         && PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest) is { Proof: not null, IsLast: false };
 
-    internal override void PrepareCheckpoint() => _state.PrepareCheckpoint();
+    public override void PrepareCheckpoint() => _state.PrepareCheckpoint();
 
     /// <summary>Waits until the host has room for a copy of a large state, if a checkpoint or an audit is about to make one.</summary>
-    internal override void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort)
+    public override void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort)
     {
         if (Memory.HasLargeState && (due.Checkpoint || _state.IsAuditDue))
         {
@@ -166,7 +165,7 @@ public sealed class PythonReplica : Replica
     }
 
     /// <summary>Audits a checkpoint: checks that the rest of the training depends only on what it holds.</summary>
-    internal override void Prove(DueWork due, CancellationToken abort)
+    public override void Prove(DueWork due, CancellationToken abort)
     {
         if (due.Checkpoint && (due.IsLast || !SkipsChecks))
         {
@@ -181,13 +180,13 @@ public sealed class PythonReplica : Replica
     /// <inheritdoc cref="PythonState.FetchFiles"/>
     internal StateFiles FetchFiles() => _state.FetchFiles();
 
-    internal override TrainingHistory ReadHistory() => _state.ReadHistory();
+    public override TrainingHistory ReadHistory() => _state.ReadHistory();
 
-    internal override IReadOnlyList<string> ListNonFinite() => _state.ListNonFinite();
+    public override IReadOnlyList<string> ListNonFinite() => _state.ListNonFinite();
 
-    internal override byte[] ComputeChecksum() => _state.ComputeChecksum();
+    public override byte[] ComputeChecksum() => _state.ComputeChecksum();
 
-    internal override IReadOnlyList<string> NameRows(int step, Deadline deadline)
+    public override IReadOnlyList<string> NameRows(int step, Deadline deadline)
     {
         using var loan = Python.Borrow(deadline.Abort);
         var shards = Enumerable.Range(0, Config.DataShards);
@@ -197,22 +196,22 @@ public sealed class PythonReplica : Replica
         return [.. names.Take(batches.Sum(batch => batch.Indexes.Count)).Select(ChildFinding.Clean)];
     }
 
-    internal override Divergence? FindDivergence(bool checksState) =>
+    public override Divergence? FindDivergence(bool checksState) =>
         checksState || MayBeSpoiled() ? Divergence.FindInState(this) : null;
 
-    internal override Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline)
+    public override Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline)
     {
         using var loan = Python.Borrow(deadline.Abort);
         return PythonStepExperiments.FindSpoilingStep(_state, steps, end, deadline);
     }
 
-    internal override IReadOnlyDictionary<string, double> ListRates() =>
+    public override IReadOnlyDictionary<string, double> ListRates() =>
         _state.Definition.Networks.ToDictionary(
             network => $"the learning rate of {network}",
             network => _state.KnownGauges.GetValueOrDefault(MetricNames.RatePrefix + network, double.NaN)
         );
 
-    internal override ICheckpointContent Copy(bool isRecomputed = false)
+    public override ICheckpointContent Copy(bool isRecomputed = false)
     {
         var (files, outline) = _state.Copy(proves: !isRecomputed && !SkipsChecks);
         if (isRecomputed)
@@ -226,11 +225,11 @@ public sealed class PythonReplica : Replica
         return new Content(Step, files, outline) { Write = lacksRoom ? _state.Copies.BeginWrite() : null };
     }
 
-    private protected override void ReplaceHistory(TrainingHistory history) => _state.ReplaceHistory(history);
+    protected override void ReplaceHistory(TrainingHistory history) => _state.ReplaceHistory(history);
 
-    private protected override long CountTensorBytes() => _state.FetchFiles().Bytes;
+    protected override long CountTensorBytes() => _state.FetchFiles().Bytes;
 
-    private protected override void ResetTensors()
+    protected override void ResetTensors()
     {
         _libraryChange = null;
         if (!_state.IsInitial)
@@ -241,7 +240,7 @@ public sealed class PythonReplica : Replica
         }
     }
 
-    private protected override bool LoadTensors(
+    protected override bool LoadTensors(
         CheckpointFolder checkpoints,
         string path,
         CheckpointManifest manifest,
@@ -278,7 +277,7 @@ public sealed class PythonReplica : Replica
         return !HasUnsavedState;
     }
 
-    private protected override Exception? FindChange(string folder, CheckpointManifest manifest)
+    protected override Exception? FindChange(string folder, CheckpointManifest manifest)
     {
         var outline = PythonStepOutline.Read(folder, manifest);
         var isKept = manifest.KeptFrom is not null;
@@ -324,16 +323,16 @@ public sealed class PythonReplica : Replica
     }
 
     /// <remarks>Only a recomputation gets here, with its own trial's checkpoint, after the code or the data have changed.</remarks>
-    private protected override string TakeTensors(string folder, string origin)
+    protected override string TakeTensors(string folder, string origin)
     {
         var manifest = CheckpointReader.ReadManifest(folder, trialHash: null, anyName: true).Manifest;
         LoadTensors(new(Path.GetDirectoryName(folder)!), folder, manifest, TrainingHistory.Empty);
         return $"takes the state of step {manifest.Step}";
     }
 
-    private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.FetchFiles().Encode();
+    protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.FetchFiles().Encode();
 
-    private protected override StateTrailer ReceiveTensors(StateTransfer transfer)
+    protected override StateTrailer ReceiveTensors(StateTransfer transfer)
     {
         using var files = _state.Copies.Get(
             transfer.Sha256,
@@ -355,7 +354,7 @@ public sealed class PythonReplica : Replica
         return trailer;
     }
 
-    private protected override void FreeDevice() => _state.Dispose();
+    protected override void FreeDevice() => _state.Dispose();
 
     /// <summary>Returns true if reading the whole state is worth its cost, although no checkpoint is due.</summary>
     /// <remarks>Not every NaN in the state shows in a loss or a norm, and the next checkpoint may be hours away.</remarks>

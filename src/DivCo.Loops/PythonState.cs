@@ -1,13 +1,12 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>
 /// The trained state of a user's step. Its tensors are in a child, and its number of steps and its history are here. After a

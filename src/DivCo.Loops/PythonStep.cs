@@ -1,11 +1,11 @@
 using System.Text.Json;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Inputs;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>A user's step in a child process, as its code has set it up for a trial.</summary>
 internal sealed class PythonStep : IDisposable

@@ -1,8 +1,8 @@
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Inputs;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The batches of a user's step, as messages name them. One thread at a time may use this class.</summary>
 internal abstract class PythonStepBatches

@@ -1,8 +1,8 @@
-using DivCo.Training.Children;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Loop;
+using DivCo.Children;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The experiments on a step that spoils a loop's state. The caller has borrowed the children, and they run all shards.</summary>
 /// <param name="state">Has the weights with which that step began.</param>

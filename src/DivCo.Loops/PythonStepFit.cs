@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The checks of a step, as its children describe it.</summary>
 internal sealed class PythonStepFit(PythonStepDefinition step)

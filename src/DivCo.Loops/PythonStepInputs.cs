@@ -1,13 +1,12 @@
 using System.Security.Cryptography;
 using System.Text.Json;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>Asks children about the inputs of a step: for the record of a call, and so that all trials of a sweep get the same ones.</summary>
 public static class PythonStepInputs

@@ -1,8 +1,8 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Children;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The pure functions that fit a trial's steps and batch size to its step's own data. <see cref="EpochFields"/> has the formulas.</summary>
 internal static class PythonStepLoader

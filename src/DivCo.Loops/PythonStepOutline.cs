@@ -1,11 +1,10 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
+using DivCo.Children;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The content of <c>step.json</c> in the checkpoint of a user's step. It says what the step was like, and runs no code.</summary>
 /// <param name="Frozen">The checksum of each tensor that the training hasn't changed. The checkpoint leaves the large ones out.</param>

@@ -1,9 +1,9 @@
+using DivCo.Children;
 using DivCo.Collectives;
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
+using DivCo.Formats;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>Runs the steps of a user's loop on one rank, with a child for each of its shards.</summary>
 /// <remarks>

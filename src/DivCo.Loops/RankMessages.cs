@@ -1,12 +1,12 @@
 using System.Buffers.Binary;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using DivCo.Children;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Training.Children;
+using DivCo.Formats;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The small messages between the ranks of a Python step. All ranks must make the same calls in the same order.</summary>
 /// <param name="readStep">Returns the number of completed steps.</param>

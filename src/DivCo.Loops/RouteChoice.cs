@@ -1,6 +1,6 @@
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The route that a quorum tries for its gradients, and the pure functions that choose it.</summary>
 /// <param name="IsLocal">True if all ranks can reach each other on the loopback address.</param>

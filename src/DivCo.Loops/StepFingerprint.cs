@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
 using System.Text.Json;
+using DivCo.Children;
 using DivCo.Collectives;
-using DivCo.Training.Children;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>All that the workers of a trial must have in common.</summary>
 /// <param name="Proof">That of the first rehearsal. Null if the trial isn't exact.</param>

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>
 /// The main memory that a trial of a Python loop needs in one server, from what a child has measured. It leaves out the server itself, and all that

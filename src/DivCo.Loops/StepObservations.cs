@@ -1,10 +1,9 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
+using DivCo.Children;
+using DivCo.Formats;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The facts that a call has observed of a sweep's step and its data. They don't depend on the places of the project and the data.</summary>
 /// <param name="HardwareClass">The class of the device that has rehearsed the step. Empty if none has.</param>

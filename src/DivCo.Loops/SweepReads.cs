@@ -1,9 +1,9 @@
 using System.Text.Json;
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The content of a sweep's <c>reads.json</c>: the inputs that its trials have read, and that each later child must get too.</summary>
 /// <param name="Constructions">They show changes that come in other ways, such as weights that an extension reads.</param>

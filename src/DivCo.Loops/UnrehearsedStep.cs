@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The facts about a step that a child has only constructed.</summary>
 /// <param name="Loader">The trial's fields below <c>loader</c>. Null if it needs none.</param>

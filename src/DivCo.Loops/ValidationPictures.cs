@@ -1,8 +1,7 @@
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Pictures;
+using DivCo.Children;
+using DivCo.Engine.Pictures;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>Draws the images that a loop's validation has returned as one picture.</summary>
 internal static class ValidationPictures

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Platform;
 
 /// <summary>
 /// Settings that make glibc's malloc keep the memory of one training step for the next. By default, malloc returns the memory to the kernel, which

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>
 /// Computes independent batches on several threads. Each batch runs on one thread, and the results come in order. So they have the same bits for any

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
 using System.Text;
 
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>
 /// The hardware classes of trials whose step runs in Python. They need no libtorch, and so name no software: a checkpoint's proof checks that.

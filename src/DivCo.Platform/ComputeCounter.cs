@@ -1,4 +1,4 @@
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>The number of computations of one worker, such as the batches of an evaluation. It shows progress while no update is made.</summary>
 public sealed class ComputeCounter
@@ -11,12 +11,12 @@ public sealed class ComputeCounter
     public long Count => Interlocked.Read(ref _count);
 
     /// <summary>The counter of the calling thread. Null if it has none.</summary>
-    internal static ComputeCounter? Current => _current.Value;
+    public static ComputeCounter? Current => _current.Value;
 
     /// <summary>Counts the computations of the calling thread from now on, and those of the threads and tasks that it starts.</summary>
     public void Attach() => _current.Value = this;
 
-    internal static void Add() => Current?.Increment();
+    public static void Add() => Current?.Increment();
 
-    internal void Increment() => Interlocked.Increment(ref _count);
+    public void Increment() => Interlocked.Increment(ref _count);
 }

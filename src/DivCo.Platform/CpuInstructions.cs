@@ -1,6 +1,6 @@
 using System.Runtime.Intrinsics.X86;
 
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>
 /// Selects the widest CPU instructions that training uses. AVX-512 trains up to 1.5 times as fast as AVX2, and gives other bits. Servers use AVX2
@@ -70,7 +70,7 @@ public static class CpuInstructions
     /// <summary>Returns true if this process should train with AVX-512.</summary>
     /// <param name="wanted">The value of <see cref="Variable"/>. Null if it isn't set.</param>
     /// <exception cref="TorchUnusableException">The value isn't allowed, or the processor lacks the instructions.</exception>
-    internal static bool UsesAvx512(string? wanted, bool hasAvx512) =>
+    public static bool UsesAvx512(string? wanted, bool hasAvx512) =>
         wanted switch
         {
             null or "" or Avx2Name => false,

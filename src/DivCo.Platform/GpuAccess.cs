@@ -1,4 +1,4 @@
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>The way for a child process to a GPU that this process has opened.</summary>
 /// <param name="Id">The GPU's UUID.</param>

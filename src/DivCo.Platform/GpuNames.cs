@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>The names of GPUs in CUDA_VISIBLE_DEVICES. PyTorch counts no GPU if a MIG instance is named like a whole one.</summary>
 public static class GpuNames

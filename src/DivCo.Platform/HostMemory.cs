@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>The main memory of this machine.</summary>
 public static class HostMemory

@@ -1,7 +1,6 @@
 using System.Collections;
-using DivCo.Protocol;
 
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>
 /// The environment variables by which libtorch, MKL, oneDNN, cuBLAS and cuDNN choose kernels. A user's values never reach these libraries, because
@@ -94,7 +93,7 @@ public static class KernelVariables
     }
 
     /// <summary>Replaces the user's values with those that every machine uses. Call this before libtorch is loaded.</summary>
-    internal static void Set(bool usesAvx512)
+    public static void Set(bool usesAvx512)
     {
         _ = Clear();
         foreach (var (name, value) in List(usesAvx512))
@@ -104,10 +103,10 @@ public static class KernelVariables
     }
 
     /// <summary>Returns the values that every machine uses.</summary>
-    internal static IEnumerable<(string Name, string Value)> List(bool usesAvx512) =>
+    public static IEnumerable<(string Name, string Value)> List(bool usesAvx512) =>
         _instructions.Select(one => (one.Name, usesAvx512 ? one.Avx512 : one.Avx2)).Concat(_common);
 
-    internal static bool ChoosesKernels(string name) =>
+    public static bool ChoosesKernels(string name) =>
         _prefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal))
         && !_harmlessWords.Any(word => name.Contains(word, StringComparison.Ordinal));
 

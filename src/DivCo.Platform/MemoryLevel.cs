@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>The main memory of a machine or a cgroup, and the part that is left before the kernel kills a process.</summary>
 public readonly record struct MemoryLevel(long TotalBytes, long FreeBytes)

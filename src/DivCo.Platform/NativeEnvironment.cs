@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Text;
 
-namespace DivCo.Protocol;
+namespace DivCo.Platform;
 
 /// <summary>The environment variables that native code reads. It doesn't see the changes that <c>Environment.SetEnvironmentVariable</c> makes.</summary>
 public static class NativeEnvironment

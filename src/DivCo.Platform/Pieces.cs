@@ -1,7 +1,7 @@
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>Divides the elements of a tensor into pieces, so that copying them needs little memory, and no span has 2 GiB or more.</summary>
-internal static class Pieces
+public static class Pieces
 {
     /// <summary>Number of float32 elements in 1 MiB.</summary>
     public const int Length = 1 << 18;

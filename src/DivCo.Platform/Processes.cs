@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Platform;
 
 /// <summary>Other processes of this machine.</summary>
 public static class Processes

@@ -1,9 +1,9 @@
 using System.Runtime.Intrinsics.X86;
 
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>The data caches of this processor, from the same source as oneDNN reads them: the instruction CPUID.</summary>
-internal static class ProcessorCaches
+public static class ProcessorCaches
 {
     private const int IntelLeaf = 4;
     private const int AmdLeaf = unchecked((int)0x8000001D);

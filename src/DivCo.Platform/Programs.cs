@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Platform;
 
 /// <summary>The search for programs. .NET would prefer a file in the working folder, which may be a stranger's download.</summary>
 public static class Programs

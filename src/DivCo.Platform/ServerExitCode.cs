@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Platform;
 
 /// <summary>Exit codes of a server that tell its supervisor what to do.</summary>
 public static class ServerExitCode

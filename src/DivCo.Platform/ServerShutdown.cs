@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Platform;
 
 /// <summary>The time limits of a server's shutdown, in the order of its phases. A shutdown usually takes a second or two.</summary>
 public static class ServerShutdown

@@ -3,7 +3,7 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
 
-namespace DivCo.Training.Hardware;
+namespace DivCo.Platform;
 
 /// <summary>
 /// The errors of libtorch. A message has one line with the reason. The rest is a C++ stack, and hints that name other errors.

@@ -1,4 +1,6 @@
-namespace DivCo.Protocol;
+using DivCo.Formats;
+
+namespace DivCo.Sweeps;
 
 /// <summary>A value that was estimated from random samples.</summary>
 /// <param name="Error">Standard error of the value. 0 if it's unknown.</param>

@@ -1,6 +1,7 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Protocol;
+namespace DivCo.Sweeps;
 
 /// <summary>The means over a sweep's seeds, by trial.</summary>
 public sealed class SeedMeans(SweepStatus status)

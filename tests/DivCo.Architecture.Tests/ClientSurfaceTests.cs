@@ -55,7 +55,7 @@ public sealed class ClientSurfaceTests
             .Concat(methods.Select(method => method.ReturnType))
             .Concat(_types.Select(type => type.BaseType!))
             .SelectMany(type => type.GenericTypeArguments.Append(type));
-        Assert.DoesNotContain(used, type => type.Assembly.GetName().Name == "DivCo.Protocol");
+        Assert.DoesNotContain(used, type => type.Assembly.GetName().Name == "DivCo.Formats");
     }
 
     [Fact]
@@ -67,9 +67,7 @@ public sealed class ClientSurfaceTests
             .Where(reference => (string?)reference.Attribute("PrivateAssets") != "compile")
             .Select(reference => Path.GetFileNameWithoutExtension(reference.Attribute("Include")!.Value));
         Assert.Equal(["DivCo.Api"], visible);
-        Assert.All(Assembly.Load("DivCo.Api").GetExportedTypes(), type =>
-            Assert.Equal("DivCo.Protocol.V1", type.Namespace)
-        );
+        Assert.All(Assembly.Load("DivCo.Api").GetExportedTypes(), type => Assert.Equal("DivCo.Api.V1", type.Namespace));
     }
 
     private static bool IsAsynchronous(MethodInfo method) =>

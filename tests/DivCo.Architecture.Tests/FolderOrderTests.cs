@@ -10,23 +10,10 @@ public sealed class FolderOrderTests
 {
     private static readonly Dictionary<string, string[]> Folders = new()
     {
-        ["DivCo.Protocol"] = ["Search", ""],
+        ["DivCo.Sweeps"] = ["Settings", "Search", ""],
         ["DivCo.Collectives"] = ["", "Exchange", "Shards"],
-        ["DivCo.Training"] =
-        [
-            "Offline",
-            "Gan Python",
-            "Torch",
-            "Loop",
-            "Evaluation",
-            "Pictures",
-            "Sampling",
-            "Children",
-            "Checkpoints",
-            "Data Diagnosis",
-            "Hardware RandomNumbers",
-            "Settings",
-        ],
+        ["DivCo.Engine"] = ["Training", "Checkpoints", "Diagnosis Inputs Pictures", "RandomNumbers"],
+        ["DivCo.Tasks"] = ["Gan", "Torch", "Evaluation", "Pictures", "Sampling", "Data"],
         ["DivCo.Cluster"] =
         [
             "Server",
@@ -44,9 +31,10 @@ public sealed class FolderOrderTests
     };
 
     [Theory]
-    [InlineData("DivCo.Protocol")]
+    [InlineData("DivCo.Sweeps")]
     [InlineData("DivCo.Collectives")]
-    [InlineData("DivCo.Training")]
+    [InlineData("DivCo.Engine")]
+    [InlineData("DivCo.Tasks")]
     [InlineData("DivCo.Cluster")]
     [InlineData("DivCo.Board")]
     [InlineData("DivCo.Cli")]
@@ -76,9 +64,9 @@ public sealed class FolderOrderTests
             return null;
         }
 
-        var folder = typeNamespace[project.Length..].TrimStart('.').Split('.')[0];
-        var isGenerated = project == "DivCo.Protocol" && (folder is "V1" or "Exchange");
-        return isGenerated ? null : folder;
+        var folders = typeNamespace[project.Length..].TrimStart('.').Split('.');
+        var isGenerated = folders[^1] == "V1";
+        return isGenerated ? null : folders[0];
     }
 
     private static int LineOf(string project, string folder)

@@ -2,7 +2,7 @@ using Mono.Cecil;
 
 namespace DivCo.Architecture.Tests;
 
-/// <summary>The client's calls into DivCo.Protocol, most of which is for Linux. The analyzer for platforms doesn't follow them.</summary>
+/// <summary>The client's calls into DivCo.Formats, most of which is for Linux. The analyzer for platforms doesn't follow them.</summary>
 public sealed class PortableClientTests
 {
     /// <summary>The methods that check the operating system before they use Unix.</summary>

@@ -9,10 +9,15 @@ internal static class ProductAssemblies
     public static readonly Assembly[] All =
     [
         Assembly.Load("DivCo.Api"),
-        Assembly.Load("DivCo.Protocol"),
+        Assembly.Load("DivCo.Formats"),
+        Assembly.Load("DivCo.Platform"),
         Assembly.Load("DivCo.Collectives"),
         Assembly.Load("DivCo.Losses"),
-        Assembly.Load("DivCo.Training"),
+        Assembly.Load("DivCo.Sweeps"),
+        Assembly.Load("DivCo.Engine"),
+        Assembly.Load("DivCo.Children"),
+        Assembly.Load("DivCo.Tasks"),
+        Assembly.Load("DivCo.Loops"),
         Assembly.Load("DivCo.Board"),
         Assembly.Load("DivCo.Cluster"),
         Assembly.Load("DivCo.Client"),

@@ -1,29 +1,49 @@
 using System.Reflection;
+using System.Text.RegularExpressions;
+using System.Xml.Linq;
 
 namespace DivCo.Architecture.Tests;
 
-/// <summary>
-/// References between projects. DivCo.Cluster references DivCo.Training, which references DivCo.Collectives, which references DivCo.Protocol.
-/// That references DivCo.Api. DivCo.Board references DivCo.Training for the rules of sweep files. DivCo.Cluster also references the board that it serves.
-/// </summary>
-public sealed class ProjectChainTests
+/// <summary>The references between projects, and their picture in docs/architecture.md.</summary>
+public sealed partial class ProjectChainTests
 {
-    [Theory]
-    [InlineData("DivCo.Client", "DivCo.Protocol", "DivCo.Api")]
-    [InlineData("DivCo.Api")]
-    [InlineData("DivCo.Protocol", "DivCo.Api")]
-    [InlineData("DivCo.Collectives", "DivCo.Protocol", "DivCo.Api")]
-    [InlineData("DivCo.Training", "DivCo.Losses", "DivCo.Collectives", "DivCo.Protocol", "DivCo.Api")]
-    [InlineData("DivCo.Board", "DivCo.Training", "DivCo.Protocol", "DivCo.Api")]
-    [InlineData("DivCo.Cluster", "DivCo.Board", "DivCo.Training", "DivCo.Collectives", "DivCo.Protocol", "DivCo.Api")]
-    public void A_compiled_project_uses_only_the_allowed_projects(string assembly, params string[] allowed)
+    private static readonly Dictionary<string, string[]> _references = new()
     {
-        var ours = Assembly
-            .Load(assembly)
-            .GetReferencedAssemblies()
-            .Select(reference => reference.Name!)
-            .Where(name => name.StartsWith("DivCo.", StringComparison.Ordinal) || name is "divco");
-        Assert.Empty(ours.Except(allowed));
+        ["Api"] = [],
+        ["Collectives"] = [],
+        ["Losses"] = [],
+        ["Formats"] = ["Api"],
+        ["Client"] = ["Api", "Formats"],
+        ["Platform"] = ["Formats"],
+        ["Sweeps"] = ["Formats"],
+        ["Board"] = ["Sweeps"],
+        ["Engine"] = ["Collectives", "Platform", "Sweeps"],
+        ["Children"] = ["Engine"],
+        ["Tasks"] = ["Children", "Losses"],
+        ["Loops"] = ["Children"],
+        ["Cluster"] = ["Board", "Loops", "Tasks"],
+        ["Cli"] = ["Client", "Cluster"],
+    };
+
+    private static IEnumerable<string> Arrows =>
+        _references.SelectMany(project => project.Value.Select(used => $"{project.Key} --> {used}")).Order();
+
+    [Fact]
+    public void The_projects_have_exactly_these_references()
+    {
+        var arrows =
+            from file in Directory.GetFiles(Repository.PathOf("src"), "*.csproj", SearchOption.AllDirectories)
+            from reference in XDocument.Load(file).Descendants("ProjectReference")
+            select $"{NameProject(file)} --> {NameProject(reference.Attribute("Include")!.Value)}";
+        Assert.Equal(Arrows, arrows.Order());
+    }
+
+    [Fact]
+    public void The_picture_shows_these_references()
+    {
+        var page = File.ReadAllText(Repository.PathOf("docs/architecture.md"));
+        var picture = page[page.IndexOf("## The projects", StringComparison.Ordinal)..].Split("```")[1];
+        Assert.Equal(Arrows, Arrow().Matches(picture).Select(arrow => arrow.Value).Order());
     }
 
     [Fact]
@@ -32,4 +52,19 @@ public sealed class ProjectChainTests
         var names = Assembly.Load("DivCo.Losses").GetReferencedAssemblies().Select(reference => reference.Name!);
         Assert.Equal(["TorchSharp"], names.Where(name => !name.StartsWith("System.", StringComparison.Ordinal)));
     }
+
+    [Fact]
+    public void Only_the_tasks_and_the_losses_use_TorchSharp()
+    {
+        var users =
+            from project in ProductAssemblies.All
+            where project.GetReferencedAssemblies().Any(reference => reference.Name == "TorchSharp")
+            select project.GetName().Name;
+        Assert.Equal(["DivCo.Losses", "DivCo.Tasks"], users.Order());
+    }
+
+    private static string NameProject(string file) => Path.GetFileNameWithoutExtension(file)["DivCo.".Length..];
+
+    [GeneratedRegex(@"\w+ --> \w+")]
+    private static partial Regex Arrow();
 }

@@ -15,7 +15,7 @@ public sealed class TorchBackendTests
     [InlineData("none", "TorchSharp")]
     public async Task It_references_exactly_the_packages_of_its_backend(string backend, params string[] expected)
     {
-        var packages = await PackagesOf("src/DivCo.Training/DivCo.Training.csproj", backend);
+        var packages = await PackagesOf("src/DivCo.Tasks/DivCo.Tasks.csproj", backend);
         Assert.Equal(
             expected.Order(),
             packages.Where(name => name.Contains("torch", StringComparison.OrdinalIgnoreCase)).Order()
@@ -28,7 +28,9 @@ public sealed class TorchBackendTests
     [Trait("speed", "long")]
     public async Task No_other_project_references_libtorch(string backend)
     {
-        foreach (var project in (string[])["DivCo.Protocol", "DivCo.Collectives", "DivCo.Cluster", "DivCo.Cli"])
+        foreach (
+            var project in (string[])["DivCo.Engine", "DivCo.Children", "DivCo.Loops", "DivCo.Cluster", "DivCo.Cli"]
+        )
         {
             var packages = await PackagesOf($"src/{project}/{project}.csproj", backend);
             Assert.DoesNotContain(packages, name => name.Contains("torch", StringComparison.OrdinalIgnoreCase));

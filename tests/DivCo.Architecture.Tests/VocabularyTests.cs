@@ -4,33 +4,26 @@ using Assembly = System.Reflection.Assembly;
 
 namespace DivCo.Architecture.Tests;
 
-/// <summary>Tests that projects don't use libraries outside their purpose: for example, only some projects may use TorchSharp.</summary>
+/// <summary>Tests that projects don't use libraries outside their purpose: for example, training code serves no requests.</summary>
 public sealed class VocabularyTests
 {
-    private const string Torch = @"^TorchSharp(\..+)?$";
     private const string Grains = @"^Orleans(\..+)?$";
     private const string Web = @"^Microsoft\.AspNetCore(\..+)?$";
     private const string Calls = @"^Grpc(\..+)?$";
     private const string TensorMaths = @"^System\.Numerics\.Tensors$";
-    private const string Servers = @"^DivCo\.(?!Training\.Settings$)(Collectives|Training|Cluster)(\..+)?$";
 
     [Theory]
-    [InlineData("DivCo.Protocol", Grains)]
-    [InlineData("DivCo.Protocol", Torch)]
-    [InlineData("DivCo.Collectives", Torch)]
-    [InlineData("DivCo.Collectives", Grains)]
-    [InlineData("DivCo.Training", Grains)]
-    [InlineData("DivCo.Training", Web)]
-    [InlineData("DivCo.Training", Calls)]
-    [InlineData("DivCo.Cluster", Torch)]
+    [InlineData("DivCo.Engine", Web)]
+    [InlineData("DivCo.Engine", Calls)]
+    [InlineData("DivCo.Children", Web)]
+    [InlineData("DivCo.Children", Calls)]
+    [InlineData("DivCo.Tasks", Web)]
+    [InlineData("DivCo.Tasks", Calls)]
+    [InlineData("DivCo.Loops", Web)]
+    [InlineData("DivCo.Loops", Calls)]
     [InlineData("DivCo.Cluster", TensorMaths)]
-    [InlineData("DivCo.Board", Servers)]
-    [InlineData("DivCo.Board", Grains)]
-    [InlineData("DivCo.Board", Torch)]
-    [InlineData("DivCo.Client", Torch)]
     [InlineData("DivCo.Client", Web)]
     [InlineData("divco", Grains)]
-    [InlineData("divco", Torch)]
     [InlineData("divco", Web)]
     public void A_project_does_not_depend_on(string project, string namespaces)
     {
@@ -47,10 +40,10 @@ public sealed class VocabularyTests
     }
 
     [Theory]
-    [InlineData("DivCo.Training", Torch)]
+    [InlineData("DivCo.Cluster", Grains)]
     [InlineData("DivCo.Collectives", TensorMaths)]
     [InlineData("DivCo.Collectives", Web)]
-    [InlineData("DivCo.Protocol", Calls)]
+    [InlineData("DivCo.Client", Calls)]
     public void Existing_dependencies_are_found(string project, string namespaces) =>
         Assert.NotEmpty(Mentions(project, namespaces));
 

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests;
-using DivCo.Training.Torch;
 
 namespace DivCo.Bench.Tests;
 

@@ -3,7 +3,7 @@ using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text.Json;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Bench;
 

@@ -1,12 +1,12 @@
 using System.Diagnostics;
 using System.Text.Json;
+using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Bench;
 

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using DivCo.Cli.Options;
 using DivCo.Cli.Verification;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Bench;
 

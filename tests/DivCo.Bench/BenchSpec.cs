@@ -1,9 +1,9 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf;
 
 namespace DivCo.Bench;

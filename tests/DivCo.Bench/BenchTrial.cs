@@ -1,12 +1,12 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Torch;
 using Google.Protobuf;
 
 namespace DivCo.Bench;

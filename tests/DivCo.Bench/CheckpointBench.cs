@@ -6,11 +6,11 @@ using DivCo.Cli.Verification;
 using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Bench;
 

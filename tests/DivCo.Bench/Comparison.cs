@@ -1,9 +1,9 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 
 namespace DivCo.Bench;
 

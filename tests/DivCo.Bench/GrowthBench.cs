@@ -6,8 +6,8 @@ using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Bench;
 

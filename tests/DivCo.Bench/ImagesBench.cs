@@ -4,7 +4,8 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Training.Data;
+using DivCo.Engine.Inputs;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Bench;
 

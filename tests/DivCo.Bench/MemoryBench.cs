@@ -4,11 +4,11 @@ using System.Text.Json.Nodes;
 using DivCo.Cli.Output;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using SkiaSharp;
 
 namespace DivCo.Bench;

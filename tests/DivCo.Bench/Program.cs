@@ -6,7 +6,7 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Bench;
 

@@ -2,10 +2,10 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Bench;

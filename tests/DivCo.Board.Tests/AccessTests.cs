@@ -18,7 +18,7 @@ public sealed class AccessTests : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         _cluster = await FakeCluster.Start();
-        _cluster.Tokens["right"] = Protocol.AccessRole.Viewer;
+        _cluster.Tokens["right"] = Formats.AccessRole.Viewer;
         _sessions = new Sessions(new TicketsInMemory(_time));
         (_board, _channel) = await BoardInBrowser.Serve(_cluster.Address, _sessions);
         _browser.BaseAddress = new Uri(_board.Urls.Single());

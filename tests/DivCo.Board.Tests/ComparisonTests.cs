@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Board.Pages;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Board.Tests;

@@ -1,5 +1,5 @@
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Microsoft.AspNetCore.Builder;
 
 namespace DivCo.Board.Tests;

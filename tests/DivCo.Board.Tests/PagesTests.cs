@@ -1,4 +1,4 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Microsoft.Playwright;
 
 namespace DivCo.Board.Tests;

@@ -1,5 +1,5 @@
+using DivCo.Api.V1;
 using DivCo.Board.Pages;
-using DivCo.Protocol.V1;
 
 namespace DivCo.Board.Tests;
 

@@ -1,7 +1,8 @@
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
+using DivCo.Engine.Pictures;
+using DivCo.Formats;
+using DivCo.Tasks.Pictures;
+using DivCo.Tasks.Sampling;
 using Microsoft.AspNetCore.Builder;
 
 namespace DivCo.Board.Tests;

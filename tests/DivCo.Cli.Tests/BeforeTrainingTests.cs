@@ -1,10 +1,10 @@
 using System.Text.Json.Nodes;
+using DivCo.Api.V1;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;

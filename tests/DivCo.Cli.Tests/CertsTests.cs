@@ -1,6 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 using DivCo.Client;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Cli.Tests;

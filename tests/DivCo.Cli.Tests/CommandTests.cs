@@ -1,8 +1,8 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using DivCo.Api.V1;
 using DivCo.Cli.Tests.Spec;
-using DivCo.Protocol.V1;
-using DivCo.Training.Pictures;
+using DivCo.Tasks.Pictures;
 using Google.Protobuf;
 using SkiaSharp;
 
@@ -188,7 +188,7 @@ public sealed class CommandTests : IAsyncLifetime
     [Fact]
     public async Task Get_prints_a_sweep_and_a_trial_as_they_are_in_sweep_json()
     {
-        var file = JsonNode.Parse(Protocol.ResultsJson.Write(_cluster.Sweep))!;
+        var file = JsonNode.Parse(Formats.ResultsJson.Write(_cluster.Sweep))!;
         var sweep = JsonNode.Parse((await CallAsync(["get", "demo", "-o", "json"])).Out);
         var trial = JsonNode.Parse((await CallAsync(["get", "demo/0", "-o", "json"])).Out);
         Assert.True(JsonNode.DeepEquals(file, sweep), $"{sweep}");

@@ -2,14 +2,14 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using DivCo.Children;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Server;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
-using DivCo.Training.Children;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Tests;
 

@@ -1,7 +1,6 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Training.Settings;
 
 namespace DivCo.Cli.Tests;
 

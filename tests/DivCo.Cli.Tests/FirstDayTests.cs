@@ -1,8 +1,8 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Tests;
 

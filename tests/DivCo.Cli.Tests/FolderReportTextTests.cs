@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Commands;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data.Folders;
+using DivCo.Tasks.Data.Folders;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;

@@ -1,11 +1,11 @@
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using DivCo.Api.V1;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Gan;
+using DivCo.Formats;
+using DivCo.Tasks.Gan;
 using Google.Protobuf.WellKnownTypes;
 using SkiaSharp;
 

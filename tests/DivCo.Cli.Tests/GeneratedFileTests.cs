@@ -1,11 +1,11 @@
 using System.CommandLine;
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.Reflection;
 
 namespace DivCo.Cli.Tests;
@@ -82,7 +82,7 @@ public sealed class GeneratedFileTests
 
             import "google/protobuf/struct.proto";
 
-            option csharp_namespace = "DivCo.Protocol.V1";
+            option csharp_namespace = "DivCo.Api.V1";
 
             """
         );

@@ -1,8 +1,8 @@
 using System.CommandLine.Parsing;
 using DivCo.Cli.Spec;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Tests;
 

@@ -1,6 +1,7 @@
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
-using DivCo.Protocol;
+using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cli.Tests;
 

@@ -2,20 +2,21 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Gan;
-using DivCo.Training.Pictures;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Data.Packs;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Pictures;
 
 namespace DivCo.Cli.Tests;
 
@@ -155,15 +156,15 @@ public sealed class MalformedFileTests : IDisposable
             {"reads": [{"kind": "file", "name": "c.json", "digest": "1", "text": "{}", "seconds": null}],
              "constructions": [{"key": "1", "trial": 0, "tensors": "1", "rows": "1"}]}
             """u8.ToArray();
-        var found = Training.Python.SweepReads.Parse(valid).Reads;
+        var found = Loops.SweepReads.Parse(valid).Reads;
         return Mutate("reads.json", FileMutations.OfJsonFile(valid, 100), path =>
         {
             try
             {
-                Training.Python.SweepReads.Read(new(_folder.Path)).FindRefusal(found);
+                Loops.SweepReads.Read(new(_folder.Path)).FindRefusal(found);
                 return null;
             }
-            catch (Training.Children.ChildException e)
+            catch (Children.ChildException e)
             {
                 return e.Message;
             }

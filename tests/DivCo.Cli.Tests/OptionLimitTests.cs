@@ -3,17 +3,17 @@ using System.ComponentModel.DataAnnotations;
 using System.Globalization;
 using System.Numerics;
 using System.Reflection;
+using DivCo.Api.V1;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
 using DivCo.Cluster.Options;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Cli.Tests;
 
@@ -123,7 +123,7 @@ public sealed class OptionLimitTests : IDisposable
     /// <summary>The features of all images are one array, which is also read as bytes.</summary>
     private static void PlanEvaluation(int samples)
     {
-        var modes = Training.Data.Modes.Create(32, 1, Training.Data.Split.Test);
+        var modes = Tasks.Data.Modes.Create(32, 1, Tasks.Data.Split.Test);
         var test = new Comparison(new(modes), isRandom: true);
         Assert.Equal(samples, EvaluationPlan.Create(test, samples, seed: 0).Chunks.Sum(chunk => chunk.Rows));
         Assert.InRange((long)samples * ChildFeatures.MostFeatures * sizeof(float), 1, int.MaxValue);

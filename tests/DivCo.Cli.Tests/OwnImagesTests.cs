@@ -1,7 +1,7 @@
 using System.Text.Json;
+using DivCo.Api.V1;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Sdcb.SimdCodecs.Png;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 

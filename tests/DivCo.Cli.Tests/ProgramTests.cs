@@ -23,7 +23,8 @@ public sealed class ProgramTests : IDisposable
             "divco.dll",
             "divco.runtimeconfig.json",
             "DivCo.Api.dll",
-            "DivCo.Protocol.dll",
+            "DivCo.Formats.dll",
+            "DivCo.Platform.dll",
             "System.CommandLine.dll",
             "Spectre.Console.dll",
         ];

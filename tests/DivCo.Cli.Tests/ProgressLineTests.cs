@@ -1,5 +1,5 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Output;
-using DivCo.Protocol.V1;
 using Microsoft.Extensions.Time.Testing;
 
 namespace DivCo.Cli.Tests;

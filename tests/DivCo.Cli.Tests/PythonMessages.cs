@@ -1,7 +1,7 @@
 using System.Reflection;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
-using DivCo.Training.Children;
+using DivCo.Children;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Cli.Tests;
@@ -14,7 +14,7 @@ internal sealed class PythonMessages
     private const string Header = """"
         """The messages between a server and its child: a Protocol for each role, with a method for each request.
 
-        tests/generate writes this file from src/DivCo.Training/Children/Messages, which explains each field. Don't edit it.
+        tests/generate writes this file from src/DivCo.Children/Messages, which explains each field. Don't edit it.
         """
 
         from collections.abc import Callable

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
+using DivCo.Api.V1;
 using DivCo.Cli.Spec;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;

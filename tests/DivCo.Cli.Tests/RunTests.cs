@@ -2,13 +2,13 @@ using System.Diagnostics;
 using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
+using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Tests.Output;
 using DivCo.Cli.Tests.Spec;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Tests;
 

@@ -1,7 +1,7 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Tests;
 

@@ -3,10 +3,10 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;

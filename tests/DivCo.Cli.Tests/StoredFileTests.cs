@@ -1,13 +1,14 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Data.Packs;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Sampling;
 
 namespace DivCo.Cli.Tests;
 

@@ -1,9 +1,9 @@
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;

@@ -4,10 +4,10 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Pictures;
 
 namespace DivCo.Cli.Tests;
 

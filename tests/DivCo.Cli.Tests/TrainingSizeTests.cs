@@ -1,16 +1,16 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Commands;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Tests;
 
 public sealed class TrainingSizeTests
 {
     [Theory]
-    [InlineData(Tasks.ClassConditional)]
-    [InlineData(Tasks.Paired)]
-    [InlineData(Tasks.Unpaired)]
+    [InlineData(TaskKinds.ClassConditional)]
+    [InlineData(TaskKinds.Paired)]
+    [InlineData(TaskKinds.Unpaired)]
     public void More_time_and_a_GPU_give_a_larger_training_that_fills_the_time(string task)
     {
         TrainingSize[] sizes = [Choose(0.1, false), Choose(10, false), Choose(10, true)];
@@ -28,7 +28,7 @@ public sealed class TrainingSizeTests
     [InlineData(TrainingSize.MaxHours, true)]
     public void A_long_training_has_a_checkpoint_about_every_hour(double hours, bool onGpu)
     {
-        var size = TrainingSize.Choose(Tasks.Paired, 1000, 512, 1, hours, onGpu);
+        var size = TrainingSize.Choose(TaskKinds.Paired, 1000, 512, 1, hours, onGpu);
         Assert.InRange(size.CheckpointEvery * size.StepSeconds, 60, 1.05 * 3600);
     }
 
@@ -45,13 +45,13 @@ public sealed class TrainingSizeTests
     ) =>
         Assert.Equal(
             new ImageSize(height, width),
-            TrainingSize.Choose(Tasks.Paired, 1000, shortest, aspect, hours: 100, onGpu: true).Image
+            TrainingSize.Choose(TaskKinds.Paired, 1000, shortest, aspect, hours: 100, onGpu: true).Image
         );
 
     /// <summary>The case of <c>init --hours</c> in <see cref="OptionLimitTests"/>.</summary>
     internal static void CheckLongest(int hours)
     {
-        var size = TrainingSize.Choose(Tasks.Unpaired, 1000, 4000, 1, hours, onGpu: true);
+        var size = TrainingSize.Choose(TaskKinds.Unpaired, 1000, 4000, 1, hours, onGpu: true);
         var trial = new TrialSpec
         {
             Steps = size.Steps,

@@ -1,12 +1,12 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Pictures;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cli.Tests;
 

@@ -3,7 +3,7 @@ using DivCo.Collectives.Shards;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
-using Proto = DivCo.Protocol.Exchange.V1;
+using Proto = DivCo.Collectives.Exchange.V1;
 
 namespace DivCo.Collectives.Tests;
 

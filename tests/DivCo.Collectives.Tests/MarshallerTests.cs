@@ -3,7 +3,7 @@ using CsCheck;
 using DivCo.Collectives.Exchange;
 using Google.Protobuf;
 using Grpc.Core;
-using Proto = DivCo.Protocol.Exchange.V1;
+using Proto = DivCo.Collectives.Exchange.V1;
 
 namespace DivCo.Collectives.Tests;
 

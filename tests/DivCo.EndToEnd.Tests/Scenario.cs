@@ -114,7 +114,7 @@ internal sealed class Scenario : IAsyncDisposable
         var file = Write($"{Guid.NewGuid():N}.yaml", spec);
 
         // Most scenarios compare trainings, so each gets its own sweep, even if an equal one is running.
-        string[] id = options.Intersect(["--id", "--resume"]).Any() ? [] : ["--id", Protocol.SweepId.Create("sweep")];
+        string[] id = options.Intersect(["--id", "--resume"]).Any() ? [] : ["--id", Formats.SweepId.Create("sweep")];
         var submitted = await Run(["submit", file, "--output", "json", .. id, .. options]);
         submitted.MustSucceed();
         return new SweepDriver(this, submitted.Json.GetProperty("id").GetString()!);

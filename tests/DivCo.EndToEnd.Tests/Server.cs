@@ -1,6 +1,6 @@
 using System.Text.Json;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Grpc.Core;
 using Grpc.Net.Client;
 

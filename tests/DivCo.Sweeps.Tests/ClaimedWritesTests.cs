@@ -1,4 +1,6 @@
-namespace DivCo.Protocol.Tests;
+using DivCo.Formats;
+
+namespace DivCo.Sweeps.Tests;
 
 /// <summary>A user changes a sweep's folder at the worst moment: after a writer has checked its claim.</summary>
 public sealed class ClaimedWritesTests : IDisposable

@@ -1,6 +1,7 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Protocol.Tests;
+namespace DivCo.Sweeps.Tests;
 
 public sealed class DeletionTests : IDisposable
 {

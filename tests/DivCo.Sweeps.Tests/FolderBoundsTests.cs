@@ -1,6 +1,7 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Protocol.Tests;
+namespace DivCo.Sweeps.Tests;
 
 /// <summary>Tests that no name and no link in a stranger's sweep reaches the user's own files.</summary>
 public sealed class FolderBoundsTests : IDisposable

@@ -1,4 +1,6 @@
-namespace DivCo.Protocol.Tests;
+using DivCo.Formats;
+
+namespace DivCo.Sweeps.Tests;
 
 public sealed class IdTests
 {

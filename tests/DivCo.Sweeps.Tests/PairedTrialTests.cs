@@ -1,6 +1,6 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Protocol.Tests;
+namespace DivCo.Sweeps.Tests;
 
 public sealed class PairedTrialTests
 {

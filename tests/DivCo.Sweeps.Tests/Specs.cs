@@ -1,7 +1,7 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Google.Protobuf;
 
-namespace DivCo.Protocol.Tests;
+namespace DivCo.Sweeps.Tests;
 
 internal static class Specs
 {

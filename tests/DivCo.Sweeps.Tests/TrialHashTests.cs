@@ -1,7 +1,8 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Tests;
+namespace DivCo.Sweeps.Tests;
 
 public sealed class TrialHashTests
 {

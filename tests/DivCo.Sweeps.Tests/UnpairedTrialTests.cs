@@ -1,7 +1,7 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Tests;
+namespace DivCo.Sweeps.Tests;
 
 public sealed class UnpairedTrialTests
 {

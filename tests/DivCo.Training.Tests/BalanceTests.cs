@@ -1,5 +1,5 @@
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Training.Tests;
 

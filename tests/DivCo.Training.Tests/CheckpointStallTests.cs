@@ -1,8 +1,8 @@
 using System.Diagnostics;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Training.Tests;
 

@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Training.Tests;
 

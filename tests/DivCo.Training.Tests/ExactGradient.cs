@@ -1,5 +1,5 @@
-using DivCo.Training.Gan;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests;

@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Training.Tests;
 

@@ -1,20 +1,20 @@
 using System.Globalization;
+using DivCo.Api.V1;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Gan;
-using DivCo.Training.Gan.Paired;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Evaluation.Metrics;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Gan.Paired;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Gan.Unpaired;
-using DivCo.Training.Torch;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
 
@@ -299,7 +299,7 @@ public sealed class FieldLimitTests
         Train(spec);
 
         // Batches and updates are numbered with an int, which is also a counter of the random numbers.
-        Assert.InRange((long)spec.Trial.Steps * Tasks.UpdatesPerStep(spec.Trial), 1, int.MaxValue);
+        Assert.InRange((long)spec.Trial.Steps * TaskKinds.UpdatesPerStep(spec.Trial), 1, int.MaxValue);
     }
 
     /// <summary>Each network is either refused, or the length of its buffer is right. Nothing is allocated.</summary>
@@ -318,13 +318,13 @@ public sealed class FieldLimitTests
         var model = Parse(spec).Model;
         Func<TensorLayout>[] networks =
         [
-            () => new Training.Gan.Alternating.DcganGenerator(model, 1000).Parameters,
-            () => new Training.Gan.Alternating.DcganDiscriminator(model, 1000).Parameters,
+            () => new Tasks.Gan.Alternating.DcganGenerator(model, 1000).Parameters,
+            () => new Tasks.Gan.Alternating.DcganDiscriminator(model, 1000).Parameters,
             () => new UNet(model).Parameters,
             () => new ResNetEncoder(model).Parameters,
-            () => new Training.Gan.Unpaired.Generator(model).Parameters,
-            () => new Training.Gan.Unpaired.ContentEncoder(model).Parameters,
-            () => new Training.Gan.Unpaired.AttributeEncoder(model).Parameters,
+            () => new Tasks.Gan.Unpaired.Generator(model).Parameters,
+            () => new Tasks.Gan.Unpaired.ContentEncoder(model).Parameters,
+            () => new Tasks.Gan.Unpaired.AttributeEncoder(model).Parameters,
         ];
         Assert.All(networks, create =>
         {

@@ -1,14 +1,14 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Pictures;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Evaluation;
 using DivCo.Training.Tests.Gan.Paired;
-using DivCo.Training.Torch;
 using SkiaSharp;
 using static TorchSharp.torch;
 
@@ -87,7 +87,7 @@ public sealed class ImageShapeTests
         var (config, data) = ShapedTrials.Create("classes", new(512, 1024));
         config = config.With(Terms.None) with { Model = config.Model with { Width = 1, Norm = Norm.Instance } };
         Assert.Equal(2, config.Model.CountRowsPerCall(3));
-        using var task = Training.Gan.TaskCatalog.Create(config, data, ComputeDevice.Cpu);
+        using var task = Tasks.Gan.TaskCatalog.Create(config, data, ComputeDevice.Cpu);
         using var scope = NewDisposeScope();
         var latents = ComputeDevice.Cpu.From<float>([.. Enumerable.Range(0, 30).Select(i => MathF.Sin(i))], 3, 10);
         var all = task.Generate(task.State, 0, latents);

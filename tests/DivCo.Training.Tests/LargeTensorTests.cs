@@ -1,8 +1,8 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Platform;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests;
 
@@ -14,13 +14,13 @@ public sealed class LargeTensorTests
         const int Length = (2 * Pieces.Length) + 4099;
         const uint NumberOfName = 0xF20C3F36; // FNV-1a of "w"
         var layout = new TensorLayout([new TensorSpec("w", [Length], InitialValue.Normal(0.02))]);
-        var stream = new PhiloxStream(7, StreamPurpose.InitialWeight);
+        var stream = new PhiloxSequence(7, StreamPurpose.InitialWeight);
 
         using var drawn = InitialWeights.Create(layout, 7, ComputeDevice.Cpu);
 
         var uniforms = Enumerable
             .Range(0, Length)
-            .Select(i => PhiloxStream.ToUniform(stream.Bits(0, NumberOfName, 0, (uint)i)));
+            .Select(i => PhiloxSequence.ToUniform(stream.Bits(0, NumberOfName, 0, (uint)i)));
         Assert.True(
             drawn.ValuesOf(0).SequenceEqual([.. uniforms.Select(u => (float)(0.02 * NormalDistribution.Quantile(u)))])
         );

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
 
 namespace DivCo.Training.Tests;
 

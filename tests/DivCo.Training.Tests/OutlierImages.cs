@@ -1,5 +1,6 @@
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests;
 

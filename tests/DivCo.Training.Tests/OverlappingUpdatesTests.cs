@@ -1,7 +1,7 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
 using DivCo.Training.Tests.Gan;
 
 namespace DivCo.Training.Tests;

@@ -13,7 +13,7 @@ public sealed class ScalarLifetimeTests
 
     [Theory]
     [InlineData("DivCo.Losses.dll")]
-    [InlineData("DivCo.Training.dll")]
+    [InlineData("DivCo.Tasks.dll")]
     [InlineData("DivCo.Training.Tests.dll")]
     public void Nothing_calls_what_makes_a_scalar_inside_TorchSharp(string assembly)
     {

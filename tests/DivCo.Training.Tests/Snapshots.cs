@@ -1,5 +1,5 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
+using DivCo.Engine.Checkpoints;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Training.Tests;
 

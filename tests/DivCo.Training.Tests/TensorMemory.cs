@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests;

@@ -1,12 +1,12 @@
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests;
 
 /// <summary>Trials that are small enough for tests: 32 x 32 grey images, width 4.</summary>
 internal static class TestTrials
 {
-    private static readonly Lazy<LabelledImages> Opened = new(() => DivCo.Training.Data.Modes.Create(32, 1));
+    private static readonly Lazy<LabelledImages> Opened = new(() => DivCo.Tasks.Data.Modes.Create(32, 1));
 
     public static LabelledImages Modes => Opened.Value;
 

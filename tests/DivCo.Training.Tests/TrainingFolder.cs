@@ -1,13 +1,13 @@
 using System.Security.Cryptography;
 using DivCo.Collectives;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests;
 

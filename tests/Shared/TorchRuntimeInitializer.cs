@@ -1,6 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Tests;
 

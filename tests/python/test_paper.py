@@ -209,7 +209,7 @@ class TestTable:
             reproduce.judge_known_fid(value, is_comparable=True)
 
 
-@pytest.mark.parametrize("change", [None, "program", "DivCo.Training.dll", "net", "images/1.jpg", "weights", "options"])
+@pytest.mark.parametrize("change", [None, "program", "DivCo.Tasks.dll", "net", "images/1.jpg", "weights", "options"])
 def test_an_evaluation_is_only_kept_for_equal_inputs(folder, monkeypatch, change):
     calls = iter([{"call": 1}, {"call": 2}])
     monkeypatch.setattr(reproduce, "call", lambda *_: next(calls))
@@ -217,7 +217,7 @@ def test_an_evaluation_is_only_kept_for_equal_inputs(folder, monkeypatch, change
     (folder / "images").mkdir()
 
     def evaluate(changed):
-        for name in ("program", "DivCo.Training.dll", "net", "images/1.jpg"):
+        for name in ("program", "DivCo.Tasks.dll", "net", "images/1.jpg"):
             (folder / name).write_text(str(changed == name))
         evaluator = reproduce.Evaluator(folder / "kept", folder / "images", {"features": folder / "net"})
         trial = {"id": "sweep/0", "step": 1, "checkpoint": {"weights_sha256": str(changed == "weights")}}

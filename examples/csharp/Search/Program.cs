@@ -1,6 +1,6 @@
 // Searches the weight, the temperature and the radius of DivCo's loss on a cluster, and downloads the best generator.
+using DivCo.Api.V1;
 using DivCo.Client;
-using DivCo.Protocol.V1;
 
 var spec = new SweepSpec
 {

@@ -2,10 +2,10 @@ using System.Security.Cryptography;
 using System.Text;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The messages that try a step. Only an audit may keep what it has computed. <c>divco/_child/handlers/checks.py</c> answers them.</summary>
-internal static class ChecksRole
+public static class ChecksRole
 {
     /// <summary>Describes the untrained weights that a rehearsal may change, such as the base of a LoRA.</summary>
     public sealed record ListOriginals : ChildRequest<ListedOriginals>;
@@ -52,18 +52,18 @@ internal static class ChecksRole
     ) : ChildRequest<ExaminedShard>;
 }
 
-internal sealed record ListedOriginals(IReadOnlyList<TensorForm> Tensors, string Checksum);
+public sealed record ListedOriginals(IReadOnlyList<TensorForm> Tensors, string Checksum);
 
 /// <summary>The sizes of a child, in bytes.</summary>
 /// <param name="Module">All weights and buffers. Of those that FSDP splits, only this shard's parts.</param>
 /// <param name="Gradients">The gradients of all trained weights, or of this shard's parts of them, in float32.</param>
 /// <param name="Own">The main memory of the child and its loaders.</param>
 /// <param name="Inherited">The main memory that all children share with their fork server.</param>
-internal sealed record ChildMemory(long Module, long Gradients, long Own, long Inherited);
+public sealed record ChildMemory(long Module, long Gradients, long Own, long Inherited);
 
 /// <summary>The checksums of a rehearsal.</summary>
 /// <param name="State">That of the state after the step.</param>
-internal sealed record StateProof(string Rows, string State)
+public sealed record StateProof(string Rows, string State)
 {
     /// <summary>Returns one proof for those of all shards.</summary>
     public static StateProof Combine(IReadOnlyList<StateProof> shards)
@@ -79,7 +79,7 @@ internal sealed record StateProof(string Rows, string State)
 /// <param name="Failure">The reason why a new child would compute other bits. Null if it wouldn't.</param>
 /// <param name="Carried">Null if this audit has found none.</param>
 /// <param name="Record">The numbers of the step, if the child has trained it. Null if its state is the same as before.</param>
-internal sealed record AuditResult(StateProof? Proof, string? Failure, CarriedState? Carried, ChildRecord? Record);
+public sealed record AuditResult(StateProof? Proof, string? Failure, CarriedState? Carried, ChildRecord? Record);
 
 /// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
 /// <param name="Curves">Names of the returned values.</param>
@@ -88,7 +88,7 @@ internal sealed record AuditResult(StateProof? Proof, string? Failure, CarriedSt
 /// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
 /// <param name="Weights">The tensors that a checkpoint's first file would have after the rehearsal.</param>
 /// <param name="Optimizer">Those of its second file.</param>
-internal sealed record ProbeResult(
+public sealed record ProbeResult(
     IReadOnlyList<string> Curves,
     int? FirstValidation,
     IReadOnlyList<string> Summary,
@@ -101,4 +101,4 @@ internal sealed record ProbeResult(
 /// <param name="Fault">Null if the shard is finite.</param>
 /// <param name="Blocker">Null unless the user's code has raised an exception, or the time is up.</param>
 /// <param name="FiniteCalls">Number of collectives before the shard first sent a NaN. The one with the fewest has spoiled the others.</param>
-internal sealed record ExaminedShard(ChildFinding? Fault, string? Blocker, int FiniteCalls);
+public sealed record ExaminedShard(ChildFinding? Fault, string? Blocker, int FiniteCalls);

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The cause of a <see cref="ChildException"/>.</summary>
 public enum ChildFault

@@ -1,9 +1,9 @@
-using DivCo.Training.Diagnosis;
+using DivCo.Engine.Diagnosis;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>A <see cref="Fault"/> as a child describes it. Its texts may have any length.</summary>
-internal sealed record ChildFinding(string Target, IReadOnlyList<string> Terms, FaultOrigin? Origin)
+public sealed record ChildFinding(string Target, IReadOnlyList<string> Terms, FaultOrigin? Origin)
 {
     private const int MaxLetters = 240,
         MaxPlaces = 3,

@@ -2,10 +2,10 @@ using System.Collections.Concurrent;
 using System.Reflection;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>
 /// A message to a child. It calls the method that has the record's name, with the properties as keyword arguments, all in snake case. The class
@@ -15,7 +15,7 @@ namespace DivCo.Training.Children;
 /// <c>tests/generate</c> writes <c>divco/_core/messages.py</c> from these records. A <see cref="SafeFileHandle"/> among a request's own
 /// properties arrives as an open file, which the child closes after the call.
 /// </remarks>
-internal abstract record ChildRequest
+public abstract record ChildRequest
 {
     private static readonly ConcurrentDictionary<Type, Declaration> _declarations = [];
 
@@ -80,7 +80,7 @@ internal abstract record ChildRequest
 }
 
 /// <summary>A request whose method returns a result.</summary>
-internal abstract record ChildRequest<TAnswer> : ChildRequest
+public abstract record ChildRequest<TAnswer> : ChildRequest
     where TAnswer : class;
 
 /// <summary>A request on which the result of a step depends, so that <see cref="StepRecording"/> must keep it.</summary>

@@ -1,12 +1,12 @@
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>A piece of a collective, for which a shard of a loop waits in the middle of a request.</summary>
 /// <param name="Name">The collective with all arguments on which the shards must agree.</param>
 /// <param name="Bytes">The length of this shard's part, at the start of <see cref="SetupRole.Join.WindowFile"/>.</param>
 /// <param name="Place">The file and the line of the call.</param>
-internal sealed record CollectiveCall(CollectiveKind Kind, string Name, int Bytes, string Place);
+public sealed record CollectiveCall(CollectiveKind Kind, string Name, int Bytes, string Place);
 
-internal enum CollectiveKind
+public enum CollectiveKind
 {
     /// <summary>Each shard gets the sum of all parts, which are float32 vectors.</summary>
     Sum,

@@ -1,9 +1,9 @@
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The messages about a step's Dataset. <c>divco/_child/handlers/dataset.py</c> answers them.</summary>
-internal static class DatasetRole
+public static class DatasetRole
 {
     /// <summary>Returns consecutive batches of the user's <c>batch_sampler</c>. They depend only on the trial's seed and their numbers.</summary>
     /// <param name="First">Counted from 0, through all epochs.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The line of JSON that a child gets for a <see cref="ChildRequest"/>.</summary>
 /// <param name="Fields">The request itself.</param>
@@ -10,7 +10,7 @@ internal sealed record Envelope(string Name, object Fields, IReadOnlyList<string
 /// <param name="Error">Null unless the request has failed.</param>
 /// <param name="Collective">Null if the request has ended. Otherwise the child waits for one byte, and then replies again.</param>
 /// <param name="Warnings">Advice that has come up since the last reply. Each text follows the trial's name.</param>
-internal sealed record Reply<TAnswer>(
+public sealed record Reply<TAnswer>(
     TAnswer? Result,
     ChildError? Error,
     CollectiveCall? Collective,
@@ -23,7 +23,7 @@ internal sealed record Reply<TAnswer>(
 }
 
 /// <summary>The fields of a <see cref="ChildException"/>, as a child reports them.</summary>
-internal sealed record ChildError(
+public sealed record ChildError(
     ChildFault Kind,
     string Message,
     bool IsMissing,

@@ -1,9 +1,9 @@
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The message to a network for features. <c>divco/_child/evaluation/metric_modules.py</c> answers it.</summary>
-internal static class FeaturesRole
+public static class FeaturesRole
 {
     /// <summary>Writes the features of images [rows, C, H, W], as float32.</summary>
     public sealed record ComputeFeatures(SafeFileHandle ImagesFile, SafeFileHandle ResultsFile, TensorEntry Images)
@@ -11,4 +11,4 @@ internal static class FeaturesRole
 }
 
 /// <param name="Length">Number of features for each image.</param>
-internal sealed record WrittenFeatures(long Length);
+public sealed record WrittenFeatures(long Length);

@@ -1,11 +1,11 @@
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>A child's description of the step that it has created.</summary>
 /// <param name="Body">Name of the function that trains one step, such as train_step.</param>
 /// <param name="Networks">Names of the networks that are trained.</param>
 /// <param name="Rows">The step's Dataset. Null if the child has left it unopened.</param>
 /// <param name="Versions">The versions of Python, PyTorch and the libraries that the step uses, by name.</param>
-internal sealed record PythonStepDefinition(
+public sealed record PythonStepDefinition(
     string Body,
     IReadOnlyList<string> Networks,
     RowsDefinition? Rows,
@@ -43,7 +43,7 @@ internal sealed record PythonStepDefinition(
 /// <param name="Fingerprint">A checksum of that number, the sampler's first batches and a few fixed rows.</param>
 /// <param name="Drawn">A checksum of the indexes in the sampler's first batches for all ranks.</param>
 /// <param name="Loader">Null unless the training rows come in a DataLoader.</param>
-internal sealed record RowsDefinition(
+public sealed record RowsDefinition(
     int Count,
     bool HasSampler,
     bool IsStream,
@@ -56,4 +56,4 @@ internal sealed record RowsDefinition(
 /// <param name="BatchSize">Number of rows in a shard's batch. For the user's own <c>batch_sampler</c>, that of its first one.</param>
 /// <param name="EpochRows">Number of rows that all shards together draw in an epoch. Null if the sampler has no length.</param>
 /// <param name="IsDistributed">True if the sampler splits the rows among the shards.</param>
-internal sealed record LoaderDefinition(int BatchSize, int? EpochRows, bool DropsLast, bool IsDistributed);
+public sealed record LoaderDefinition(int BatchSize, int? EpochRows, bool DropsLast, bool IsDistributed);

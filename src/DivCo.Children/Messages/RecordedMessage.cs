@@ -1,6 +1,6 @@
 using System.Text.Json;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>An <see cref="Envelope"/> that a <see cref="StepRecording"/> has kept.</summary>
 /// <param name="Files">Paths of the copies of its files, by their fields.</param>

@@ -1,12 +1,12 @@
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>
 /// The messages of the direct route. A call of its library may never return, so they only start a task, and the server polls.
 /// <c>divco/_child/training/exchange/direct_route.py</c> answers them.
 /// </summary>
-internal static class RouteRole
+public static class RouteRole
 {
     /// <summary>Starts to join the other ranks, with the invitation of rank 0.</summary>
     public sealed record ConnectRoute(string Invitation) : ChildRequest;
@@ -23,7 +23,7 @@ internal static class RouteRole
 /// <param name="MayLeaveMachine">True if any group of this child may span machines. NCCL chooses its network only once.</param>
 /// <param name="Order">The order in which the vectors of the ranks are added.</param>
 /// <param name="Seconds">The server's deadline for a task.</param>
-internal sealed record RouteMembership(
+public sealed record RouteMembership(
     int Rank,
     IReadOnlyList<string> Hosts,
     bool MayLeaveMachine,
@@ -33,4 +33,4 @@ internal sealed record RouteMembership(
 
 /// <param name="Fault">Null unless the task has failed. It's only done once it has aborted the group.</param>
 /// <param name="Invitation">NCCL's secret id or gloo's port, after the first task of rank 0. Otherwise null.</param>
-internal sealed record RouteTask(bool IsDone, string? Fault, string? Invitation);
+public sealed record RouteTask(bool IsDone, string? Fault, string? Invitation);

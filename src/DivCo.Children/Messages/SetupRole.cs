@@ -1,12 +1,11 @@
 using System.Text.Json;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The messages that give a child its other roles. <c>divco/_child/worker.py</c> answers them.</summary>
-internal static class SetupRole
+public static class SetupRole
 {
     /// <summary>Prepares a new child for a step of a sweep.</summary>
     /// <param name="Reads">The inputs that the sweep's trials have read. The step gets their stored contents.</param>
@@ -88,10 +87,10 @@ internal static class SetupRole
 }
 
 /// <param name="HasDeclaredData">True if the user has declared the files or the version of the data.</param>
-internal sealed record ObservedStep(IReadOnlyList<Observation> Items, int SampledRows, bool HasDeclaredData);
+public sealed record ObservedStep(IReadOnlyList<Observation> Items, int SampledRows, bool HasDeclaredData);
 
 /// <summary>The device of a child, by its name in PyTorch. A child sees at most one GPU.</summary>
-internal enum ChildDevice
+public enum ChildDevice
 {
     Cpu,
     Cuda,

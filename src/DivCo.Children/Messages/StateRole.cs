@@ -1,10 +1,10 @@
 using System.Text.Json;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The messages that save and replace the state, as the two files of a checkpoint. <c>divco/_child/handlers/state.py</c> answers them.</summary>
-internal static class StateRole
+public static class StateRole
 {
     /// <summary>Checks the tensors of a checkpoint, which stay on the device. Refuses shards that have drifted apart.</summary>
     public sealed record InspectState : ChildRequest<InspectedState>;
@@ -43,17 +43,17 @@ internal static class StateRole
 }
 
 /// <summary>The tensors in the two files of a checkpoint.</summary>
-internal sealed record StateEntries(IReadOnlyList<TensorEntry> Weights, IReadOnlyList<TensorEntry> Optimizer);
+public sealed record StateEntries(IReadOnlyList<TensorEntry> Weights, IReadOnlyList<TensorEntry> Optimizer);
 
-internal sealed record CheckedState(bool IsFinite);
+public sealed record CheckedState(bool IsFinite);
 
-internal sealed record SharedState(IReadOnlyList<TensorForm> Weights, IReadOnlyList<TensorForm> Optimizer);
+public sealed record SharedState(IReadOnlyList<TensorForm> Weights, IReadOnlyList<TensorForm> Optimizer);
 
-internal sealed record ComparedState(bool IsEqual);
+public sealed record ComparedState(bool IsEqual);
 
 /// <param name="Checksum">Covers every bit of both files. Two different states share it with a chance of about 2^-64.</param>
 /// <param name="NonFinite">The tensors with a NaN or an infinity, unless they were created with one.</param>
-internal sealed record InspectedState(string Checksum, IReadOnlyList<string> NonFinite);
+public sealed record InspectedState(string Checksum, IReadOnlyList<string> NonFinite);
 
 /// <param name="Frozen">The checksum of each tensor that the training hasn't changed. The checkpoint leaves the large ones out.</param>
 /// <param name="Keys">The keys that a tensor has in the module's state_dict, unless its only key is its name.</param>
@@ -62,7 +62,7 @@ internal sealed record InspectedState(string Checksum, IReadOnlyList<string> Non
 /// <param name="NonFinite">The tensors with a NaN or an infinity, unless they were created with one.</param>
 /// <param name="IsLightning">True if the step holds a LightningModule, as its attribute <c>module</c>.</param>
 /// <param name="Warning">Says that the latest validation has measured weights that the files lack. Null if it hasn't.</param>
-internal sealed record ListedState(
+public sealed record ListedState(
     IReadOnlyList<TensorForm> Weights,
     IReadOnlyList<TensorForm> Optimizer,
     IReadOnlyDictionary<string, string> Frozen,

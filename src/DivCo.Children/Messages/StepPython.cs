@@ -1,4 +1,4 @@
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The Python that runs users' steps.</summary>
 /// <param name="Program">The path of its executable.</param>

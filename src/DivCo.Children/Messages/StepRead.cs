@@ -1,13 +1,11 @@
-using DivCo.Training.Data;
-
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>A file or an environment variable that a step has read. <c>divco/_bundle/reads.py</c> notes them.</summary>
 /// <param name="Name">The name of a variable, or the path of a file. Inside the project, the path is relative.</param>
 /// <param name="Digest">A digest of the content, or one of the constants below.</param>
 /// <param name="Text">The content, which later children get. Null if it's large or binary, or if it could be a secret.</param>
 /// <param name="Seconds">The Unix time of the file's last change. Null if that says nothing, as in a library's cache.</param>
-internal sealed record StepRead(ReadKind Kind, string Name, string Digest, string? Text, double? Seconds)
+public sealed record StepRead(ReadKind Kind, string Name, string Digest, string? Text, double? Seconds)
 {
     /// <summary>The step has looked for it in vain.</summary>
     public const string Absent = "absent";
@@ -50,7 +48,7 @@ internal sealed record StepRead(ReadKind Kind, string Name, string Digest, strin
     }
 }
 
-internal enum ReadKind
+public enum ReadKind
 {
     /// <summary>A file that an import or the setup reads.</summary>
     File,

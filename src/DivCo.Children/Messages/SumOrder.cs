@@ -1,11 +1,11 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The order in which a child adds numbered vectors. In JSON, it's a number or nested pairs, such as [[0, 1], [2, 3]].</summary>
 [JsonConverter(typeof(Converter))]
-internal abstract record SumOrder
+public abstract record SumOrder
 {
     public sealed record Leaf(int Number) : SumOrder;
 

@@ -1,6 +1,4 @@
-using DivCo.Training.Data;
-
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>A tensor in a shared file. Its values are in row-major order.</summary>
 /// <param name="Offset">Position of its first byte in the file.</param>
@@ -8,6 +6,6 @@ public sealed record TensorEntry(string Name, string Dtype, IReadOnlyList<long> 
     : TensorForm(Name, Dtype, Shape)
 {
     /// <summary>Returns the entry for some rows of a data set's tensor.</summary>
-    internal static TensorEntry For(TensorField field, int rows, long offset) =>
+    public static TensorEntry For(TensorField field, int rows, long offset) =>
         new(field.Name, field.IsInteger ? "I64" : "F32", [rows, .. field.Shape], offset);
 }

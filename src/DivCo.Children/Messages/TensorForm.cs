@@ -1,4 +1,4 @@
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>A tensor without its values, as messages describe it.</summary>
 /// <param name="Dtype">The type's name in safetensors, such as F32.</param>

@@ -1,9 +1,9 @@
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Children;
+namespace DivCo.Children;
 
 /// <summary>The messages that train. <c>divco/_child/handlers/training.py</c> answers them.</summary>
-internal static class TrainingRole
+public static class TrainingRole
 {
     /// <summary>Trains one step after the other. It ends before <paramref name="End"/> after a validation, or if the server asks for that.</summary>
     /// <param name="Step">Number of completed steps.</param>
@@ -37,11 +37,11 @@ internal static class TrainingRole
 /// <param name="Indexes">The index of each row: a number, or any JSON value that a <c>batch_sampler</c> has given.</param>
 /// <param name="Draws">The number of each row's draw, which selects its random transforms.</param>
 /// <param name="Epoch">For the Dataset's <c>set_epoch</c>.</param>
-internal sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList<long> Draws, long Epoch);
+public sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList<long> Draws, long Epoch);
 
 /// <param name="Records">The numbers of each step that the child has trained.</param>
 /// <param name="DataSeconds">Time that the child has waited for rows.</param>
-internal sealed record TrainedSteps(IReadOnlyList<ChildRecord> Records, double DataSeconds)
+public sealed record TrainedSteps(IReadOnlyList<ChildRecord> Records, double DataSeconds)
 {
     public TimeSpan ReadDataWait() => TimeSpan.FromSeconds(DataSeconds is > 0 and < 1e9 ? DataSeconds : 0);
 }
@@ -51,7 +51,7 @@ internal sealed record TrainedSteps(IReadOnlyList<ChildRecord> Records, double D
 /// <param name="Norms">The gradient norm of each network.</param>
 /// <param name="Rates">The learning rate of each network that has an optimizer.</param>
 /// <param name="LossScale">Null unless the loop has used a scaler.</param>
-internal sealed record ChildRecord(
+public sealed record ChildRecord(
     IReadOnlyDictionary<string, double> Curves,
     IReadOnlyDictionary<string, double> Norms,
     IReadOnlyDictionary<string, double> Rates,
@@ -76,7 +76,7 @@ internal sealed record ChildRecord(
 /// <param name="Low">The value that is drawn black.</param>
 /// <param name="High">The value that is drawn white.</param>
 /// <param name="Levels">The bytes of [channels, height, width], in base64.</param>
-internal sealed record ValidationPicture(
+public sealed record ValidationPicture(
     string Name,
     double Low,
     double High,

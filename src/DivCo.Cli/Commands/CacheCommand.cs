@@ -1,7 +1,8 @@
 using System.CommandLine;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Training.Data;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.Commands;
 

@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
 using DivCo.Cli.Options;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 
@@ -52,7 +52,7 @@ internal static class CommandLineErrors
         from given in parsed.CommandResult.Children.OfType<OptionResult>()
         where given.Option.HelpName is "folder" or "file"
         from token in given.Tokens
-        let problem = Protocol.LocalPath.FindProblem(token.Value)
+        let problem = Formats.LocalPath.FindProblem(token.Value)
         where problem is not null
         select $"{given.Option.Name} {token.Value}: {problem}";
 

@@ -2,8 +2,9 @@ using System.CommandLine;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Training.Pictures;
+using DivCo.Engine.Pictures;
+using DivCo.Formats;
+using DivCo.Tasks.Pictures;
 
 namespace DivCo.Cli.Commands;
 

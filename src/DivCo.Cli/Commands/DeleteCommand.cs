@@ -1,10 +1,10 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

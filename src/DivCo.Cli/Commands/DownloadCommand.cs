@@ -3,7 +3,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Commands;
 

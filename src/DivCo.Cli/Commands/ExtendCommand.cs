@@ -1,11 +1,11 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 

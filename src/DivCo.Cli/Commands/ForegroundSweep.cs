@@ -1,9 +1,9 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

@@ -1,11 +1,11 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Board;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

@@ -3,8 +3,8 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
-using DivCo.Protocol;
-using DivCo.Training.Torch;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cli.Commands;
 

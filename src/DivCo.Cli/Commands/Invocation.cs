@@ -1,15 +1,16 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.Training;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

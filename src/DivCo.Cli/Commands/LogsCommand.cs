@@ -1,8 +1,8 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol.V1;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

@@ -1,13 +1,13 @@
+using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,15 +1,15 @@
 using System.CommandLine;
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Commands;
 

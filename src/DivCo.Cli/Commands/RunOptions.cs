@@ -2,7 +2,7 @@ using System.CommandLine;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Commands;
 

@@ -7,7 +7,8 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Server;
 using DivCo.Cluster.Supervision;
-using DivCo.Protocol;
+using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cli.Commands;
 

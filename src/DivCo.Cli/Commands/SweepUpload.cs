@@ -1,11 +1,11 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Sweeps;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Packs;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

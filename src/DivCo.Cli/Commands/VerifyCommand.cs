@@ -4,9 +4,9 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cli.Verification;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,8 +1,9 @@
+using DivCo.Children;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Cli.Connection;
 

@@ -1,11 +1,11 @@
 using System.CommandLine;
 using System.Net.Sockets;
 using System.Text.Json;
+using DivCo.Api.V1;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Cli.Connection;

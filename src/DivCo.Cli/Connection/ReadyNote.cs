@@ -1,5 +1,5 @@
 using System.Text.Json;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Connection;
 

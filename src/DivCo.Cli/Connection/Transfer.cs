@@ -1,12 +1,11 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Packs;
 using Google.Protobuf;
 using Grpc.Core;
 

@@ -1,8 +1,8 @@
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.LocalCluster;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
+using DivCo.Platform;
 
 namespace DivCo.Cli.LocalCluster;
 

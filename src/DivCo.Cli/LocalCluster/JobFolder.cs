@@ -2,7 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.LocalCluster;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Text.Json;
 using DivCo.Cli.Connection;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.LocalCluster;
 

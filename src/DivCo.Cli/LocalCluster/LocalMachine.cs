@@ -1,10 +1,10 @@
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cli.LocalCluster;
 

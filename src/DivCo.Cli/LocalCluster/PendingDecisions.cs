@@ -1,5 +1,5 @@
 using System.Runtime.CompilerServices;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Grpc.Core;
 
 namespace DivCo.Cli.LocalCluster;

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 
 namespace DivCo.Cli.LocalCluster;
 

@@ -2,7 +2,8 @@ using System.Diagnostics;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
+using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cli.LocalCluster;
 

@@ -1,5 +1,5 @@
 using DivCo.Cli.Output;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.LocalCluster;
 

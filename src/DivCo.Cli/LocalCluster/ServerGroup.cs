@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Platform;
 using Grpc.Core;
 
 namespace DivCo.Cli.LocalCluster;

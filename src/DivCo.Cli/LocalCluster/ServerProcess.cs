@@ -6,8 +6,8 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Supervision;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
+using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cli.LocalCluster;
 

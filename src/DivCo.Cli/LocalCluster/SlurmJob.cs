@@ -2,7 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Globalization;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
+using DivCo.Platform;
 
 namespace DivCo.Cli.LocalCluster;
 

@@ -4,8 +4,8 @@ using System.Globalization;
 using System.Numerics;
 using System.Text.RegularExpressions;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Options;
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Google.Protobuf;
 
 namespace DivCo.Cli.Output;

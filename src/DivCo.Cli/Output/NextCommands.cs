@@ -1,5 +1,5 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Output;
 
@@ -24,7 +24,7 @@ internal sealed class NextCommands(string place = "")
             sweep switch
             {
                 _ when TrainingWay.Of(sweep.Spec ?? new()) == TrainingWay.Python => $"export {address}",
-                { Spec.Trial.Task: Tasks.Paired or Tasks.Unpaired } => $"generate {address} --input FOLDER",
+                { Spec.Trial.Task: TaskKinds.Paired or TaskKinds.Unpaired } => $"generate {address} --input FOLDER",
                 _ => $"generate {address}",
             }
         );

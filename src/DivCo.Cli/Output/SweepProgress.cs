@@ -1,5 +1,5 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Spectre.Console;
 
 namespace DivCo.Cli.Output;

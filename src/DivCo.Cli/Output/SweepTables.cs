@@ -1,7 +1,8 @@
 using System.Runtime.CompilerServices;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps;
+using DivCo.Sweeps.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 using Value = Google.Protobuf.WellKnownTypes.Value;

@@ -1,4 +1,4 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
@@ -252,6 +252,6 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     }
 
     /// <summary>Formats a number with four significant digits.</summary>
-    public static string FormatNumber(double? number, int digits = Protocol.ValueDigits.Usual) =>
-        number is { } value ? Protocol.ValueDigits.Format(value, digits) : "-";
+    public static string FormatNumber(double? number, int digits = Formats.ValueDigits.Usual) =>
+        number is { } value ? Formats.ValueDigits.Format(value, digits) : "-";
 }

@@ -1,6 +1,6 @@
 using DivCo.Cli.Connection;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
 

@@ -3,13 +3,13 @@ using System.ComponentModel;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
 

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
 

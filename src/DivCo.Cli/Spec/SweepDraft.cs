@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
 

@@ -1,9 +1,9 @@
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
 

@@ -1,14 +1,14 @@
 using System.CommandLine;
 using System.Text.RegularExpressions;
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Sweeps.Settings;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cli.Spec;

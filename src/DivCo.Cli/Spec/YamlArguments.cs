@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Spec;

@@ -1,4 +1,4 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 using YamlDotNet.Core;
 using YamlDotNet.Core.Events;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
 

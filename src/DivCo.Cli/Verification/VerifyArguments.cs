@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using DivCo.Cli.Options;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Verification;
 

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.ChildProcesses;
 

@@ -1,10 +1,10 @@
 using System.ComponentModel;
 using System.Runtime.InteropServices;
+using DivCo.Children;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Supervision;
-using DivCo.Training.Children;
-using DivCo.Training.Hardware;
-using DivCo.Training.Torch;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cluster.ChildProcesses;
 

@@ -1,5 +1,5 @@
 using DivCo.Cluster.Options;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Devices;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using DivCo.Cluster.Options;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Devices;
 

@@ -1,8 +1,8 @@
 using System.Globalization;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cluster.Hardware;
 

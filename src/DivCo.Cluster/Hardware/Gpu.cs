@@ -1,6 +1,6 @@
-using DivCo.Training.Children;
-using DivCo.Training.Hardware;
-using DivCo.Training.Torch;
+using DivCo.Children;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cluster.Hardware;
 

@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Hardware;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
-using DivCo.Protocol;
-using DivCo.Training.Children;
+using DivCo.Children;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Options;
 

@@ -1,6 +1,6 @@
 using System.ComponentModel;
 using System.ComponentModel.DataAnnotations;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Options;
 

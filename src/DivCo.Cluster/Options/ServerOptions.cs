@@ -1,10 +1,10 @@
 using System.Net;
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Options;
 

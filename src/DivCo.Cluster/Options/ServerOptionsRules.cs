@@ -1,8 +1,8 @@
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cluster.Options;
 

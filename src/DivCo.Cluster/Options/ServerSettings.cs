@@ -1,6 +1,6 @@
 using System.ComponentModel;
 using System.ComponentModel.DataAnnotations;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
 
 namespace DivCo.Cluster.Options;
 

@@ -1,5 +1,5 @@
 using System.Globalization;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Options;
 

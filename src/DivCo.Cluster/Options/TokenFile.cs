@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Options;
 

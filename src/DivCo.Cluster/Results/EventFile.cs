@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Numerics;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using static DivCo.Cluster.Results.TensorBoardSummary.Types;

@@ -1,6 +1,6 @@
 using System.IO.Enumeration;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Results;
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Results;

@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
 using Google.Protobuf;
 
 namespace DivCo.Cluster.Results;

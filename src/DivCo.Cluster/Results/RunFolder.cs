@@ -1,5 +1,6 @@
 using System.Text.Json;
-using DivCo.Protocol;
+using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Results;
 

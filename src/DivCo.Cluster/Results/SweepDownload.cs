@@ -1,8 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
+using DivCo.Api.V1;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Cluster.Results;
 

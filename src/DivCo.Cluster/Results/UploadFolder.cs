@@ -1,11 +1,11 @@
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Cluster.Results;
 

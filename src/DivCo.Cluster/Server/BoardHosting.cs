@@ -2,7 +2,7 @@ using System.Net;
 using DivCo.Board;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Grpc.Core;
 using Grpc.Net.Client;
 using Orleans.Concurrency;

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using DivCo.Children;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
@@ -6,11 +7,10 @@ using DivCo.Cluster.Supervision;
 using DivCo.Cluster.Trials;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using Microsoft.AspNetCore.Connections;
 
 namespace DivCo.Cluster.Server;

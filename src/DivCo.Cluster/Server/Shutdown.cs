@@ -3,7 +3,7 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Supervision;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Server;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics.Metrics;
 using DivCo.Cluster.Options;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
 using OpenTelemetry;
 using OpenTelemetry.Metrics;
 using OpenTelemetry.Resources;

@@ -1,6 +1,6 @@
 using System.Net;
 using DivCo.Board;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
 

@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using DivCo.Protocol;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Supervision;
 

@@ -1,7 +1,7 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Sweeps;
 

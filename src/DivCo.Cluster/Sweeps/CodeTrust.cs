@@ -1,7 +1,7 @@
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -1,11 +1,11 @@
 using System.Diagnostics;
+using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -1,7 +1,7 @@
 using System.Text.Json.Serialization;
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -15,7 +15,7 @@ public sealed record CoordinatorState
     public SweepSpec? Spec { get; init; }
 
     /// <summary>
-    /// The identity that this record shares with the sweep's folder, see <see cref="Protocol.SweepClaim"/>. Null if the sweep has no record here.
+    /// The identity that this record shares with the sweep's folder, see <see cref="Formats.SweepClaim"/>. Null if the sweep has no record here.
     /// </summary>
     public string? Identity { get; init; }
 
@@ -76,7 +76,7 @@ public sealed record CoordinatorState
     /// <summary>True until all <see cref="KeptTrials"/> have passed their check.</summary>
     public bool ChecksKeptTrials { get; init; }
 
-    /// <summary>The <see cref="Protocol.MetricNames.Version"/> with which the sweep began. 0 if that build didn't note it.</summary>
+    /// <summary>The <see cref="Formats.MetricNames.Version"/> with which the sweep began. 0 if that build didn't note it.</summary>
     public int MetricsVersion { get; init; }
 }
 

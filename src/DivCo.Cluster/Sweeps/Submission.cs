@@ -1,5 +1,5 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -1,6 +1,6 @@
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 

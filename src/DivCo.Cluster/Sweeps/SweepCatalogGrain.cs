@@ -1,6 +1,6 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Sweeps;
 

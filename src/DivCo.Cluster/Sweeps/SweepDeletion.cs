@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 

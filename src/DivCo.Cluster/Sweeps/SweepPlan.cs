@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
 using Struct = Google.Protobuf.WellKnownTypes.Struct;
 
 namespace DivCo.Cluster.Sweeps;

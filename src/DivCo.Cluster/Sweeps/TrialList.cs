@@ -1,5 +1,5 @@
 using System.Collections;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
 namespace DivCo.Cluster.Sweeps;
 

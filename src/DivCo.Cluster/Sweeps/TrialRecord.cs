@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;
@@ -112,7 +112,7 @@ public sealed record TrialRecord
     /// <summary>Null unless the sweep still checks its <see cref="KeptTrials"/>.</summary>
     public FormerStanding? Former { get; init; }
 
-    /// <inheritdoc cref="Protocol.Search.Curve.ValuesFrom"/>
+    /// <inheritdoc cref="DivCo.Sweeps.Search.Curve.ValuesFrom"/>
     public int ValuesFrom { get; init; }
 
     /// <summary>Cache of the trial's complete spec, see <see cref="SweepPlan.Resolve"/>. It's never stored.</summary>

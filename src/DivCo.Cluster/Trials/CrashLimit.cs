@@ -1,5 +1,5 @@
 using DivCo.Cluster.Devices;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -119,7 +119,7 @@ internal static class CrashLimit
     public static long CountKeptUpdates(TrialState state)
     {
         var step = state.Proposals.Concat(state.Order!.Checkpoints).Max(checkpoint => (long?)checkpoint.Step) ?? 0;
-        return Math.Max(step * Tasks.UpdatesPerStep(state.Order.Trial), state.Quorum.Source?.Commit.Updates ?? 0);
+        return Math.Max(step * TaskKinds.UpdatesPerStep(state.Order.Trial), state.Quorum.Source?.Commit.Updates ?? 0);
     }
 }
 

@@ -1,4 +1,4 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Orleans.Concurrency;
 
 namespace DivCo.Cluster.Trials;

@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Trials;
 
@@ -13,7 +13,7 @@ public interface ITrialReports : ILeaseHolder
     /// Returns null if the losses are stored, or if they're ignored because they come from an earlier quorum (set of
     /// workers). Otherwise returns the reason why they can't be written now. The caller must then retry.
     /// </summary>
-    /// <param name="validations">The <see cref="Training.Loop.StepReport.Validated"/> metrics of those of the steps that have any.</param>
+    /// <param name="validations">The <see cref="Engine.Training.StepReport.Validated"/> metrics of those of the steps that have any.</param>
     Task<Blocker?> Report(
         uint epoch,
         (int Step, Dictionary<string, double> Metrics)[] losses,

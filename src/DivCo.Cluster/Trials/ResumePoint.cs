@@ -1,7 +1,7 @@
 using DivCo.Cluster.Devices;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -126,7 +126,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
     public QuorumSource ToSource(TrialOrder order) =>
         Checkpoint is null
             ? QuorumSource.StartOf(order.Trial)
-            : QuorumSource.FromCheckpoint(Checkpoint, Tasks.UpdatesPerStep(order.Trial));
+            : QuorumSource.FromCheckpoint(Checkpoint, TaskKinds.UpdatesPerStep(order.Trial));
 
     /// <summary>Describes the training that a new start would repeat, although a user might still recover it. Null if there is none.</summary>
     private static string? FindLostWork(TrialState state, FoundCheckpoints found)

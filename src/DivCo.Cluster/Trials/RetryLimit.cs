@@ -1,6 +1,6 @@
 using DivCo.Cluster.Devices;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -200,7 +200,7 @@ internal static class RetryLimit
 [GenerateSerializer(GenerateFieldIds = GenerateFieldIds.PublicProperties), Immutable]
 public sealed record WorkerFailure(uint Epoch, long Updates, string Cause)
 {
-    /// <inheritdoc cref="Training.Children.ChildException.MeasuredStep"/>
+    /// <inheritdoc cref="Children.ChildException.MeasuredStep"/>
     public int? MeasuredStep { get; init; }
 
     /// <summary>True if the process is gone. A single kill needs no pause.</summary>

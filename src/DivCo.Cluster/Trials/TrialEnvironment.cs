@@ -1,6 +1,6 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,9 +1,9 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
-using TrialEvent = DivCo.Protocol.V1.TrialEvent;
-using TrialSkip = DivCo.Protocol.V1.TrialSkip;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using TrialEvent = DivCo.Api.V1.TrialEvent;
+using TrialSkip = DivCo.Api.V1.TrialSkip;
 
 namespace DivCo.Cluster.Trials;
 
@@ -321,7 +321,7 @@ internal sealed class TrialGrain(
         _meter.Record(decision.Cause, State.Quorum.Phase);
         if (decision.Commands.Any(command => command is Prepare))
         {
-            await _metrics.TruncateToSource(State.Quorum, Tasks.UpdatesPerStep(State.Order!.Trial));
+            await _metrics.TruncateToSource(State.Quorum, TaskKinds.UpdatesPerStep(State.Order!.Trial));
         }
 
         var isNew = await _environment.Execute(decision, state.Lease);

@@ -1,5 +1,5 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -20,7 +20,7 @@ public sealed record TrialOrder(
     IReadOnlyList<CheckpointEntry> Checkpoints
 )
 {
-    /// <summary>Identity of the sweep, see <see cref="Protocol.SweepClaim"/>. Sweeps that have the same id one after another differ in it.</summary>
+    /// <summary>Identity of the sweep, see <see cref="Formats.SweepClaim"/>. Sweeps that have the same id one after another differ in it.</summary>
     public string? Identity { get; init; }
 
     /// <summary>Trace context of the span that sent the instructions. Null if they aren't traced.</summary>

@@ -1,5 +1,5 @@
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -132,7 +132,7 @@ public sealed record TrialReport(
             return null;
         }
 
-        var step = source.Commit.Updates / Tasks.UpdatesPerStep(state.Order!.Trial);
+        var step = source.Commit.Updates / TaskKinds.UpdatesPerStep(state.Order!.Trial);
         var origin = source.Member is null ? $"{source}" : $"step {step}";
         var devices = state.Quorum.Members.Count;
         var shards = WorkerCount.CountShards(state.Order.Trial);

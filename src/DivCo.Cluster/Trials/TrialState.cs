@@ -1,7 +1,7 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -144,7 +144,7 @@ public sealed record TrialState
     internal bool IsAtLastStep(QuorumView view) =>
         Quorum is { Phase: QuorumPhase.Running, Members: [var first, ..] }
         && view.FindReport(first, Quorum.Epoch) is { Updates: > 0 } report
-        && report.Updates / Tasks.UpdatesPerStep(Order!.Trial) >= (Order.PauseStep ?? Order.Trial.Steps);
+        && report.Updates / TaskKinds.UpdatesPerStep(Order!.Trial) >= (Order.PauseStep ?? Order.Trial.Steps);
 
     /// <summary>Returns the devices that the trial stays away from.</summary>
     internal DeviceNeeds GetNeeds() =>

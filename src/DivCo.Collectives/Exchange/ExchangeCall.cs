@@ -1,4 +1,4 @@
-using DivCo.Protocol.Exchange.V1;
+using DivCo.Collectives.Exchange.V1;
 using Google.Protobuf;
 using Grpc.Core;
 

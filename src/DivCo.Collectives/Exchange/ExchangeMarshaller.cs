@@ -1,6 +1,6 @@
 using System.Buffers;
+using DivCo.Collectives.Exchange.V1;
 using DivCo.Collectives.Shards;
-using DivCo.Protocol.Exchange.V1;
 using Google.Protobuf;
 using Grpc.Core;
 

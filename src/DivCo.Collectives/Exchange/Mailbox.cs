@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using DivCo.Protocol.Exchange.V1;
+using DivCo.Collectives.Exchange.V1;
 
 namespace DivCo.Collectives.Exchange;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics;
+using DivCo.Collectives.Exchange.V1;
 using DivCo.Collectives.Shards;
-using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives.Exchange;
 

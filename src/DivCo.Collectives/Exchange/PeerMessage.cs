@@ -1,5 +1,5 @@
+using DivCo.Collectives.Exchange.V1;
 using DivCo.Collectives.Shards;
-using DivCo.Protocol.Exchange.V1;
 
 namespace DivCo.Collectives.Exchange;
 

@@ -1,8 +1,8 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>
 /// Results of an evaluation, stored as <c>evaluation.json</c> in the checkpoint's folder. The evaluation runs after the checkpoint is saved,

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>Thrown if a checkpoint can't be written, read or trusted. The message names the file and the reason.</summary>
 public sealed class CheckpointException(CheckpointFault fault, string file, string reason, Exception? inner = null)

@@ -1,8 +1,7 @@
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Settings;
+using DivCo.Engine.Diagnosis;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>Facts about a snapshot that aren't in its tensors, for the checkpoint's manifest.</summary>
 /// <param name="TrialId">Id of the trial, such as <c>fashion-tau/3</c>.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>Kinds of checkpoint failures. Callers use them to decide what to do next.</summary>
 public enum CheckpointFault

@@ -1,7 +1,7 @@
 using System.Text;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>
 /// The checkpoints of one trial. Each is a folder such as <c>ROOT/step-000200-e8/</c>, for step 200 and quorum epoch 8. The epoch increases whenever
@@ -31,7 +31,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
 
     public string Root { get; } = Path.GetFullPath(root);
 
-    internal SweepClaim? Claim => claim;
+    public SweepClaim? Claim => claim;
 
     /// <summary>Returns the hardware class of the newest readable checkpoint in the last trial that has one. Null if a sweep has none.</summary>
     public static string? FindHardwareClass(SweepFolder sweep)
@@ -375,7 +375,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         }
     }
 
-    internal string PathOf(string path) => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path, Root));
+    public string PathOf(string path) => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path, Root));
 
     /// <summary>Creates a checkpoint under a temporary name, with the manifest as the last file, and then renames it.</summary>
     /// <param name="fill">Puts the other files into a folder, and returns their manifest.</param>

@@ -2,12 +2,11 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Settings;
+using DivCo.Engine.Diagnosis;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>Size and SHA-256 (lower-case hex) of one file of a checkpoint.</summary>
 public sealed record CheckpointFile(string Sha256, long Bytes);
@@ -80,7 +79,7 @@ public sealed record CheckpointManifest(
     public ImagePreparation? Preparation =>
         LoadSize is { } size && Crop is { } crop ? new(size, crop, Format, InputFormat) : null;
 
-    /// <summary>The training data's <see cref="Dataset.PixelsSha256"/>. Null if unknown.</summary>
+    /// <summary>The training data's <see cref="TrainedData.PixelsSha256"/>. Null if unknown.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? PixelsSha256 { get; init; }
 

@@ -1,9 +1,9 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>Reader for a checkpoint folder. It doesn't trust the files and verifies every byte.</summary>
-internal static class CheckpointReader
+public static class CheckpointReader
 {
     public const string WeightsFile = "weights.safetensors";
     public const string OptimizerFile = "optimizer.safetensors";

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>File operations that flush their results to disk before they return, so the results survive a power failure.</summary>
 public static partial class DurableFiles

@@ -1,13 +1,13 @@
 using System.Security.Cryptography;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>
 /// A stream that computes the SHA-256 of the bytes that pass through it. Unlike <see cref="CryptoStream"/>, it copies nothing and never reads ahead.
 /// It leaves the inner stream open.
 /// </summary>
 /// <param name="written">Called after each write, with the number of bytes.</param>
-internal sealed class HashingStream(Stream inner, Action<int>? written = null) : Stream
+public sealed class HashingStream(Stream inner, Action<int>? written = null) : Stream
 {
     private readonly IncrementalHash _hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
 

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>A background thread that runs jobs in order, so that training steps don't wait for them. Must be called from a single thread.</summary>
 internal sealed class JobThread : IDisposable

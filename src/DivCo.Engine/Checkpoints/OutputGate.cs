@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>
 /// Pauses the training while its output can't be written, for example because a disk is full or read-only. If a writer fails, it closes the gate,

@@ -1,8 +1,8 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>
 /// Reader and writer for safetensors files in canonical form. The same tensors always give the same bytes, whatever their order in the list, so the
@@ -53,7 +53,7 @@ public static class Safetensors
     }
 
     /// <summary>Returns the start of a file: the length of the header, and the header.</summary>
-    internal static byte[] EncodeHeader(IEnumerable<SafetensorsHeader.Entry> entries)
+    public static byte[] EncodeHeader(IEnumerable<SafetensorsHeader.Entry> entries)
     {
         byte[] header = SafetensorsHeader.Encode(entries);
         if (header.Length > SafetensorsHeader.MaxBytes)
@@ -71,7 +71,7 @@ public static class Safetensors
 
     /// <summary>Reads the start of a file of exactly <paramref name="length"/> bytes. The values of the returned tensors follow, in this order.</summary>
     /// <param name="anyType">True to accept tensors of other types than float32.</param>
-    internal static IReadOnlyList<SafetensorsHeader.Entry> ReadHeader(Stream source, long length, bool anyType = false)
+    public static IReadOnlyList<SafetensorsHeader.Entry> ReadHeader(Stream source, long length, bool anyType = false)
     {
         if (length < LengthBytes)
         {
@@ -95,7 +95,7 @@ public static class Safetensors
         return SafetensorsHeader.Decode(header, length - LengthBytes - header.Length, anyType);
     }
 
-    internal static void ReadValues(Stream source, Span<float> values)
+    public static void ReadValues(Stream source, Span<float> values)
     {
         foreach ((int start, int length) in Pieces.Of(values.Length))
         {

@@ -1,11 +1,11 @@
 using System.Text;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>JSON header of a safetensors file. For each tensor it has the dtype, the shape and the byte range in the data that follows.</summary>
-internal static class SafetensorsHeader
+public static class SafetensorsHeader
 {
     /// <summary>Maximum length of a header. It limits how much memory a damaged length field can make a reader allocate.</summary>
     public const int MaxBytes = 16 << 20;
@@ -38,7 +38,7 @@ internal static class SafetensorsHeader
         ["C64"] = 8,
     };
 
-    internal readonly record struct Entry(string Name, IReadOnlyList<long> Shape, string Dtype = Float32)
+    public readonly record struct Entry(string Name, IReadOnlyList<long> Shape, string Dtype = Float32)
     {
         public int ElementBytes => _elementBytes[Dtype];
 

@@ -1,7 +1,7 @@
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>Names of tensors in messages.</summary>
-internal static class TensorNames
+public static class TensorNames
 {
     /// <summary>Returns the fewest names that stand for some tensors: G for all tensors of G, or G.head for all of that layer.</summary>
     /// <param name="all">All names, including the chosen ones.</param>

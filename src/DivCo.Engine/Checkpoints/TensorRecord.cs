@@ -1,4 +1,4 @@
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>A named float32 tensor. The values are in row-major order, and their number is the product of the shape.</summary>
 /// <param name="Name">1 to 512 printable ASCII characters, except quotation marks and backslashes.</param>

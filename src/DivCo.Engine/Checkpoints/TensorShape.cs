@@ -1,7 +1,7 @@
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>A tensor of a trial that starts from another trial's checkpoint, by its name in checkpoints.</summary>
-internal sealed record TensorShape(string Name, long[] Shape)
+public sealed record TensorShape(string Name, long[] Shape)
 {
     /// <summary>The network whose optimizer trains the tensor. Null for a buffer or a frozen weight.</summary>
     public string? Network { get; init; }

@@ -1,6 +1,4 @@
-using DivCo.Training.Data;
-
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>The facts about a trial's training images that its checkpoints store.</summary>
 /// <param name="Name">Name of the data set, as in a spec's <c>dataset.name</c>.</param>

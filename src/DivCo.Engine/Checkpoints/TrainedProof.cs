@@ -1,4 +1,4 @@
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>
 /// The checksum of a state that the training has reached <see cref="Steps"/> steps after its start, or after a checkpoint. These were real steps, so

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>
 /// The state that a checkpoint stores. Everything else that a training needs to resume (counters, positions in the data, random streams) follows from
@@ -14,7 +14,7 @@ public sealed record TrainingSnapshot(
 )
 {
     /// <summary>Suffix for the name of a tensor's running average.</summary>
-    internal const string AverageSuffix = ".average";
+    public const string AverageSuffix = ".average";
 
     /// <summary>Weights for generating images: the running average of each tensor that has one, otherwise the tensor itself.</summary>
     public IReadOnlyList<TensorRecord> AveragedWeights

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>
 /// A folder that is being written or deleted, under a temporary name that no reader looks for. The process that works on the folder locks a file

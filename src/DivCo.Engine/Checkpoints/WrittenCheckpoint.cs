@@ -1,4 +1,4 @@
-namespace DivCo.Training.Checkpoints;
+namespace DivCo.Engine.Checkpoints;
 
 /// <summary>A checkpoint that has been flushed to disk.</summary>
 /// <param name="Name">Folder name, such as <c>step-000200-e8</c>.</param>

@@ -1,8 +1,6 @@
-using DivCo.Protocol;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Engine.Inputs;
 
 /// <summary>The folder for everything that divco can compute again from a user's images and code.</summary>
 public static class CacheFolder
@@ -27,7 +25,7 @@ public static class CacheFolder
     public static string Bookmarks => Path.Combine(Root, "callbacks");
 
     /// <summary>Uses the cache, which may fail without harm. Returns the error message, or null after success.</summary>
-    internal static string? Try(Action use)
+    public static string? Try(Action use)
     {
         try
         {
@@ -42,7 +40,7 @@ public static class CacheFolder
         }
     }
 
-    internal static void Delete(string path) => Try(() => Deletion.Delete(new WorkingFile(path)));
+    public static void Delete(string path) => Try(() => Deletion.Delete(new WorkingFile(path)));
 
     public static string StepsIn(string root) => Path.Combine(root, "recomputed");
 

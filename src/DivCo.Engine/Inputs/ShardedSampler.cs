@@ -1,7 +1,7 @@
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Engine.Inputs;
 
 /// <summary>
 /// Selects the images of each training step. Each epoch (pass over the data set) has a new random order, and leaves out the last batch if it's
@@ -11,7 +11,7 @@ namespace DivCo.Training.Data;
 /// <param name="count">Number of images in the data set.</param>
 /// <param name="batchSize">Number of images in a step, over all shards.</param>
 /// <exception cref="TrainingConfigException">The data set has fewer images than one batch.</exception>
-internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
+public sealed class ShardedSampler(ulong seed, int count, int batchSize)
 {
     private readonly int _stepsPerEpoch =
         batchSize <= count
@@ -54,7 +54,7 @@ internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
 
         T Draw<T>(T[] choices, int sample, uint element) =>
             choices[
-                new PhiloxStream(seed, StreamPurpose.BalancedDraw).Bits((uint)step, (uint)sample, 0, element)
+                new PhiloxSequence(seed, StreamPurpose.BalancedDraw).Bits((uint)step, (uint)sample, 0, element)
                     % (ulong)choices.Length
             ];
     }
@@ -62,7 +62,7 @@ internal sealed class ShardedSampler(ulong seed, int count, int batchSize)
     /// <summary>Returns the image indices 0 to <paramref name="count"/> - 1 in the random order of one epoch.</summary>
     public static int[] Order(ulong seed, int epoch, int count)
     {
-        var stream = new PhiloxStream(seed, StreamPurpose.EpochOrder);
+        var stream = new PhiloxSequence(seed, StreamPurpose.EpochOrder);
         var keys = new (ulong Key, int Index)[count];
         for (var i = 0; i < count; i++)
         {

@@ -1,9 +1,7 @@
 using System.Collections.Concurrent;
-using System.Security.Cryptography;
-using DivCo.Protocol;
-using DivCo.Training.Data.Packs;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Engine.Inputs;
 
 /// <summary>
 /// Reader of the files that clients have sent: bundles, weights, packs and lists of packs. Each is named after its hash, and trials and reuse rely

@@ -1,8 +1,6 @@
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
 using SkiaSharp;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Engine.Pictures;
 
 /// <summary>Several pictures side by side, each below its caption.</summary>
 public static class PictureSheet

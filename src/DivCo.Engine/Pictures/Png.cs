@@ -1,6 +1,6 @@
 using SkiaSharp;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Engine.Pictures;
 
 /// <summary>The encoder of all pictures in the results.</summary>
 public static class Png

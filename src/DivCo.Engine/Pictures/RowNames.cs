@@ -1,12 +1,12 @@
 using SkiaSharp;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Engine.Pictures;
 
 /// <summary>
 /// Draws the name of each row of a sample picture beside the row. The font is built in (5 x 7 points), because servers may have no fonts, and every
 /// machine must create the same picture.
 /// </summary>
-internal sealed class RowNames
+public sealed class RowNames
 {
     public const int Height = 9 * Scale;
     public const int LineHeight = Height + 2;

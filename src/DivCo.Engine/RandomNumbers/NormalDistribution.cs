@@ -1,12 +1,12 @@
 using MathNet.Numerics;
 
-namespace DivCo.Training.RandomNumbers;
+namespace DivCo.Engine.RandomNumbers;
 
 /// <summary>
 /// The standard normal distribution in float64. In the lower tail, it's more precise than libtorch's <c>ndtr</c>: the relative error is only a few
 /// ulps. For the upper tail, use the symmetry: the probability of values above x is <c>Cdf(-x)</c>.
 /// </summary>
-internal static class NormalDistribution
+public static class NormalDistribution
 {
     private const double Sqrt2 = 1.4142135623730950488;
 
@@ -17,7 +17,7 @@ internal static class NormalDistribution
     public static double Quantile(double p) => -Sqrt2 * SpecialFunctions.ErfcInv(2 * p);
 
     /// <summary>Draws numbers from N(0, 1), rounded to float32, by inverting the distribution function.</summary>
-    public static void Draw(PhiloxStream stream, int time, int sample, int index, Span<float> destination)
+    public static void Draw(PhiloxSequence stream, int time, int sample, int index, Span<float> destination)
     {
         using var uniforms = new UniformBuffer(stream, time, sample, index, destination.Length);
         for (var i = 0; i < destination.Length; i++)

@@ -1,10 +1,10 @@
-namespace DivCo.Training.RandomNumbers;
+namespace DivCo.Engine.RandomNumbers;
 
 /// <summary>
 /// Philox4x32-10, the counter-based generator of Salmon et al., "Parallel random numbers: as easy as 1, 2, 3" (SC 2011). It's a keyed bijection of 128-bit
 /// counters, so any number of a stream can be computed without the ones before it.
 /// </summary>
-internal static class Philox
+public static class Philox
 {
     public const uint M0 = 0xD2511F53,
         M1 = 0xCD9E8D57,

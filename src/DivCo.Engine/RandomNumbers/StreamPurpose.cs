@@ -1,9 +1,9 @@
-namespace DivCo.Training.RandomNumbers;
+namespace DivCo.Engine.RandomNumbers;
 
 /// <summary>
 /// The purpose of a random number. Never change the value of a purpose, because trials would get other weights. Adding purposes is safe.
 /// </summary>
-internal enum StreamPurpose : byte
+public enum StreamPurpose : byte
 {
     InitialWeight = 1,
     EpochOrder = 2,

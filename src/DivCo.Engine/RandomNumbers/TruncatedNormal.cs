@@ -1,4 +1,4 @@
-namespace DivCo.Training.RandomNumbers;
+namespace DivCo.Engine.RandomNumbers;
 
 /// <summary>
 /// The standard normal distribution without the values between q - R and q + R. Quantiles below and above this gap are computed separately, so they
@@ -6,7 +6,7 @@ namespace DivCo.Training.RandomNumbers;
 /// </summary>
 /// <param name="query">q, the centre of the excluded interval.</param>
 /// <param name="radius">R.</param>
-internal readonly struct TruncatedNormal(float query, double radius)
+public readonly struct TruncatedNormal(float query, double radius)
 {
     private readonly double _below = NormalDistribution.Cdf(query - radius);
     private readonly double _above = NormalDistribution.Cdf(-query - radius);

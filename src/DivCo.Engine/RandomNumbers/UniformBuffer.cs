@@ -1,13 +1,13 @@
 using System.Buffers;
 
-namespace DivCo.Training.RandomNumbers;
+namespace DivCo.Engine.RandomNumbers;
 
 /// <summary>The uniform numbers for one vector, in an array rented from the array pool. Dispose this object to return the array.</summary>
-internal readonly ref struct UniformBuffer
+public readonly ref struct UniformBuffer
 {
     private readonly double[] _rented;
 
-    public UniformBuffer(PhiloxStream stream, int time, int sample, int index, int length)
+    public UniformBuffer(PhiloxSequence stream, int time, int sample, int index, int length)
     {
         _rented = ArrayPool<double>.Shared.Rent(length);
         stream.Uniforms(checked((uint)time), checked((uint)sample), checked((uint)index), _rented.AsSpan(0, length));

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// The activations that a rank (worker) keeps in memory between the forward and the backward pass. The choice affects time and memory, but never the

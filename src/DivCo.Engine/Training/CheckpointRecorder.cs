@@ -1,9 +1,8 @@
 using System.Diagnostics;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// The part of a training that saves its state in checkpoints. The training thread only copies the state. A background thread writes the copy and

@@ -1,8 +1,8 @@
 using System.Diagnostics;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// Adds the results of a <see cref="RunMeasurement"/> to saved checkpoints, and reports them. It runs on rank 0, on a thread of its own.
@@ -10,7 +10,7 @@ namespace DivCo.Training.Loop;
 /// <remarks>
 /// Checkpoints are reported in the order of the calls, and only those for recovery lack sample metrics. So a sweep's decisions don't depend on failures.
 /// </remarks>
-internal sealed class CheckpointResults(TrainingRun run, CancellationToken runAbort) : IDisposable
+public sealed class CheckpointResults(TrainingRun run, CancellationToken runAbort) : IDisposable
 {
     private readonly JobThread _thread = new("checkpoint results");
     private readonly CancellationTokenSource _leaving = CancellationTokenSource.CreateLinkedTokenSource(runAbort);

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// Thrown on every rank if the ranks have different states at a checkpoint, which then isn't saved. No rank's state can be trusted, not even that of

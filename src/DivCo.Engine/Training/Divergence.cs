@@ -1,11 +1,11 @@
-using DivCo.Protocol;
-using DivCo.Training.Diagnosis;
+using DivCo.Engine.Diagnosis;
+using DivCo.Formats;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The reason why a training can't go on: too many skipped updates, or a state that isn't finite.</summary>
 /// <param name="Reason">A clause that says what is wrong.</param>
-internal sealed record Divergence(string Reason)
+public sealed record Divergence(string Reason)
 {
     private const int MaxNamed = 3;
 

@@ -1,14 +1,14 @@
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Settings;
+using DivCo.Engine.Diagnosis;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The work that follows a step. It's the same on all ranks.</summary>
 /// <param name="IsLast">True if the run ends after the step.</param>
 /// <param name="Checkpoint">True for a checkpoint with its metrics.</param>
 /// <param name="Reading">True if the ranks wait for their devices' numbers, and check them.</param>
 /// <param name="Recovery">True for a checkpoint of the <see cref="RecoveryClock"/>. It depends on the time, so nothing else may depend on it.</param>
-internal readonly record struct DueWork(bool IsLast, bool Checkpoint, bool Report, bool Reading, bool Recovery)
+public readonly record struct DueWork(bool IsLast, bool Checkpoint, bool Report, bool Reading, bool Recovery)
 {
     /// <summary>The training looks for a divergence at least every this many steps.</summary>
     public const int CheckEvery = SkipLimit.CheckEvery;

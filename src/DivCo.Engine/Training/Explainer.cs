@@ -1,14 +1,13 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Children;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Engine.Diagnosis;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>Explains the divergence of a trial. Only rank 0 examines it, alone.</summary>
-internal static class Explainer
+public static class Explainer
 {
     /// <summary>Returns the exception that ends the trial. Never throws. The replica must be discarded afterwards.</summary>
     /// <remarks>It may load a checkpoint into the replica, so no other thread may use that any more.</remarks>
@@ -59,7 +58,7 @@ internal static class Explainer
 
     /// <summary>Returns false if the replica can't go on as it is after an exception.</summary>
     public static bool IsHarmless(Exception failure) =>
-        failure is not (OperationCanceledException or GpuOutOfMemoryException or ChildException or PeerLostException);
+        failure is not (OperationCanceledException or GpuOutOfMemoryException or ProcessException or PeerLostException);
 
     public static IReadOnlyList<string> NameRows(TrainingRun run, int step, Deadline deadline)
     {

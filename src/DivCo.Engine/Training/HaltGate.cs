@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>Passes a request to halt on to a run. A run that would lose steps can hold it back, until its ranks have halted together.</summary>
 public sealed class HaltGate : IDisposable
@@ -21,7 +21,7 @@ public sealed class HaltGate : IDisposable
     /// <summary>Cancelled when the run must end at once.</summary>
     public CancellationToken Abort => _abort.Token;
 
-    internal bool IsRequested => _request.IsCancellationRequested;
+    public bool IsRequested => _request.IsCancellationRequested;
 
     public void Dispose()
     {
@@ -29,9 +29,9 @@ public sealed class HaltGate : IDisposable
         _abort.Dispose();
     }
 
-    internal void Hold() => Interlocked.Exchange(ref _isHeld, 1);
+    public void Hold() => Interlocked.Exchange(ref _isHeld, 1);
 
-    internal void Release()
+    public void Release()
     {
         Interlocked.Exchange(ref _isHeld, 0);
         if (IsRequested)

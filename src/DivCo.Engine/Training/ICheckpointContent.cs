@@ -1,7 +1,7 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>A copy of a replica's state between two steps. A background thread writes it while the training continues.</summary>
-internal interface ICheckpointContent : IDisposable
+public interface ICheckpointContent : IDisposable
 {
     /// <summary>Number of completed steps.</summary>
     int Step { get; }

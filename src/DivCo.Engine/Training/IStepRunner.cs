@@ -1,9 +1,9 @@
 using DivCo.Collectives.Exchange;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>Runs the steps of one rank, for as long as the trial's set of workers stays the same.</summary>
-internal interface IStepRunner : IDisposable
+public interface IStepRunner : IDisposable
 {
     /// <summary>Total time that the steps have waited for their rows.</summary>
     TimeSpan DataWait { get; }

@@ -1,8 +1,8 @@
-namespace DivCo.Training.Children;
+namespace DivCo.Engine.Training;
 
-/// <summary>The time in which a thread makes the samples or the metrics of a step. It sets <see cref="ChildException.MeasuredStep"/>.</summary>
+/// <summary>The time in which a thread makes the samples or the metrics of a step. A failure of a child in that time names the step.</summary>
 /// <remarks>A catch block would be too late: the training shares the child, and may rethrow its failure first.</remarks>
-internal sealed class MeasuringScope : IDisposable
+public sealed class MeasuringScope : IDisposable
 {
     private static readonly AsyncLocal<int?> _step = new();
 

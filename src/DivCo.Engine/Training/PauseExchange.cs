@@ -1,12 +1,12 @@
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The collectives with which the ranks of a run work together between two steps. All ranks must make the same calls.</summary>
 /// <remarks>Every method may throw a <see cref="PeerLostException"/>.</remarks>
 /// <param name="results">Null on all ranks but 0.</param>
-internal sealed class PauseExchange(TrainingRun run, CheckpointResults? results)
+public sealed class PauseExchange(TrainingRun run, CheckpointResults? results)
 {
     /// <summary>The number of the first collective of a pause. Lower numbers belong to the step before it.</summary>
     private const int FirstNumber = 1 << 30;

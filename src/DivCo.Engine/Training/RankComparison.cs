@@ -1,6 +1,6 @@
 using DivCo.Collectives.Exchange;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// The check that all ranks make together whenever they read their updates' numbers. Their skips and states are the same unless a device or a

@@ -1,13 +1,9 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Loop;
-using DivCo.Training.Python;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
-namespace DivCo.Training.Offline;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// Steps of a trial that one device computes again, on the calling thread. It writes nothing into the trial's folder. After the wanted step, it goes

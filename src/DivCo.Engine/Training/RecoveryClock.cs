@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// Chooses the steps after which a run saves a checkpoint only for recovery. The ranks' clocks differ, so the ranks regularly exchange their times,

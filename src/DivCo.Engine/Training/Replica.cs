@@ -1,10 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// One device's copy of a trial's state: weights, buffers, the optimizers' state and the number of updates. The replica is kept when the trial's set
@@ -24,10 +23,10 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     private long _loadedUpdates = -1;
 
     /// <remarks>In a check, the step's own data may still change its steps and its batch size.</remarks>
-    public TrainingConfig Config { get; private protected set; } = config;
+    public TrainingConfig Config { get; protected set; } = config;
 
     /// <summary>The training images of a built-in task. Null for a loop, which reads its own data.</summary>
-    public TrainedData? Data { get; private protected init; }
+    public TrainedData? Data { get; protected init; }
 
     /// <summary>The class of the replica's device. Devices of one class compute the same bits.</summary>
     public abstract string HardwareClass { get; }
@@ -54,50 +53,50 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     public bool IsInexact
     {
         get => field || !PromisesEqualBits || HasLostExactness;
-        private protected set;
+        protected set;
     }
 
     /// <summary>False if the user has given up the promise, so that even the workers' states may differ.</summary>
-    internal bool PromisesEqualBits => Config.Step?.IsExact != false;
+    public bool PromisesEqualBits => Config.Step?.IsExact != false;
 
     public bool IsBetweenSteps => Updates % UpdatesPerStep == 0;
 
     /// <inheritdoc cref="CheckpointManifest.Proofs"/>
-    internal IReadOnlyList<TrainedProof> Proofs { get; private protected set; } = [];
+    public IReadOnlyList<TrainedProof> Proofs { get; protected set; } = [];
 
     /// <summary>True if the current state was loaded from a checkpoint, and wasn't trained further.</summary>
-    internal bool IsLoaded => _loadedUpdates == Updates;
+    public bool IsLoaded => _loadedUpdates == Updates;
 
     /// <summary>Time of the steps since the last checkpoint. It outlasts a run, because the workers may change more often than checkpoints are due.</summary>
     internal TimeSpan UnsavedTime { get; set; }
 
     /// <summary>Number of earlier checkpoints that may still have their copies when the state is copied again. Only rank 0 knows it.</summary>
-    internal int SpareCopies { get; private protected set; }
+    public int SpareCopies { get; protected set; }
 
     /// <summary>True for a loop with a validation.</summary>
-    public bool Validates { get; private protected init; }
+    public bool Validates { get; protected init; }
 
     /// <summary>True if the latest step has ended with a loop's validation.</summary>
-    internal bool IsValidated => Validates && ReadHistory().Validation?.Step == Step;
+    public bool IsValidated => Validates && ReadHistory().Validation?.Step == Step;
 
     /// <summary>True if every run saves the current state, however long the trial is.</summary>
     internal bool IsAtRegularCheckpoint =>
         IsBetweenSteps && (IsValidated || Step % Config.CheckpointEvery == 0) && ReadHistory().HasUpdates;
 
     /// <summary>The arguments with which the current state was loaded. Null unless it <see cref="IsLoaded"/>.</summary>
-    private protected LoadedCheckpoint? Loaded
+    protected LoadedCheckpoint? Loaded
     {
         get => IsLoaded ? field : null;
         private set;
     }
 
     /// <summary>The versions of the libraries that a loop has imported. Empty for a built-in task, whose hardware class names its libraries.</summary>
-    private protected IReadOnlyDictionary<string, string> Libraries { get; set; } = new Dictionary<string, string>();
+    protected IReadOnlyDictionary<string, string> Libraries { get; set; } = new Dictionary<string, string>();
 
     /// <summary>True if the present run has found a reason why the trial is inexact, such as a failed audit.</summary>
-    private protected virtual bool HasLostExactness => false;
+    protected virtual bool HasLostExactness => false;
 
-    private protected abstract int UpdatesPerStep { get; }
+    protected abstract int UpdatesPerStep { get; }
 
     /// <summary>
     /// Returns a SHA-256 over all tensors of the state and the number of updates, in lower-case hexadecimal digits. Workers of a trial with the same
@@ -222,7 +221,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     }
 
     /// <summary>Returns the numbers of all updates so far. Waits for a GPU that has new ones.</summary>
-    internal abstract TrainingHistory ReadHistory();
+    public abstract TrainingHistory ReadHistory();
 
     internal void AddReport(StepReport report)
     {
@@ -231,7 +230,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     }
 
     /// <summary>Returns true if <see cref="Load"/> itself finds out whether this build computes a checkpoint's next step as another build did.</summary>
-    internal virtual bool HasWholeRehearsal(WrittenCheckpoint checkpoint) => false;
+    public virtual bool HasWholeRehearsal(WrittenCheckpoint checkpoint) => false;
 
     /// <summary>Returns true unless the trial is inexact after a checkpoint, whatever its proofs say.</summary>
     internal bool StaysExact(CheckpointManifest manifest) =>
@@ -240,27 +239,27 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     internal void SetPlateau(Plateau plateau) => ReplaceHistory(ReadHistory() with { Plateau = plateau });
 
     /// <summary>Returns the names of the state's tensors that have a NaN or an infinity. Call it between two steps.</summary>
-    internal abstract IReadOnlyList<string> ListNonFinite();
+    public abstract IReadOnlyList<string> ListNonFinite();
 
     /// <summary>Returns bytes by which the workers of a trial compare their states. Unlike <see cref="Sha256"/>, they may come from the device.</summary>
-    internal abstract byte[] ComputeChecksum();
+    public abstract byte[] ComputeChecksum();
 
     /// <summary>
     /// Waits until the previous run no longer computes results of checkpoints, and keeps the next run's instead. A run doesn't wait for this
     /// computation when it ends, so that a worker can halt or save its state right away.
     /// </summary>
-    internal void ReplaceResults(CheckpointResults? next)
+    public void ReplaceResults(CheckpointResults? next)
     {
         _results?.Dispose();
         _results = next;
     }
 
     /// <summary>Prepares the calling thread and the device for the steps of a run.</summary>
-    internal abstract IStepRunner OpenSteps(TrainingRun run);
+    public abstract IStepRunner OpenSteps(TrainingRun run);
 
     /// <summary>Returns the part of a run that measures its checkpoints. Call it after <see cref="OpenSteps"/>.</summary>
     /// <param name="results">Null on all ranks but 0.</param>
-    internal abstract RunMeasurement OpenMeasurement(
+    public abstract RunMeasurement OpenMeasurement(
         TrainingRun run,
         CheckpointResults? results,
         PauseExchange exchange,
@@ -268,43 +267,43 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     );
 
     /// <summary>Does what a step needs before it's checked and reported. Every rank calls it.</summary>
-    internal abstract void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort);
+    public abstract void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort);
 
     /// <summary>Collects the evidence that is due for an exact resume from a checkpoint. Every rank calls it after a step, unless that has diverged.</summary>
-    internal abstract void Prove(DueWork due, CancellationToken abort);
+    public abstract void Prove(DueWork due, CancellationToken abort);
 
     /// <summary>Lets rank 0 save the current state. Every rank calls it before a checkpoint.</summary>
-    internal virtual void PrepareCheckpoint() { }
+    public virtual void PrepareCheckpoint() { }
 
     /// <summary>Returns the name of each row in the whole batch of a step, such as its file.</summary>
     /// <param name="step">Counted from 1.</param>
-    internal abstract IReadOnlyList<string> NameRows(int step, Deadline deadline);
+    public abstract IReadOnlyList<string> NameRows(int step, Deadline deadline);
 
     /// <summary>Returns why the training can't go on. Null if it may go on, or be saved. Every rank calls it, between two steps.</summary>
     /// <param name="checksState">True before a checkpoint. That reads the whole state.</param>
-    internal abstract Divergence? FindDivergence(bool checksState);
+    public abstract Divergence? FindDivergence(bool checksState);
 
     /// <summary>Trains until a step spoils the state, and explains that step. Null if none does. The replica must be discarded afterwards.</summary>
     /// <param name="end">The step after which the state wasn't finite.</param>
     /// <exception cref="ExaminationException">The time is up.</exception>
-    internal abstract Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline);
+    public abstract Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline);
 
     /// <summary>Returns the learning rates, by the places where the user sets them. Doesn't wait for the device.</summary>
-    internal abstract IReadOnlyDictionary<string, double> ListRates();
+    public abstract IReadOnlyDictionary<string, double> ListRates();
 
     /// <summary>Copies the state for a checkpoint. Call it between two steps.</summary>
     /// <param name="isRecomputed">True for a recomputation, which needs no proof, and keeps the copy during further steps.</param>
-    internal abstract ICheckpointContent Copy(bool isRecomputed = false);
+    public abstract ICheckpointContent Copy(bool isRecomputed = false);
 
     /// <summary>Throws if the device may have computed other bits than usual, so that nothing from it may be saved.</summary>
-    internal virtual void ThrowIfUnreliable() { }
+    public virtual void ThrowIfUnreliable() { }
 
     /// <summary>Returns the error for a checkpoint that was just loaded, if the training no longer computes what it did. Otherwise null.</summary>
-    private protected abstract Exception? FindChange(string folder, CheckpointManifest manifest);
+    protected abstract Exception? FindChange(string folder, CheckpointManifest manifest);
 
     /// <summary>Returns why a trial can't continue exactly, with the user's choices.</summary>
     /// <param name="fits">False if the checkpoint can't even be loaded.</param>
-    private protected string DescribeChange(CheckpointManifest manifest, string change, bool fits)
+    protected string DescribeChange(CheckpointManifest manifest, string change, bool fits)
     {
         var problem = $"the trial can't continue exactly from step {manifest.Step}: {change}";
         var inexact = fits ? "go on as inexact by adding inexact=True (--inexact), " : "";
@@ -315,16 +314,16 @@ public abstract class Replica(TrainingConfig config) : IDisposable
             + $"or train on in a new sweep with {start}";
     }
 
-    private protected abstract void ReplaceHistory(TrainingHistory history);
+    protected abstract void ReplaceHistory(TrainingHistory history);
 
     /// <summary>Returns the number of bytes that <see cref="EncodeTensors"/> would return now.</summary>
-    private protected abstract long CountTensorBytes();
+    protected abstract long CountTensorBytes();
 
-    private protected abstract void ResetTensors();
+    protected abstract void ResetTensors();
 
     /// <summary>Loads a checkpoint's state. Returns false if the training is known to carry further state, which checkpoints don't hold.</summary>
     /// <inheritdoc cref="Load" path="/exception"/>
-    private protected abstract bool LoadTensors(
+    protected abstract bool LoadTensors(
         CheckpointFolder checkpoints,
         string path,
         CheckpointManifest manifest,
@@ -333,17 +332,17 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Takes the tensors of another trial into the initial state.</summary>
     /// <inheritdoc cref="StartFrom"/>
-    private protected abstract string TakeTensors(string folder, string origin);
+    protected abstract string TakeTensors(string folder, string origin);
 
-    private protected abstract IEnumerable<ReadOnlyMemory<byte>> EncodeTensors();
+    protected abstract IEnumerable<ReadOnlyMemory<byte>> EncodeTensors();
 
     /// <summary>Reads and verifies the whole transfer, and only then replaces the state. Returns the transfer's losses and reports.</summary>
-    private protected abstract StateTrailer ReceiveTensors(StateTransfer transfer);
+    protected abstract StateTrailer ReceiveTensors(StateTransfer transfer);
 
-    private protected abstract void FreeDevice();
+    protected abstract void FreeDevice();
 
     private byte[] EncodeTrailer() =>
         new StateTrailer(ReadHistory(), RecentReports, IsInexact) { Proofs = Proofs, Libraries = Libraries }.Encode();
 
-    private protected sealed record LoadedCheckpoint(string Path, bool AcceptsInexact, bool IsUnproven);
+    protected sealed record LoadedCheckpoint(string Path, bool AcceptsInexact, bool IsUnproven);
 }

@@ -1,7 +1,7 @@
 using System.Diagnostics;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// Collects the metrics to report: the latest losses, and the training speed since the last report. The speed doesn't include time between steps, for

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The workers with which a server's operator allows the direct route.</summary>
 public enum RouteReach

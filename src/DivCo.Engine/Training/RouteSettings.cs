@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The settings of one rank for the route of a Python step's gradients. They don't affect the weights, so they can differ between ranks.</summary>
 public sealed record RouteSettings

@@ -1,8 +1,7 @@
 using System.Diagnostics;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
+using DivCo.Engine.Checkpoints;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The part of a run that decides which states are saved, and which results they get. All ranks must make the same calls.</summary>
 /// <param name="recorder">Null on all ranks but 0.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The part of a run that finds and explains a divergence, and ranks that differ. All ranks must make the same calls.</summary>
 internal sealed class RunChecks(

@@ -1,12 +1,12 @@
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// The part of a run that gives its checkpoints their metrics and pictures. A built-in task computes them from samples, and a user's loop has its own
 /// validation. Unless a method says otherwise, all ranks must call it.
 /// </summary>
-internal abstract class RunMeasurement : IDisposable
+public abstract class RunMeasurement : IDisposable
 {
     /// <summary>Prepares the run's first step.</summary>
     public virtual void Begin() { }
@@ -25,5 +25,5 @@ internal abstract class RunMeasurement : IDisposable
     /// <summary>Follows the last call of <see cref="Complete"/>.</summary>
     public virtual void EndCompletion() { }
 
-    public virtual void Dispose() { }
+    public virtual void Dispose() => GC.SuppressFinalize(this);
 }

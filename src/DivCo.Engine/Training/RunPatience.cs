@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Diagnosis;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Formats;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The part of a run that ends a trial whose metric no longer improves. All ranks must make the same calls.</summary>
 /// <remarks>Unless a loop's validation has returned the metric, the training waits for each checkpoint's. Otherwise, its last step would depend on their speed.</remarks>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The part of a run that reports its losses. Every rank keeps the reports, and rank 0 delivers them.</summary>
 internal sealed class RunReports(TrainingRun run, ReportedMetrics metrics)

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The part of a run that trains its steps, and times them.</summary>
 internal sealed class RunSteps(

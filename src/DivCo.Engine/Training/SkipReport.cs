@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>A skipped update, as users read it.</summary>
 /// <param name="Step">The update's step, counted from 1.</param>

@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>Another trial's checkpoint from which a trial starts.</summary>
 public static class SourceCheckpoint

@@ -1,10 +1,10 @@
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Diagnosis;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// The part of a state's transfer that follows its tensors. The receiver needs the skips to go on, and the losses and reports if it becomes rank 0.
@@ -14,7 +14,7 @@ namespace DivCo.Training.Loop;
 /// <param name="IsInexact">
 /// True if the trial was ever resumed from a checkpoint of another hardware class, or whose proof has failed.
 /// </param>
-internal sealed record StateTrailer(TrainingHistory History, IReadOnlyList<StepReport> Reports, bool IsInexact = false)
+public sealed record StateTrailer(TrainingHistory History, IReadOnlyList<StepReport> Reports, bool IsInexact = false)
 {
     /// <summary>Size of the encoding without the JSON text.</summary>
     public const int MinBytes = SHA256.HashSizeInBytes;

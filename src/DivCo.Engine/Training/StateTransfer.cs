@@ -1,7 +1,7 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>The state of another replica while it arrives: its tensors, and then its <see cref="StateTrailer"/>.</summary>
-internal sealed record StateTransfer(Stream Source, long Bytes, long Updates, string Sha256, CancellationToken Abort)
+public sealed record StateTransfer(Stream Source, long Bytes, long Updates, string Sha256, CancellationToken Abort)
 {
     /// <summary>Checks that the announced length fits tensors of this size.</summary>
     /// <exception cref="InvalidDataException">It doesn't.</exception>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>A flag that shows whether a run is in a step. The training thread sets it, and any thread may read it.</summary>
 public sealed class StepFlag

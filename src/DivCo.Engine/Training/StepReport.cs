@@ -1,4 +1,4 @@
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// The metrics of one completed step by name (<c>loss_d</c>, <c>loss_g</c>, <c>grad_norm/generator</c>, <c>max/loss_g</c>, <c>samples_per_s</c>).

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>Records metrics and spans for the steps of one run, on the training thread. Attributes are created once, not per step.</summary>
 internal sealed class StepTelemetry : IDisposable

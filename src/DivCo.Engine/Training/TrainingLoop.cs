@@ -1,9 +1,8 @@
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Hardware;
+using DivCo.Engine.Checkpoints;
+using DivCo.Platform;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// Trains a trial on one of its workers (a rank), on the calling thread. A run lasts as long as the trial's set of workers stays the same (one quorum
@@ -29,7 +28,7 @@ public static class TrainingLoop
     /// <exception cref="DivergedException">The trial has skipped too many updates, or its state isn't finite. Every rank throws this exception at the same step.</exception>
     /// <exception cref="DifferentStatesException">The ranks have different states at a checkpoint. Every rank throws this exception.</exception>
     /// <exception cref="GpuOutOfMemoryException">This rank's GPU has run short of memory. Only a new process can continue.</exception>
-    /// <exception cref="ChildException">The child of a user's step has failed, or an audit has.</exception>
+    /// <exception cref="ProcessException">The child of a user's step has failed, or an audit has.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="abort"/> or the communicator's own token was cancelled.</exception>
     /// <exception cref="CheckpointException">
     /// A checkpoint can't be written. If the file system is full or read-only, the run waits instead.

@@ -1,11 +1,9 @@
 using DivCo.Collectives;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Evaluation;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Formats;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// The inputs, outputs and settings of a training run on one worker (rank) of a trial. A run lasts as long as the trial's set of workers stays the
@@ -114,9 +112,9 @@ public sealed record TrainingRun
     public IReadOnlyList<string> Goals { get; init; } = [];
 
     /// <summary>The step after which the run ends, unless it's stopped before.</summary>
-    internal int LastStep => Math.Min(EndsAfter ?? int.MaxValue, Replica.Config.Steps);
+    public int LastStep => Math.Min(EndsAfter ?? int.MaxValue, Replica.Config.Steps);
 
-    internal bool IsFirstRank => Communicator.Rank == 0;
+    public bool IsFirstRank => Communicator.Rank == 0;
 
     /// <inheritdoc cref="CheckpointEvaluation.EarlierPicture"/>
     internal int? FindEarlierPicture(int step)

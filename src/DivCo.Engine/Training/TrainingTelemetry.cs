@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 
-namespace DivCo.Training.Loop;
+namespace DivCo.Engine.Training;
 
 /// <summary>
 /// The metrics of training, with the device as attribute. That keeps the number of series small, since each device trains one trial at a time.

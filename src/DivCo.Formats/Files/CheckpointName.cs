@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Folder names of checkpoints, such as <c>step-000200-e8</c>: the number of completed steps and the quorum epoch of the writer.</summary>
 public static partial class CheckpointName

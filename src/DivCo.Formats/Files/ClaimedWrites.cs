@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// Writes into the folder of a running sweep. A check of the claim isn't enough, because a user may move the folder right after it. A write to

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// The only code that deletes files; the build forbids File.Delete and Directory.Delete everywhere else. A caller says what it wants

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>A test for a full disk. It writes, because the free space that a disk reports ignores quotas.</summary>
 public static class DiskRoom

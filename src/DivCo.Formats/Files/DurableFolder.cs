@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Operations on folders whose results survive a power failure.</summary>
 public static partial class DurableFolder

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Error numbers of Linux, which .NET puts into the <c>HResult</c> of an <see cref="IOException"/>.</summary>
 public static class Errno

@@ -1,8 +1,8 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Google.Protobuf;
 using Grpc.Core;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Both ends of a transfer that can continue after an interruption. transfer_service.proto describes the messages.</summary>
 public static class FileTransfer

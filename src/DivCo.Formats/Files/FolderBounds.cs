@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// The rule for paths that come from a file, a server or a copied folder: they must stay in their folder. Neither their text nor a symbolic link on

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The facts on disk that show which sweep a folder has.</summary>
 /// <param name="Path">The folder, for messages.</param>

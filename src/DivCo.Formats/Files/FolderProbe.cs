@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// An empty file with a random name, by which a client finds out whether a server uses a certain folder. Paths can't

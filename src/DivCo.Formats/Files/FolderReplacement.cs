@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// The change of a sweep's folder for one that continues it. The old folder only gets another name, so nothing in it is copied, lost or changed later.

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The rule for paths that users give for files and folders.</summary>
 public static class LocalPath

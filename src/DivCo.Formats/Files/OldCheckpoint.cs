@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>A checkpoint that a sweep has dropped.</summary>
 /// <param name="Later">The newest checkpoint that the trial keeps, after all its bytes were verified on disk. Null if that failed.</param>

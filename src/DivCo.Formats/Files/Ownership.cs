@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The answer to whether a sweep's folder belongs to a record.</summary>
 /// <param name="Reason">Why it doesn't, as shown to users. Empty if it does.</param>

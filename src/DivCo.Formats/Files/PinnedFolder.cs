@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// A path that keeps leading to one folder, even if a user renames, removes or replaces that folder meanwhile. It goes through an open

@@ -1,6 +1,6 @@
 using System.Text.Json;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// Location of the records (the cluster's stored state) of all sweeps in a results folder. By default, the records are in <c>.divco/records</c>

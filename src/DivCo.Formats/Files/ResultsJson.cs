@@ -1,8 +1,8 @@
 using System.Text.Json.Nodes;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Google.Protobuf;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// JSON of the API's messages, for sweep.json and for <c>--output json</c>. It's protobuf's JSON, including zeros and empty lists.

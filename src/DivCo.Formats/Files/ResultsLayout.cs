@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// The layout of a results folder. Every path in it comes from here: <see cref="GetSweep"/> leads on to the paths of a sweep, and

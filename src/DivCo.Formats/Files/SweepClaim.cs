@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// The right to write into a sweep's folder. A sweep's record and its folder share a random identity, and the right lasts while the folder has it.

@@ -1,8 +1,8 @@
 using System.Text;
 using System.Text.RegularExpressions;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// The part of the <see cref="ResultsLayout"/> that belongs to one sweep. Its spec.yaml has the complete spec, and shows that the folder

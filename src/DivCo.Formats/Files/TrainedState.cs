@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The place of a checkpoint among those of its trial.</summary>
 /// <param name="IsInexact">True if the training has moved to another hardware class, or has failed a proof, on its way here.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The part of the <see cref="ResultsLayout"/> that belongs to one trial.</summary>
 public readonly record struct TrialFolders(string Root)

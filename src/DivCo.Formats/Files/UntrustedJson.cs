@@ -4,7 +4,7 @@ using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using Google.Protobuf;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// Parser for the JSON of files, which may be damaged or come from a stranger. It reports every fault as an <see cref="InvalidDataException"/>, and

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The message about metrics that aren't finite.</summary>
 public static class BadRowText

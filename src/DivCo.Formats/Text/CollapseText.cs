@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Texts that describe a collapsed trial.</summary>
 public static class CollapseText

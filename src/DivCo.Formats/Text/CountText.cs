@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Counts in messages, such as "2 images are missing".</summary>
 public static class CountText

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// Characters that are invisible, or that look like a space, a hyphen or a quote. They come with text that was copied from a web page or a document,

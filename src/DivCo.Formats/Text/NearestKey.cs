@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>
 /// Suggests the known key that a user meant by an unknown one. Whoever follows a wrong suggestion trains with an unrelated setting, so only typing

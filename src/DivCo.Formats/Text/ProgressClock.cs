@@ -1,4 +1,4 @@
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The rule for progress that is written line by line: twice a minute, and never the same line twice in a row.</summary>
 /// <param name="startsDue">False if the first line waits too, so that short work has none.</param>

@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>The owners' recent use of devices, as it's shown beside the queue.</summary>
 public static class RecentUseText

@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Protocol;
+namespace DivCo.Formats;
 
 /// <summary>Skipped updates in words, for the terminal and the page. Names of rows come from users, so their hidden characters are revealed.</summary>
 public static class SkipText

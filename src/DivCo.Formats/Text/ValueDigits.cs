@@ -1,4 +1,6 @@
-namespace DivCo.Protocol;
+using DivCo.Api.V1;
+
+namespace DivCo.Formats;
 
 /// <summary>The number of significant digits with which the terminal and the pages show a sweep's goal.</summary>
 public static class ValueDigits
@@ -21,7 +23,7 @@ public static class ValueDigits
     }
 
     /// <summary>Returns the fewest digits that tell the five best trials apart.</summary>
-    public static int Count(IEnumerable<V1.Trial> trials)
+    public static int Count(IEnumerable<Trial> trials)
     {
         var best = trials.Where(trial => trial.HasRank).OrderBy(trial => trial.Rank).Take(5);
         var values = best.Select(trial => trial.Value).ToList();

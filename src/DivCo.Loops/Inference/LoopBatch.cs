@@ -1,13 +1,8 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Gan.Paired;
-using DivCo.Training.Gan.Unpaired;
-using DivCo.Training.Offline;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>Writer of a loop's <see cref="StepBatch"/>.</summary>
 public static class LoopBatch

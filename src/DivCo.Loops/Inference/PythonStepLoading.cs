@@ -1,9 +1,9 @@
 using System.Text.Json;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>Prepares all that <c>divco/_client/loading.py</c> needs to build a checkpoint's step in the user's own process.</summary>
 public static class PythonStepLoading

@@ -1,6 +1,6 @@
-using DivCo.Training.Children;
+using DivCo.Children;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The pure functions that check whether the calls of all shards make one collective.</summary>
 internal static class CollectiveAgreement

@@ -1,6 +1,6 @@
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The GPU of one rank.</summary>
 /// <param name="Server">A random id of the rank's process. Another server may not be allowed to open this GPU, even on the same machine.</param>

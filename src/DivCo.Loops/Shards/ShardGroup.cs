@@ -1,10 +1,10 @@
 using System.Diagnostics;
+using DivCo.Children;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Children;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
+using DivCo.Platform;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>
 /// The children of a step on one device. With a <see cref="Seat"/>, each is one of several shards, and this class runs their collectives: see

@@ -1,7 +1,7 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Shards;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The shards of a loop that run on one device, and its connection to the devices with the others.</summary>
 /// <param name="Shards">Number of all shards.</param>

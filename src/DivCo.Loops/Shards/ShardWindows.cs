@@ -1,11 +1,11 @@
 using System.Buffers;
 using System.Numerics.Tensors;
 using System.Runtime.InteropServices;
+using DivCo.Children;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
-using DivCo.Training.Children;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>The files through which the collectives of one device's shards pass. Each has its shard's part, and then the result.</summary>
 internal sealed class ShardWindows : IDisposable

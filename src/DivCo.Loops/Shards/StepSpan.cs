@@ -1,8 +1,8 @@
 using System.Buffers.Binary;
-using DivCo.Training.Children;
+using DivCo.Children;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Python;
+namespace DivCo.Loops;
 
 /// <summary>
 /// The steps of one <see cref="TrainingRole.Train"/>. Through a shared file, the server follows them and can end them early, without a message.

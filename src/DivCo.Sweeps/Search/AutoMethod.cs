@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>Searches with a Gaussian process while there are few results, and with a Parzen estimator after that.</summary>
 internal sealed class AutoMethod : ISearchMethod

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>The progress of one trial.</summary>
 /// <param name="Steps">Number of steps if nothing stops the trial.</param>

@@ -1,8 +1,9 @@
 using System.Globalization;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// A searched parameter as an axis of the search space. Converts values to coordinates on this axis and back. A number from a range has a coordinate

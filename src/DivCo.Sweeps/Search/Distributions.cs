@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>Names of the distributions of values between min and max.</summary>
 public static class Distributions

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// Logarithm, exponential and normal distribution that give the same bits on every machine, because they use only + - × ÷ √.

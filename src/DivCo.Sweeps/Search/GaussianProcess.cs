@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// A Gaussian process over points of a search space, with the Matérn 5/2 kernel and a length scale for each dimension. It uses plain loops,

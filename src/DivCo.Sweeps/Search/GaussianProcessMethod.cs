@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// Models the metric with a Gaussian process, and proposes the point with the largest expected improvement. For trials that are still running, the

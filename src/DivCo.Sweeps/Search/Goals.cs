@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// Functions for sweeps with several metrics. They find the trials that no other trial beats, and combine metrics into one score for

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>Tries every combination of the listed values. The last parameter in ordinal order changes fastest.</summary>
 internal sealed class GridMethod : ISearchMethod

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// Asynchronous successive halving (ASHA) that pauses trials instead of stopping them. Trials are compared at certain steps, called rungs: at

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// Chooses the next trial. Implementations are pure: the same results and random numbers give the same proposal on every machine.

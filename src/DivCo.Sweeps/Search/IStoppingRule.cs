@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// Decides at each checkpoint whether a trial continues. Implementations are pure: the same progress always gives the same decision.

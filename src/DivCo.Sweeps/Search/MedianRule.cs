@@ -1,4 +1,6 @@
-namespace DivCo.Protocol.Search;
+using DivCo.Formats;
+
+namespace DivCo.Sweeps.Search;
 
 /// <summary>Stops a trial if its best value so far is worse than the median of the others' best values at the same step.</summary>
 internal sealed class MedianRule : IStoppingRule

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// Position of a trial in a search space, with a coordinate for each dimension. The coordinate is NaN if the trial doesn't use the parameter.

@@ -1,6 +1,6 @@
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>The next trial, with the reason for choosing it.</summary>
 /// <param name="Parameters">Drawn values, by their path below trial.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// Spreads points evenly with the sequence of Roberts: multiples of the powers of one irrational number. Each point depends only on its

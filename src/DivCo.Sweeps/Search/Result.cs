@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>The outcome of a trial.</summary>
 /// <param name="Score">Lower is better. NaN or infinite if the trial failed, collapsed or has no value yet.</param>

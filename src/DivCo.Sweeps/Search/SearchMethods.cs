@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>All search methods. To add one, write its class and add a row here.</summary>
 public static class SearchMethods

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>The information that a search method has when it chooses a trial.</summary>
 /// <param name="Seed">Seed of the sweep.</param>

@@ -1,7 +1,8 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>A search space. Its dimensions are sorted by path, regardless of their order in the spec.</summary>
 public sealed class SearchSpace

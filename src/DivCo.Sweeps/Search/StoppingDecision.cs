@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>The decision about a trial, with the reason.</summary>
 /// <param name="Reason">The reason, as shown to users.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Protocol.Search;
+namespace DivCo.Sweeps.Search;
 
 /// <summary>
 /// Multivariate tree-structured Parzen estimator (TPE). It models the distributions of good trials and of all others, and proposes the

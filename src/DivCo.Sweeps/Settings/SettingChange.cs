@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>A field in which a sweep differs from an earlier one. A value is null if its sweep lacks the field.</summary>
 /// <param name="KeepsTrials">True if the earlier trials can continue despite the change, as with more steps.</param>

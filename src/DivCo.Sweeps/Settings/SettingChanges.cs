@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Pure functions that compare the settings of two sweeps, apart from the places and the content of their files.</summary>
 public static class SettingChanges

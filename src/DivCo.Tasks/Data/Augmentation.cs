@@ -1,7 +1,7 @@
 using System.Drawing;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>The random crop and mirroring of one image, applied when the image is read.</summary>
 /// <param name="CropX">

@@ -1,6 +1,6 @@
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>
 /// Draws the random crops and mirroring for a trial's training images. They depend only on the seed, step and sample, so they are the same for any
@@ -10,7 +10,7 @@ internal readonly struct AugmentationStream(ulong seed)
 {
     private const double Unit = 1.0 / (1 << 24);
 
-    private readonly PhiloxStream _stream = new(seed, StreamPurpose.Augmentation);
+    private readonly PhiloxSequence _stream = new(seed, StreamPurpose.Augmentation);
 
     /// <summary>Returns the augmentation of one sample in one step.</summary>
     /// <param name="sample">Position of the sample in the whole batch, over all shards.</param>

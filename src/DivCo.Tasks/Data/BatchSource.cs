@@ -1,8 +1,10 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>
 /// A data set of the built-in tasks as rows of named tensors. Each tensor belongs to a stream, and the rows of different streams are drawn
@@ -108,7 +110,7 @@ public abstract class BatchSource
         {
             Classes = config.Dataset.Balance ? GroupByLabel() : null,
         };
-        var others = new PhiloxStream(config.Seed, StreamPurpose.OtherDomain);
+        var others = new PhiloxSequence(config.Seed, StreamPurpose.OtherDomain);
         var longest = Array.IndexOf(_counts, Count);
         return step =>
         {

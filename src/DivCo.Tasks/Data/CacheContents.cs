@@ -1,8 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>The files in a <see cref="CacheFolder"/>.</summary>
 public static class CacheContents

@@ -1,9 +1,10 @@
 using System.Text;
 using System.Text.Json;
-using DivCo.Protocol;
-using DivCo.Training.Data.Packs;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>
 /// The results of passed checks, in the <see cref="CacheFolder"/>. A key must describe everything that a result depends on, by its content. If the

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
-using DivCo.Training.Data.Packs;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>
 /// CIFAR-10 (Krizhevsky 2009): colour photographs in ten classes, 32 x 32, 50,000 for training and 10,000 for testing. This class reads the binary

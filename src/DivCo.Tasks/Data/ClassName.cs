@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>The rules for the names of classes.</summary>
 public static class ClassName

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>Images that each have a condition: a class or another image.</summary>
 public abstract class ConditionedImages(string name, int channels, ImageSize imageSize, string sha256)

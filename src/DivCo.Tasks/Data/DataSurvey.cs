@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>The facts for the report on a folder of images.</summary>
 /// <param name="HeldOut">Null if no rows are held out.</param>

@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>
 /// Images for training or evaluation, read-only and shared by all devices of a process. Depending on the task, they are

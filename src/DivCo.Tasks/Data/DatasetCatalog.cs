@@ -1,11 +1,11 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using DivCo.Protocol;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>Opens data sets by name. All devices of a process share an open set.</summary>
 public static class DatasetCatalog

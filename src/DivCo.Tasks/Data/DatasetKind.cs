@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>The kinds of data sets. Each task needs one of them. Packs store the JSON names.</summary>
 public enum DatasetKind

@@ -1,6 +1,6 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>Matches tasks with data sets: each task needs one kind of data, and each data set holds one kind.</summary>
 public static class DatasetKinds
@@ -11,8 +11,8 @@ public static class DatasetKinds
     public static DatasetKind NeededBy(string task) =>
         task switch
         {
-            Tasks.Paired => DatasetKind.ImagePairs,
-            Tasks.Unpaired => DatasetKind.ImageDomains,
+            TaskKinds.Paired => DatasetKind.ImagePairs,
+            TaskKinds.Unpaired => DatasetKind.ImageDomains,
             _ => DatasetKind.LabelledImages,
         };
 
@@ -20,9 +20,9 @@ public static class DatasetKinds
     public static string TaskOf(DatasetKind kind) =>
         kind switch
         {
-            DatasetKind.ImagePairs => Tasks.Paired,
-            DatasetKind.ImageDomains => Tasks.Unpaired,
-            DatasetKind.LabelledImages => Tasks.ClassConditional,
+            DatasetKind.ImagePairs => TaskKinds.Paired,
+            DatasetKind.ImageDomains => TaskKinds.Unpaired,
+            DatasetKind.LabelledImages => TaskKinds.ClassConditional,
         };
 
     internal static TrainingConfigException Mismatch(Dataset dataset, string task) =>

@@ -1,8 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>Settings for opening a data set. Each description starts with the spec field that holds the setting.</summary>
 /// <param name="Name"><c>dataset.name</c>.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>A row that a batch has drawn. Its batch and its position select its crop and its mirroring.</summary>
 /// <param name="Batch">Number of the batch, counted from 0 over the whole trial.</param>

@@ -1,6 +1,6 @@
-using DivCo.Training.Data.Packs;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>
 /// Fashion-MNIST (Xiao, Rasul, Vollgraf 2017): grey photographs of ten kinds of garment, 60,000 for training and 10,000 for testing. The

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>Images of two domains, A and B, without any pairs.</summary>
 public abstract class ImageDomains(string name, int channels, ImageSize imageSize, string sha256)

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>Images with one class each.</summary>
 public abstract class LabelledImages(string name, int channels, ImageSize imageSize, string sha256)

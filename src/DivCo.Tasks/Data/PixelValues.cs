@@ -2,7 +2,7 @@ using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>Conversion of pixel levels, 0 to 255, to image values in [-1, 1].</summary>
 internal static class PixelValues

@@ -1,9 +1,9 @@
 using System.Drawing;
 using System.Numerics.Tensors;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>An image with the values that a file or a pack stores. All conversions give the same bits on every machine.</summary>
 /// <param name="Levels">The bytes of [channels, height, width].</param>

@@ -1,8 +1,8 @@
 using System.IO.Compression;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>A built-in data set that is made from a few published files, whose hashes are known.</summary>
 /// <param name="count">Number of samples.</param>

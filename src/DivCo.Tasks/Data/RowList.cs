@@ -1,4 +1,4 @@
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>The rows of a <see cref="DataSurvey"/> that have a problem in common.</summary>
 /// <param name="Lines">A line for each of the first rows, which starts with its name.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>The two parts of a data set.</summary>
 public enum Split

@@ -1,8 +1,9 @@
 using System.Numerics;
 using System.Numerics.Tensors;
 using System.Runtime.InteropServices;
+using DivCo.Children;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>The training or the held-out rows of a <see cref="DataSurvey"/>.</summary>
 /// <param name="Count">Number of all rows.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>One tensor of the rows that a <see cref="DataSurvey"/> has read.</summary>
 /// <param name="Shape">Shape of one row.</param>

@@ -1,8 +1,8 @@
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Sampling;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>The thing that a generated image should fit.</summary>
 internal enum FitKind

@@ -1,10 +1,11 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Sampling;
+using DivCo.Formats;
+using DivCo.Sweeps;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Evaluation.Metrics;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>
 /// The choice of images for the default metric: see <see cref="ImageDistance"/>. The real images and the conditions depend only on the data, and

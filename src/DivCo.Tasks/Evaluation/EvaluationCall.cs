@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Sampling;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>A unit of work in an evaluation. It generates a batch of images for one direction, and computes the values that the metrics need.</summary>
 /// <param name="IsPairs">

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>
 /// Thrown if an evaluation isn't possible, for example because of an invalid setting or the wrong weights. The message says what to do.

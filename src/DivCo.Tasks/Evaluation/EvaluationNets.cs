@@ -1,11 +1,11 @@
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Hardware;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>Networks of an evaluation. A network is null if no metric needs it.</summary>
 internal sealed class EvaluationNets : IDisposable

@@ -1,6 +1,6 @@
-using DivCo.Training.Data;
+using DivCo.Tasks.Data;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>
 /// The batches of images that an evaluation generates. Any process can compute any batch, in any order. Other batch sizes would change the last bits

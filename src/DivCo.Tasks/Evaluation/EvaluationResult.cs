@@ -1,7 +1,7 @@
 using System.Text.Json;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>Metrics of a trained model, or of real images.</summary>
 /// <param name="Step">Number of completed steps. Null for real images.</param>

@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.Metrics;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>Settings of an evaluation. Metrics can only be compared if they come from the same settings and data set.</summary>
 public sealed record EvaluationSettings

@@ -1,10 +1,10 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Hardware;
-using DivCo.Training.Sampling;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>
 /// The metrics of <see cref="MetricNames.Evaluated"/>, for the checkpoints of one trial. It has any <see cref="Sampler"/> generate images for the

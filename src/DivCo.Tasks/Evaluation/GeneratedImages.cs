@@ -1,9 +1,9 @@
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Hardware;
-using DivCo.Training.Sampling;
+using DivCo.Platform;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.Metrics;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>
 /// Generates the images of an evaluation, and computes the values that the metrics need. The work is split into calls. Any worker can run any call,

@@ -1,10 +1,10 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.Metrics;
+using DivCo.Tasks.Pictures;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>
 /// The picture and the metrics that every checkpoint of a built-in task gets, from any <see cref="Sampler"/>. They always come from the same rows, in the same batches.

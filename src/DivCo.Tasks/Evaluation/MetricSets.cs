@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Hardware;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.Metrics;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>Calculation of the metrics from the values that were computed for all images.</summary>
 internal static class MetricSets

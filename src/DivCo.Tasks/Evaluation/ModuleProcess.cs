@@ -1,9 +1,9 @@
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Inputs;
+using DivCo.Sweeps.Settings;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>
 /// A child Python with one metric, or one network for features: see <c>divco/_child/evaluation/metric_modules.py</c>. It starts at the first call, and again after a

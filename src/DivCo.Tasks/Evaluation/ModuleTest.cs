@@ -1,10 +1,11 @@
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Inputs;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>The test of a metric or a network for features before any training: a child calls it once, with tensors of a trial's shapes.</summary>
 public static class ModuleTest
@@ -123,7 +124,7 @@ public static class ModuleTest
     {
         var model = config.Model;
         var image = model.ImageSize.Shape(model.Channels);
-        var isUnpaired = config.Task == Tasks.Unpaired;
+        var isUnpaired = config.Task == TaskKinds.Unpaired;
         var condition = isUnpaired ? image : getConditionShape();
         List<MetricInput> inputs =
         [

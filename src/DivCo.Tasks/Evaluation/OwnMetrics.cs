@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Children;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>
 /// The metrics that a trial names in <c>metrics</c>. Each runs in a child Python of its own, which starts at the first call. They run on the CPU,

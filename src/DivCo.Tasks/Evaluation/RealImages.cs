@@ -1,10 +1,10 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.Metrics;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>The choice of real images: those to compare with, and those that are evaluated instead of generated ones.</summary>
 internal static class RealImages
@@ -20,7 +20,7 @@ internal static class RealImages
             :
             [
                 .. RandomOrder
-                    .Shuffle(count, new PhiloxStream(seed, StreamPurpose.EvaluationDraw), sample: 0, time: 4)
+                    .Shuffle(count, new PhiloxSequence(seed, StreamPurpose.EvaluationDraw), sample: 0, time: 4)
                     .Take(wanted)
                     .Order(),
             ];
@@ -32,7 +32,7 @@ internal static class RealImages
     /// </summary>
     public static StandIn CreateStandIns(Comparison training, Comparison test, ulong seed)
     {
-        var stream = new PhiloxStream(seed, StreamPurpose.EvaluationDraw);
+        var stream = new PhiloxSequence(seed, StreamPurpose.EvaluationDraw);
         if (test.Fills is { } fills)
         {
             return RandomFillings(fills, stream);
@@ -68,14 +68,14 @@ internal static class RealImages
         return chunks.Sum(chunk => chunk.Rows) - hashes.Count;
     }
 
-    private static StandIn RandomFillings(Fills fills, PhiloxStream stream) =>
+    private static StandIn RandomFillings(Fills fills, PhiloxSequence stream) =>
         (condition, number, chw) =>
         {
             var grey = RandomOrder.Below(Fills.Greys, stream, (uint)condition, (uint)number, time: 5);
             fills.CopyFilling(condition, grey, chw);
         };
 
-    private static StandIn ImagesOfClass(LabelledImages training, PhiloxStream stream)
+    private static StandIn ImagesOfClass(LabelledImages training, PhiloxSequence stream)
     {
         var ofClass = ReverseOfChoose(training.Count, stream)
             .GroupBy(training.Label)
@@ -87,7 +87,7 @@ internal static class RealImages
         };
     }
 
-    private static StandIn OtherTargets(Comparison training, Comparison test, PhiloxStream stream)
+    private static StandIn OtherTargets(Comparison training, Comparison test, PhiloxSequence stream)
     {
         int[][] orders =
         [
@@ -106,6 +106,6 @@ internal static class RealImages
     /// Returns all indices in random order. The images that <see cref="Choose"/> would select come last, because they already define the bins of NDB
     /// and JSD.
     /// </summary>
-    private static int[] ReverseOfChoose(int count, PhiloxStream stream) =>
+    private static int[] ReverseOfChoose(int count, PhiloxSequence stream) =>
         [.. RandomOrder.Shuffle(count, stream, sample: 0, time: 4).Reverse()];
 }

@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Hardware;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Evaluation.Metrics;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>Statistics of the real images of one direction. They are computed once and kept in the <see cref="FeatureCache"/>.</summary>
 internal sealed class RealStatistics

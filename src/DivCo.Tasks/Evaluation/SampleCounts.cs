@@ -1,6 +1,6 @@
-using DivCo.Training.Evaluation.Metrics;
+using DivCo.Tasks.Evaluation.Metrics;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>The numbers of images for the default metric. An input gets several samples, because one can't show whether the latent matters.</summary>
 internal static class SampleCounts

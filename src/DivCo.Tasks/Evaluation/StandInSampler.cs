@@ -1,7 +1,7 @@
-using DivCo.Training.Data;
-using DivCo.Training.Sampling;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>Copies an image that is evaluated instead of a generated one.</summary>
 /// <param name="condition">Condition of the replaced image: see <see cref="Comparison"/>.</param>

@@ -1,6 +1,6 @@
-using DivCo.Training.Data.Packs;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>Recent results that the trials of a sweep share within this process. Any thread may use it, and nobody may change a result.</summary>
 /// <param name="sweep">Identifies the sweep. Other sweeps never get its results, because they may have other metrics.</param>

@@ -1,9 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 
-namespace DivCo.Training.Evaluation;
+namespace DivCo.Tasks.Evaluation;
 
 /// <summary>Settings for evaluating a trial while it trains, on its own workers. They must be the same on all workers.</summary>
 /// <param name="Every">Number of steps between evaluations, which happen at checkpoints. The last step is always evaluated.</param>

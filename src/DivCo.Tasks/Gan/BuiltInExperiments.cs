@@ -1,11 +1,11 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Loop;
-using DivCo.Training.Torch;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// The experiments with a skipped update of a built-in task. They compute all shards on one device, with a copy of the task. So they don't

@@ -1,12 +1,12 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The replica of one of DivCo's built-in tasks. Its tensors are in this process, in libtorch.</summary>
 public sealed class BuiltInReplica : Replica
@@ -55,7 +55,7 @@ public sealed class BuiltInReplica : Replica
 
     internal SkipReporter SkipReporter => field ??= new(this, () => KnownSkips, Examine);
 
-    private protected override int UpdatesPerStep => _state.Task.Updates.Count;
+    protected override int UpdatesPerStep => _state.Task.Updates.Count;
 
     public override string Sha256() => EnsureState().Canonical.Sha256(Updates);
 
@@ -65,13 +65,13 @@ public sealed class BuiltInReplica : Replica
     /// </summary>
     public bool ReturnToCompleteStep() => _state.TryUndoStep() && !IsLoaded && _state.ReadHistory().HasUpdates;
 
-    internal override IStepRunner OpenSteps(TrainingRun run)
+    public override IStepRunner OpenSteps(TrainingRun run)
     {
         TorchRuntime.EnterThread();
         return new StepRunner(EnsureState(), run.Communicator, run.ActivationMemory, run.CopiesDirectly);
     }
 
-    internal override RunMeasurement OpenMeasurement(
+    public override RunMeasurement OpenMeasurement(
         TrainingRun run,
         CheckpointResults? results,
         PauseExchange exchange,
@@ -89,9 +89,9 @@ public sealed class BuiltInReplica : Replica
         return _state;
     }
 
-    internal override TrainingHistory ReadHistory() => _state.ReadHistory();
+    public override TrainingHistory ReadHistory() => _state.ReadHistory();
 
-    internal override void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort)
+    public override void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort)
     {
         if (run.IsFirstRank)
         {
@@ -100,7 +100,7 @@ public sealed class BuiltInReplica : Replica
     }
 
     /// <summary>Adds the current state to the <see cref="Replica.Proofs"/>, if it's due.</summary>
-    internal override void Prove(DueWork due, CancellationToken abort)
+    public override void Prove(DueWork due, CancellationToken abort)
     {
         var first = StartFields.GetFirstStep(Config.Spec);
         var from = Step - TrainedProof.Steps;
@@ -112,7 +112,7 @@ public sealed class BuiltInReplica : Replica
         }
     }
 
-    internal override Divergence? FindDivergence(bool checksState)
+    public override Divergence? FindDivergence(bool checksState)
     {
         var excess = SkipLimit.FindExcess(ReadHistory().Skips, Step >= Config.Steps ? Config.Steps : null);
         if (excess is null)
@@ -129,26 +129,26 @@ public sealed class BuiltInReplica : Replica
             };
     }
 
-    internal override byte[] ComputeChecksum() => Convert.FromHexString(Sha256());
+    public override byte[] ComputeChecksum() => Convert.FromHexString(Sha256());
 
-    internal override IReadOnlyDictionary<string, double> ListRates() =>
+    public override IReadOnlyDictionary<string, double> ListRates() =>
         Config
             .Optimizers.Where(network => network.Value.LearningRate != Config.Optimizer.LearningRate)
             .Select(network => KeyValuePair.Create($"optimizers.{network.Key}.lr", network.Value.LearningRate))
             .Prepend(KeyValuePair.Create("optimizer.lr", Config.Optimizer.LearningRate))
             .ToDictionary();
 
-    internal override IReadOnlyList<string> ListNonFinite() => EnsureState().ListNonFinite();
+    public override IReadOnlyList<string> ListNonFinite() => EnsureState().ListNonFinite();
 
     /// <remarks>If a step reads several rows for one position, their names are joined with a plus sign.</remarks>
-    internal override IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
+    public override IReadOnlyList<string> NameRows(int step, Deadline deadline) =>
         [
             .. from position in Enumerable.Range(0, Config.BatchSize)
             let rows = _state.Task.ListRows(step - 1, position)
             select string.Join(" + ", rows.Select(row => Dataset.NameRow(row.Stream, row.Index))),
         ];
 
-    internal override Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline)
+    public override Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline)
     {
         while (Step < end)
         {
@@ -163,7 +163,7 @@ public sealed class BuiltInReplica : Replica
         return null;
     }
 
-    internal override ICheckpointContent Copy(bool isRecomputed = false)
+    public override ICheckpointContent Copy(bool isRecomputed = false)
     {
         TorchRuntime.EnterThread();
         var copy = new StateCopy(EnsureState());
@@ -204,20 +204,20 @@ public sealed class BuiltInReplica : Replica
         return Device.ComputeExactly(compute);
     }
 
-    internal override void ThrowIfUnreliable() => Device.ThrowIfRunShort();
+    public override void ThrowIfUnreliable() => Device.ThrowIfRunShort();
 
-    private protected override void ReplaceHistory(TrainingHistory history) => _state.ReplaceHistory(history);
+    protected override void ReplaceHistory(TrainingHistory history) => _state.ReplaceHistory(history);
 
-    private protected override long CountTensorBytes() => _state.Canonical.Bytes;
+    protected override long CountTensorBytes() => _state.Canonical.Bytes;
 
-    private protected override void ResetTensors()
+    protected override void ResetTensors()
     {
         TorchRuntime.EnterThread();
         _state.Reset(Config.Seed);
         _isFilled = true;
     }
 
-    private protected override bool LoadTensors(
+    protected override bool LoadTensors(
         CheckpointFolder checkpoints,
         string path,
         CheckpointManifest manifest,
@@ -229,18 +229,18 @@ public sealed class BuiltInReplica : Replica
         return true;
     }
 
-    private protected override Exception? FindChange(string folder, CheckpointManifest manifest) =>
+    protected override Exception? FindChange(string folder, CheckpointManifest manifest) =>
         manifest.KeptFrom is not null && manifest.DatasetSha256 != Data?.Sha256
             ? new TrainingConfigException(DescribeChange(manifest, "the training images have changed", fits: true))
             : null;
 
-    private protected override string TakeTensors(string folder, string origin) =>
+    protected override string TakeTensors(string folder, string origin) =>
         new BuiltInSource(folder, origin, Config, Dataset).CopyTo(_state);
 
-    private protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() =>
+    protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() =>
         EnsureState().Canonical.Weights.Encode().Concat(EnsureState().Canonical.Moments.Encode());
 
-    private protected override StateTrailer ReceiveTensors(StateTransfer transfer)
+    protected override StateTrailer ReceiveTensors(StateTransfer transfer)
     {
         transfer.CheckLength(CountTensorBytes());
         StateTrailer trailer = null!;
@@ -253,7 +253,7 @@ public sealed class BuiltInReplica : Replica
         return trailer;
     }
 
-    private protected override void FreeDevice()
+    protected override void FreeDevice()
     {
         Evaluator?.Dispose();
         _state.Dispose();

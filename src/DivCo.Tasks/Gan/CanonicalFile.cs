@@ -1,10 +1,10 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Hardware;
-using DivCo.Training.Torch;
-using Entry = DivCo.Training.Checkpoints.SafetensorsHeader.Entry;
+using DivCo.Engine.Checkpoints;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
+using Entry = DivCo.Engine.Checkpoints.SafetensorsHeader.Entry;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>Tensors of any device as a safetensors file. They are converted in pieces, so writing or reading the file needs no second copy.</summary>
 internal sealed class CanonicalFile

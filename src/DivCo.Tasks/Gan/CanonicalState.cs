@@ -1,6 +1,6 @@
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// A training state as the two safetensors files of a checkpoint. Equal states give equal bytes, no matter which workers trained them, or when.

@@ -1,8 +1,8 @@
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Torch;
+using DivCo.Engine.Diagnosis;
+using DivCo.Tasks.Torch;
 using static System.FormattableString;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The pure function that finds the origin of a fault in the built-in networks, from the sizes of their tensors.</summary>
 internal static class LayerFaults

@@ -1,11 +1,11 @@
 using System.Collections.Concurrent;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>Reports the skipped updates of a built-in task, and explains the first few. Only rank 0 uses it, between two steps.</summary>
 /// <remarks>

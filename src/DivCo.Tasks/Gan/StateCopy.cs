@@ -1,7 +1,7 @@
-using DivCo.Training.Loop;
-using DivCo.Training.Torch;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// A copy of the training state in host memory, even if the trial trains on a GPU. Any thread can read the copy while the training continues.

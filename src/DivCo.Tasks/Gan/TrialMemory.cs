@@ -1,11 +1,11 @@
 using DivCo.Collectives.Shards;
-using DivCo.Training.Gan.Alternating;
-using DivCo.Training.Gan.Paired;
-using DivCo.Training.Gan.Unpaired;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan.Alternating;
+using DivCo.Tasks.Gan.Paired;
+using DivCo.Tasks.Gan.Unpaired;
+using DivCo.Tasks.Torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// The memory that a worker of a trial needs at least. It's a lower bound, so a trial that exceeds a device's memory certainly doesn't fit.
@@ -33,7 +33,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         var images = new ShardLatents(config, grid, contrasts, secondCode).RowsAt(0, 0).Count;
 
         // For each pixel, the generators keep more values than this for the backward pass.
-        var hidden = config.Task == Tasks.ClassConditional ? model.Width / 2 : model.Width * 2;
+        var hidden = config.Task == TaskKinds.ClassConditional ? model.Width / 2 : model.Width * 2;
         var values = (long)images * model.ImageSize.Pixels * (model.Channels + hidden);
         var activations = values * (config.Precision is Precision.Bf16 ? 2 : sizeof(float));
         return new(

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>Resizes images by averaging, like PyTorch's <c>adaptive_avg_pool2d</c>.</summary>
 internal static class AreaResize

@@ -1,7 +1,7 @@
-using DivCo.Training.Data;
-using DivCo.Training.Sampling;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>Draws the first images of a data set as the training sees them: resized, cropped and mirrored.</summary>
 public static class DatasetPicture

@@ -1,10 +1,10 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>An image that a user wants a trained model to translate.</summary>
 /// <param name="Name">Path of its result below the output folder, without the extension.</param>
@@ -88,11 +88,11 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
 
     /// <summary>Returns a data set without images, for a model that only translates given ones. With two domains, its first condition is of A, and its last of B.</summary>
     public static Dataset CreatePlaceholder(TrainingConfig config) =>
-        config.Task == Tasks.Unpaired ? new NoDomains(config.Model) : new NoPairs(config.Model);
+        config.Task == TaskKinds.Unpaired ? new NoDomains(config.Model) : new NoPairs(config.Model);
 
     /// <summary>Returns the format of a model's results, or of the images that it translates.</summary>
     internal static PixelFormat GetFormat(TrainingConfig config, bool ofInputs) =>
-        ofInputs && config.Task == Tasks.Paired
+        ofInputs && config.Task == TaskKinds.Paired
             ? config.Dataset.InputFormat ?? new(config.Model.InputChannels)
             : config.Dataset.Format ?? new(config.Model.Channels);
 

@@ -1,9 +1,9 @@
 using System.Buffers.Binary;
 using System.IO.Hashing;
 using System.Text.Json;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>
 /// A picture of samples as one PNG file. That of a built-in task has its layout as JSON in a private chunk, which viewers ignore. So a picture

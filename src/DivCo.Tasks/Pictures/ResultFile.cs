@@ -1,7 +1,7 @@
-using DivCo.Training.Data;
+using DivCo.Tasks.Data;
 using Sdcb.SimdCodecs.Png;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>Encodes and writes generated images.</summary>
 internal static class ResultFile

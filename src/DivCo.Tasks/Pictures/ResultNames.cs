@@ -1,4 +1,4 @@
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>The names of the files in which <c>divco generate</c> shows many images together.</summary>
 public static class ResultNames

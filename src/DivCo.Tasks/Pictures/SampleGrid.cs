@@ -1,9 +1,10 @@
 using System.Numerics;
-using DivCo.Protocol;
-using DivCo.Training.Data;
+using DivCo.Engine.Pictures;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
 using SkiaSharp;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>Draws generated images as one picture, with a row for each condition and a column for each latent.</summary>
 public static class SampleGrid

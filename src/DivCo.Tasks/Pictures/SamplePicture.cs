@@ -1,8 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Sampling;
+using DivCo.Engine.Pictures;
+using DivCo.Formats;
+using DivCo.Tasks.Sampling;
 using SkiaSharp;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>The picture of a built-in task's samples. Each of its rows shows the images of a row of the data, and the samples for that row.</summary>
 internal sealed class SamplePicture

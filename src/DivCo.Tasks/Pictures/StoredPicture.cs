@@ -1,6 +1,7 @@
-using DivCo.Training.Data.Folders;
+using DivCo.Engine.Pictures;
+using DivCo.Tasks.Data.Folders;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>Reader of the pictures in the results.</summary>
 public static class StoredPicture

@@ -1,6 +1,6 @@
 using SkiaSharp;
 
-namespace DivCo.Training.Pictures;
+namespace DivCo.Tasks.Pictures;
 
 /// <summary>The picture on a trial's card: a few of its samples side by side. Headings and data are left out, because all trials have the same.</summary>
 public static class Thumbnail

@@ -1,6 +1,6 @@
-using DivCo.Training.Data;
+using DivCo.Tasks.Data;
 
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>The values from which a built-in task makes a sample. They are read when they are needed.</summary>
 /// <param name="Caption">The text beside it in a picture.</param>

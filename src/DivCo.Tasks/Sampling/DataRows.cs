@@ -1,6 +1,7 @@
-using DivCo.Training.Data;
+using DivCo.Engine.Inputs;
+using DivCo.Tasks.Data;
 
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>
 /// The rows of one split of the data, for samples and metrics. A row has the training's size: the centre crop, not mirrored. All choices depend

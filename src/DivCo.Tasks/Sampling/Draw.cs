@@ -1,4 +1,4 @@
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>A sample to make.</summary>
 /// <param name="Condition">Identifies what the sample depends on: its class, or its row.</param>

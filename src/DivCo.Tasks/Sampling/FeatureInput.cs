@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>The images that an <see cref="IFeatureNet"/> gets.</summary>
 /// <param name="ArePhotos">Chooses the built-in network: true for ResNet18, and false for the fixed filters.</param>

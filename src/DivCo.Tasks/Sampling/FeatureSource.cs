@@ -1,6 +1,6 @@
-using DivCo.Training.Children;
+using DivCo.Children;
 
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>The place where the built-in networks of the metrics run.</summary>
 public abstract class FeatureSource

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>The purpose of an <see cref="IFeatureNet"/>.</summary>
 internal enum FeatureUse

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>The numbers and sizes of the samples that are compared and shown.</summary>
 internal static class FixedSamples

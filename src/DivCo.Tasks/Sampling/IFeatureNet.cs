@@ -1,4 +1,4 @@
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>A frozen network that turns images into feature vectors, so that images and their distributions can be compared.</summary>
 internal interface IFeatureNet : IDisposable

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>A tensor of one row of the data, or of one sample.</summary>
 /// <param name="Values">In row-major order.</param>

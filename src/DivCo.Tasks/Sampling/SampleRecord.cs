@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>Samples as ranks send them to each other: the length of a header, the header as JSON, and each sample's tensors.</summary>
 internal static class SampleRecord

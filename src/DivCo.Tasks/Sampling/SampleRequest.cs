@@ -1,4 +1,4 @@
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>The settings for a series of samples.</summary>
 /// <param name="Names">Names of the images to generate. <see cref="Sampler.Latents"/> adds the latents.</param>

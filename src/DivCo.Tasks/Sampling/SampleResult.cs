@@ -1,4 +1,4 @@
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>One sample.</summary>
 internal sealed record SampleResult(IReadOnlyList<RowTensor> Tensors)

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Sampling;
+namespace DivCo.Tasks.Sampling;
 
 /// <summary>
 /// The networks of a built-in task with the averaged weights of one checkpoint. They make samples for rows of the data, on plain arrays. All

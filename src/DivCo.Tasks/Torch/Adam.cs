@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Adam (Kingma and Ba, 2015, algorithm 1) or AdamW for the parameters in one flat buffer. It calls libtorch's fused

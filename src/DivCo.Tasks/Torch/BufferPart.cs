@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>Neighbouring tensors in a flat buffer that have the same age. Unless a later stage has added tensors, a buffer is one part.</summary>
 /// <param name="Offset">Index of the first element.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The buffers for one call of a network. Buffers are the state that a network has in addition to its parameters, such as the

@@ -1,12 +1,12 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 using TorchSharp;
 using static TorchSharp.torch;
 
 #pragma warning disable RS0030 // Other code must use this class instead of the banned symbols.
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The device on which a trial computes: the CPU or one GPU. Other code creates tensors and reads their values only through this class. The build

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The parameters of convolutions and linear layers, with their initial values.</summary>
 internal static class Convolution

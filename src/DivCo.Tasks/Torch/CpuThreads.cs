@@ -1,6 +1,6 @@
 using TorchSharp;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>A scope in which the calling thread's kernels run on several threads. The other devices of the process keep their own numbers.</summary>
 /// <remarks><c>torch.set_num_threads</c> would also reach each thread that computes for the first time, so this calls OpenMP and MKL directly.</remarks>

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// One GPU in the driver's C interface, for what TorchSharp doesn't offer: streams and events. The driver reports errors as numbers, so no

@@ -1,10 +1,10 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 using static TorchSharp.torch;
 
 #pragma warning disable RS0030 // This class tests libtorch itself, before a ComputeDevice exists.
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Tests a device with two small computations whose results are known: a convolution with its gradient, and an upload like those of training. The

@@ -1,8 +1,8 @@
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Noise that is drawn on the device, because a step can need millions of numbers. It uses the same random bits as noise drawn
@@ -37,7 +37,7 @@ internal static class DeviceNoise
         int length
     )
     {
-        using var firstIndex = ((long)PhiloxStream.FirstIndex(purpose)).ToScalar();
+        using var firstIndex = ((long)PhiloxSequence.FirstIndex(purpose)).ToScalar();
         using var firstSample = ((long)first).ToScalar();
 
         // The four 32-bit words of Philox's counter, each in the lower half of an int64. Each value of the counter gives the random bits of two

@@ -1,9 +1,9 @@
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 using TorchSharp;
 using static TorchSharp.torch;
 using TensorPrimitives = System.Numerics.Tensors.TensorPrimitives;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Named tensors that are views into one flat buffer, so that an optimiser, an all-reduce or a copy can process all of them at once.

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>libtorch's allocator for one GPU, which counts how often it has found no memory. The count includes errors that libtorch has caught.</summary>
 /// <remarks>

@@ -1,7 +1,7 @@
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>Limits the norm of a network's gradient, after the gradients of all shards were added.</summary>
 internal static class GradientClipping

@@ -3,7 +3,7 @@ using static TorchSharp.torch;
 
 #pragma warning disable RS0030 // Other code must use this class instead of the banned symbols.
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// A tensor in host memory, to be filled and then passed to <see cref="ComputeDevice.Upload"/>. libtorch allocates it with an alignment of 64 bytes,

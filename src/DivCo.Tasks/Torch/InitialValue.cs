@@ -1,4 +1,4 @@
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The initial values of a tensor: normally distributed, uniform or constant.</summary>
 /// <param name="Parameter">Standard deviation of normal values, largest absolute value of uniform ones, or the constant.</param>

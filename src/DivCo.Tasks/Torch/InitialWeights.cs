@@ -1,8 +1,8 @@
-using DivCo.Training.Hardware;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Platform;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The initial values of tensors. A value depends only on the trial's seed, the tensor's name and the position in the tensor. So adding a layer to a
@@ -29,7 +29,7 @@ internal static class InitialWeights
 
     public static void Draw(FlatTensors tensors, ulong seed)
     {
-        var stream = new PhiloxStream(seed, StreamPurpose.InitialWeight);
+        var stream = new PhiloxSequence(seed, StreamPurpose.InitialWeight);
         var buffer = new float[Math.Min(tensors.Layout.Length, Pieces.Length)];
         foreach (var (tensor, start) in tensors.Layout.Tensors.Zip(tensors.Layout.Offsets))
         {
@@ -43,7 +43,11 @@ internal static class InitialWeights
     }
 
     /// <summary>Draws a tensor on all cores. Each piece overwrites the previous one in <paramref name="buffer"/>.</summary>
-    private static IEnumerable<ReadOnlyMemory<float>> DrawPieces(TensorSpec tensor, PhiloxStream stream, float[] buffer)
+    private static IEnumerable<ReadOnlyMemory<float>> DrawPieces(
+        TensorSpec tensor,
+        PhiloxSequence stream,
+        float[] buffer
+    )
     {
         const int BlockLength = 2048;
         foreach (var (start, length) in Pieces.Of(tensor.Length))
@@ -55,7 +59,7 @@ internal static class InitialWeights
         }
     }
 
-    private static void Draw(TensorSpec tensor, PhiloxStream stream, int first, Span<float> values)
+    private static void Draw(TensorSpec tensor, PhiloxSequence stream, int first, Span<float> values)
     {
         var (distribution, parameter) = tensor.Initial;
         if (distribution == InitialDistribution.Constant)

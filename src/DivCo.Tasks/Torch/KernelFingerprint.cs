@@ -1,10 +1,10 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Hashes of what a device's kernels compute, one for each precision. They separate devices whose descriptions are equal, but whose results

@@ -1,7 +1,7 @@
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// One computation that <see cref="KernelFingerprint"/> runs forward and backward. Libraries choose kernels by the sizes of the tensors, so the

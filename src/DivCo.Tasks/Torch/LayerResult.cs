@@ -1,4 +1,4 @@
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The size of a tensor that belongs to a layer.</summary>
 /// <param name="Part">The kind of tensor, such as "output".</param>

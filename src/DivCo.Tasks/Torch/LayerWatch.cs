@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>Records how large the results of layers are on this thread, until it's disposed. Without a watch, layers launch nothing more.</summary>
 internal sealed class LayerWatch : IDisposable

@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
-using DivCo.Protocol;
+using DivCo.Formats;
 using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The layers of our networks, as functions of named parameters: LAYER.weight and LAYER.bias.</summary>
 internal static class Layers

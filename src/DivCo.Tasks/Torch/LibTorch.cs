@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Access to functions of libtorch that TorchSharp doesn't offer. It uses exported symbols, and libtorch's stable C interface

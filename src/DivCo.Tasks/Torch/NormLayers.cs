@@ -1,8 +1,8 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The normalisation layers of a network in one call. In training, batch norm writes the call's mean and unbiased variance to

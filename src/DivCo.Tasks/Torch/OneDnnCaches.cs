@@ -4,7 +4,7 @@ using static TorchSharp.torch;
 
 #pragma warning disable RS0030 // This class configures libtorch itself, before a ComputeDevice exists.
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Makes oneDNN use the same cache sizes on every machine. oneDNN divides convolutions into blocks by the sizes of the processor's caches, and the

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The file in /dev/shm with which LLVM's OpenMP, as in conda, marks each process. It only serves to notice a second copy of the library, and a

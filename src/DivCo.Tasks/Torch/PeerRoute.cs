@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The direct way from one GPU of this process to another. On some machines, the driver reports success, but delivers wrong bytes from a certain

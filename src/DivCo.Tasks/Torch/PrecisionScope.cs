@@ -1,7 +1,7 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using TorchSharp;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Sets the precision of convolutions and matrix products until this object is disposed. bfloat16 uses libtorch's autocast, which each thread sets

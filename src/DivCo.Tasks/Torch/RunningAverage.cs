@@ -1,8 +1,8 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// An exponential moving average of weights over the steps of a trial. Images generated from the average are better than those from the newest

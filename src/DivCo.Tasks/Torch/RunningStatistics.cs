@@ -1,4 +1,4 @@
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The buffers of a network, such as the running statistics of batch norm. They have no gradient, but each update changes them.</summary>
 /// <param name="Calls">Number of calls of the network in each shard. The statistics of these calls are averaged.</param>

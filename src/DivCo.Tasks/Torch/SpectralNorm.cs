@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Spectral norm (Miyato et al., ICLR 2018): the weights of a layer are divided by their largest singular value, which limits the discriminator's

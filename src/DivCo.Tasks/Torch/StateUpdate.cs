@@ -1,4 +1,4 @@
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The way in which an update changes a tensor that isn't a parameter.</summary>
 internal enum StateUpdate

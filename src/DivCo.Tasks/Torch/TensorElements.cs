@@ -1,7 +1,7 @@
 using System.Buffers;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The elements of a contiguous tensor on the CPU, as memory that other threads can read. The tensor must outlive all readers.</summary>
 internal sealed unsafe class TensorElements<T>(Tensor tensor) : MemoryManager<T>

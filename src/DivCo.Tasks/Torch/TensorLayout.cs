@@ -1,6 +1,6 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The positions of named tensors in one flat buffer: in ordinal order of their names,

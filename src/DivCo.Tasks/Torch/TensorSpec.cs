@@ -1,4 +1,4 @@
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>One tensor of a network: its name in checkpoints, its shape and its initial values.</summary>
 internal sealed record TensorSpec(string Name, long[] Shape, InitialValue Initial)

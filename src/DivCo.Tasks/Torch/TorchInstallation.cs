@@ -2,10 +2,9 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The libtorch of this process. The search order is: the folder in DIVCO_LIBTORCH, the DivCo installation, <see cref="PrivateFolder"/>, the

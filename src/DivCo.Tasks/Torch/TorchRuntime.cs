@@ -1,10 +1,9 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 using TorchSharp;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Loads libtorch with settings that make its results reproducible: a fixed number of threads, one instruction set, and deterministic algorithms. These

@@ -1,7 +1,7 @@
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The decision to apply or to skip an update, as scalars on the device. Kernels read it there, so the host never waits for it.</summary>
 /// <param name="IsApplied">A bool.</param>

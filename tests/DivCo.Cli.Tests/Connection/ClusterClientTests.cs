@@ -1,9 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
+using DivCo.Api.V1;
 using DivCo.Client;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Cli.Tests.Connection;

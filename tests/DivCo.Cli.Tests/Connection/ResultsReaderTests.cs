@@ -1,7 +1,7 @@
 using System.Diagnostics;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
+using DivCo.Api.V1;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Tests.Connection;
 

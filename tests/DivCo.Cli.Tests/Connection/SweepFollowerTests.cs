@@ -1,5 +1,5 @@
+using DivCo.Api.V1;
 using DivCo.Client;
-using DivCo.Protocol.V1;
 using Grpc.Core;
 using Microsoft.Extensions.Time.Testing;
 

@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Spectre.Console;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 

@@ -1,5 +1,5 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Output;
-using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests.Output;

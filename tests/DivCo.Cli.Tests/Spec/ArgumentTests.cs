@@ -1,11 +1,11 @@
 using System.Numerics;
 using CsCheck;
+using DivCo.Api.V1;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 

@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Tests.Spec;
 

@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Sweeps;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests.Spec;

@@ -1,5 +1,5 @@
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Tests.Spec;
 

@@ -1,8 +1,8 @@
 using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using System.Text.Json;
+using DivCo.Api.V1;
 using DivCo.Cli.Tests.Spec;
-using DivCo.Protocol.V1;
 
 namespace DivCo.Cli.Tests.Verification;
 

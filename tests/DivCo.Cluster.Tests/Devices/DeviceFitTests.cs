@@ -1,5 +1,5 @@
 using DivCo.Cluster.Devices;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using static DivCo.Cluster.Tests.Devices.TestPool;
 
 namespace DivCo.Cluster.Tests.Devices;

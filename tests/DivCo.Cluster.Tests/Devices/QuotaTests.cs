@@ -1,6 +1,6 @@
 using CsCheck;
 using DivCo.Cluster.Options;
-using DivCo.Protocol;
+using DivCo.Formats;
 using static DivCo.Cluster.Tests.Devices.TestPool;
 
 namespace DivCo.Cluster.Tests.Devices;

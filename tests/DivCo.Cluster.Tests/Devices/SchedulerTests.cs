@@ -1,7 +1,7 @@
 using CsCheck;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using static DivCo.Cluster.Tests.Devices.TestPool;
 
 namespace DivCo.Cluster.Tests.Devices;

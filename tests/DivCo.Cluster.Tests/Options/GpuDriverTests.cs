@@ -1,8 +1,8 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using DivCo.Cluster.Hardware;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
+using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Tests.Options;
 

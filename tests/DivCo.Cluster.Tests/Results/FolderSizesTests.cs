@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Microsoft.Extensions.Time.Testing;
 
 namespace DivCo.Cluster.Tests.Results;

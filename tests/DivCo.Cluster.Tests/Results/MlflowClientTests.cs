@@ -1,6 +1,6 @@
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Microsoft.Extensions.Logging.Abstractions;
 using static DivCo.Cluster.Tests.Trials.MetricsLines;
 

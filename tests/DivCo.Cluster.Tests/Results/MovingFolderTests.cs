@@ -1,9 +1,9 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Tests.Trials;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 using Microsoft.Extensions.Logging.Abstractions;
 using Parquet;
 

@@ -1,10 +1,10 @@
 using System.Security.Cryptography;
+using DivCo.Api.V1;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Tests.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Tests.Results;
 

@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Board;
 using DivCo.Cluster.Results;
-using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Results;

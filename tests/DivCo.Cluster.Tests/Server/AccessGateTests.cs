@@ -1,7 +1,7 @@
 using System.Net;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Server;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,6 +1,6 @@
 using System.Net;
+using DivCo.Api.V1;
 using DivCo.Cluster.Server;
-using DivCo.Protocol.V1;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
@@ -10,7 +10,7 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using Service = DivCo.Protocol.V1.SweepService;
+using Service = DivCo.Api.V1.SweepService;
 
 namespace DivCo.Cluster.Tests.Server;
 

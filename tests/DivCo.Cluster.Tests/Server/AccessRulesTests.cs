@@ -1,7 +1,7 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Server;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Google.Protobuf.Reflection;
 
 namespace DivCo.Cluster.Tests.Server;

@@ -1,6 +1,6 @@
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Server;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 

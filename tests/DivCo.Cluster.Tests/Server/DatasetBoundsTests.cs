@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Server;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Server;

@@ -1,5 +1,5 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Server;
-using DivCo.Protocol.V1;
 using Grpc.Core;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -56,7 +56,7 @@ public sealed class MalformedRequestsTests
         Assert.Equal((expected, logged), (failure.StatusCode, log.Written.Count));
     }
 
-    public sealed class BrokenService : Protocol.V1.TransferService.TransferServiceBase
+    public sealed class BrokenService : Api.V1.TransferService.TransferServiceBase
     {
         public override async Task Upload(
             IAsyncStreamReader<FileChunk> requestStream,

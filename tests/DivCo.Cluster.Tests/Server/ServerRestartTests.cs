@@ -1,7 +1,7 @@
 using System.Net;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Supervision;
-using DivCo.Protocol;
+using DivCo.Platform;
 using Microsoft.Extensions.Hosting.Internal;
 using Microsoft.Extensions.Logging.Abstractions;
 

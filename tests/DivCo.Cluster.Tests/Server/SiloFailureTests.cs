@@ -1,4 +1,4 @@
-using DivCo.Protocol;
+using DivCo.Platform;
 using static DivCo.Cluster.Tests.Server.SiloCluster;
 
 namespace DivCo.Cluster.Tests.Server;

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Tests.Server;
 

@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Simulation;

@@ -1,5 +1,5 @@
 using DivCo.Cluster.Sweeps;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Tests.Simulation;
 

@@ -1,7 +1,7 @@
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Tests.Simulation;
 

@@ -1,7 +1,7 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Tests.Simulation;

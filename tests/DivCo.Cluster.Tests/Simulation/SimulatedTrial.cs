@@ -1,7 +1,7 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Tests.Simulation;
 

@@ -1,6 +1,6 @@
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol.V1;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;
 using Orleans.Serialization.Serializers;

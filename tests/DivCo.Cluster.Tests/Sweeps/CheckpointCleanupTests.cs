@@ -1,6 +1,6 @@
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Trials;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Tests.Sweeps;

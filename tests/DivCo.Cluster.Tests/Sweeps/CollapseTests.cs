@@ -1,7 +1,7 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 

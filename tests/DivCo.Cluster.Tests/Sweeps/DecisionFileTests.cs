@@ -1,9 +1,9 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Trials;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Tests.Sweeps;

@@ -1,6 +1,6 @@
 using DivCo.Cluster.Sweeps;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 

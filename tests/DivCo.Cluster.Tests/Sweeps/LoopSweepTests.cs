@@ -1,10 +1,10 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Trials;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 using Microsoft.Extensions.Logging.Abstractions;
 

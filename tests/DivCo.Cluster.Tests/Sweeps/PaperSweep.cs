@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 
@@ -73,7 +73,7 @@ internal static class PaperSweep
         var steps = SweepPlan.GetLastStep(state.Spec!, chosen);
         var first = Math.Max(
             chosen.Step,
-            Training.Settings.StartFields.GetFirstStep(SweepPlan.Resolve(state.Spec!, chosen))
+            DivCo.Sweeps.Settings.StartFields.GetFirstStep(SweepPlan.Resolve(state.Spec!, chosen))
         );
         var step = chosen.Stop ? first : Math.Min(steps, first + (20 * checkpoints));
         var phase =

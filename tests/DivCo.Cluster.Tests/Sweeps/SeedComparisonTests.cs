@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 using MathNet.Numerics.Distributions;
 using static DivCo.Cluster.Tests.Sweeps.ConfirmationTests;

@@ -1,6 +1,6 @@
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 

@@ -1,7 +1,7 @@
 using CsCheck;
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 

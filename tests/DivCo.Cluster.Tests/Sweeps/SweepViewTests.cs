@@ -1,9 +1,9 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Trials;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Tests.Sweeps;

@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Sweeps;

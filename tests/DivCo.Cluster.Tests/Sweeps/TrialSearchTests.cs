@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Sweeps;

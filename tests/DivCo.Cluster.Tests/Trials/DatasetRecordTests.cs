@@ -1,10 +1,10 @@
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Packs;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Trials;

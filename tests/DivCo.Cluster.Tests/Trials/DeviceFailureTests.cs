@@ -1,7 +1,7 @@
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using DivCo.Cluster.Trials;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Tests.Trials;
 

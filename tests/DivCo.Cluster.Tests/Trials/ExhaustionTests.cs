@@ -1,5 +1,5 @@
 using DivCo.Cluster.Trials;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Tests.Trials;
 

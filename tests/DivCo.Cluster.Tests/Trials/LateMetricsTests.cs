@@ -1,9 +1,9 @@
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Tests.Trials;
 

@@ -1,7 +1,7 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Trials;

@@ -1,9 +1,9 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Loop;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Formats;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 

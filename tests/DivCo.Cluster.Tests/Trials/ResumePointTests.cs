@@ -1,9 +1,9 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Tests.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Tests.Trials;
 

@@ -1,9 +1,9 @@
 using System.Net;
+using DivCo.Api.V1;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Tests.Trials;
 

@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
 using DivCo.Collectives;
-using DivCo.Protocol.V1;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
 using Microsoft.Extensions.Logging.Abstractions;
 using Device = DivCo.Cluster.Devices.Device;
 

@@ -1,8 +1,8 @@
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Tests.Devices;
 using DivCo.Cluster.Trials;
-using DivCo.Training.Settings;
-using TrialSpec = DivCo.Protocol.V1.TrialSpec;
+using DivCo.Sweeps.Settings;
+using TrialSpec = DivCo.Api.V1.TrialSpec;
 
 namespace DivCo.Cluster.Tests.Trials;
 
@@ -167,7 +167,7 @@ public sealed class TrialGrowthTests
     private TrialDecision Decide(QuorumMemberPhase phase = QuorumMemberPhase.Running, int step = 10, int room = 99)
     {
         var before = _state;
-        var updates = step * Tasks.UpdatesPerStep(_trial);
+        var updates = step * TaskKinds.UpdatesPerStep(_trial);
         var report = new QuorumReport("a", before.Quorum.Epoch, phase, new(1, updates, "hash"), false, null, "")
         {
             Updates = updates,

@@ -1,7 +1,7 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
 using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Trials;

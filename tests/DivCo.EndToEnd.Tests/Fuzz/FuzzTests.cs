@@ -3,7 +3,7 @@ using System.IO.Compression;
 using System.Net;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.EndToEnd.Tests.Fuzz;
 

@@ -1,5 +1,5 @@
-using DivCo.Protocol.Exchange.V1;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Collectives.Exchange.V1;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Health.V1;

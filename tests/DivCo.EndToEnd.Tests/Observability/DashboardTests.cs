@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using DivCo.Api.V1;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Observability;
 

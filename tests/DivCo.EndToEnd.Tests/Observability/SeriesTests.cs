@@ -31,7 +31,7 @@ public sealed class SeriesTests
                 $"{id} to succeed and free its devices",
                 async () =>
                 {
-                    var hasSucceeded = (await sweep.TryGet())?.Status.State == Protocol.V1.State.Succeeded;
+                    var hasSucceeded = (await sweep.TryGet())?.Status.State == Api.V1.State.Succeeded;
                     var series = await Scrape();
                     var hasLeases = series.Exists(one =>
                         one.StartsWith("divco_device_lease", StringComparison.Ordinal)

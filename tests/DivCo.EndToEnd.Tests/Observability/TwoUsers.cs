@@ -1,4 +1,4 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.EndToEnd.Tests.Observability;
 

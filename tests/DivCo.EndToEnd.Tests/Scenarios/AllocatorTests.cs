@@ -1,5 +1,5 @@
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol;
+using DivCo.Platform;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

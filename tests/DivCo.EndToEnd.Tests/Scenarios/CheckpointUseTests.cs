@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 using System.Text.Json;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

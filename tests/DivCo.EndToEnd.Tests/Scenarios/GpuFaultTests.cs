@@ -1,4 +1,4 @@
-using DivCo.Protocol;
+using DivCo.Platform;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

@@ -1,9 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
+using DivCo.Api.V1;
+using DivCo.Collectives.Exchange.V1;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol;
-using DivCo.Protocol.Exchange.V1;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 using Grpc.Net.Client;

@@ -1,6 +1,6 @@
 using System.Net;
+using DivCo.Api.V1;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

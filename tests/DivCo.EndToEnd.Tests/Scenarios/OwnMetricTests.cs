@@ -1,5 +1,5 @@
 using System.Security.Cryptography;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

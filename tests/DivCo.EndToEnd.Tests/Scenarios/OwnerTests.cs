@@ -1,6 +1,6 @@
 using System.Net;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Grpc.Core;
 using Grpc.Net.Client;
 

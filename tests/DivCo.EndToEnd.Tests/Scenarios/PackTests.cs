@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;

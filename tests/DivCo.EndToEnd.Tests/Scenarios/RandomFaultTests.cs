@@ -1,6 +1,6 @@
 using System.Diagnostics;
+using DivCo.Api.V1;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol.V1;
 using Grpc.Core;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;

@@ -1,5 +1,5 @@
+using DivCo.Api.V1;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Security.Cryptography.X509Certificates;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

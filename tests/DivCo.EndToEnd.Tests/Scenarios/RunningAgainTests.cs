@@ -1,4 +1,4 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

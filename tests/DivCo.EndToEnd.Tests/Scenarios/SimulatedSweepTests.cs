@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol.V1;
 using Grpc.Core;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;

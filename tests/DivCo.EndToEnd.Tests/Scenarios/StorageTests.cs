@@ -1,5 +1,5 @@
 using System.Text.Json;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

@@ -154,7 +154,7 @@ public sealed class SurroundingsTests
                 "json"
             );
             result.MustSucceed();
-            var sweep = Protocol.ResultsJson.Read<Protocol.V1.Sweep>(result.Json.GetRawText());
+            var sweep = Formats.ResultsJson.Read<Api.V1.Sweep>(result.Json.GetRawText());
             return [.. sweep.Status.Trials.Select(trial => trial.Checkpoint.StateSha256)];
         }
     }

@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 

@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
+using DivCo.Api.V1;
 using DivCo.EndToEnd.Tests.Processes;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Google.Protobuf;
 using Grpc.Core;
 

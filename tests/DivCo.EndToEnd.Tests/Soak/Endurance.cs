@@ -87,7 +87,7 @@ internal sealed class Endurance(Scenario scenario, Redis redis, SmallDisk disk, 
             case 2:
                 disk.Fill();
                 await sweep.WaitUntil("wait for the disk, or be over", it =>
-                    it.Status.State == Protocol.V1.State.Succeeded || it.Status.Trials is [{ Waiting: not "" }]
+                    it.Status.State == Api.V1.State.Succeeded || it.Status.Trials is [{ Waiting: not "" }]
                 );
                 disk.Empty();
                 return "full disk";

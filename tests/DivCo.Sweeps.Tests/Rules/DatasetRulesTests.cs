@@ -1,8 +1,8 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Tests.Rules;
+namespace DivCo.Sweeps.Tests.Rules;
 
 public sealed class DatasetRulesTests
 {

@@ -1,6 +1,6 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Protocol.Tests.Rules;
+namespace DivCo.Sweeps.Tests.Rules;
 
 public sealed class OtherNameTests
 {

@@ -1,8 +1,9 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Tests.Rules;
+namespace DivCo.Sweeps.Tests.Rules;
 
 /// <summary>The fields of the user's own metrics, whose paths have names that the user chooses.</summary>
 public sealed class OwnMetricRulesTests

@@ -1,7 +1,7 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Protocol.Tests.Rules;
+namespace DivCo.Sweeps.Tests.Rules;
 
 /// <summary>Rules check the trials that a search will really train, with their own defaults.</summary>
 public sealed class SearchedValuesTests

@@ -1,8 +1,9 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Tests.Rules;
+namespace DivCo.Sweeps.Tests.Rules;
 
 /// <summary>The fields of a sweep. These tests fail if anything in the declaration of a field is missing.</summary>
 public sealed class SpecFieldTests

@@ -1,7 +1,8 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Protocol.Tests.Rules;
+namespace DivCo.Sweeps.Tests.Rules;
 
 /// <summary>The fields that name code or weights.</summary>
 public sealed class UploadFieldsTests

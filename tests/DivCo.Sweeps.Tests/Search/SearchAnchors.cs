@@ -1,6 +1,6 @@
 using System.Text.Json;
 
-namespace DivCo.Protocol.Tests.Search;
+namespace DivCo.Sweeps.Tests.Search;
 
 /// <summary>Results of other search methods on the same problems, from search-anchors.json. DivCo's methods must be at least as good.</summary>
 internal static class SearchAnchors

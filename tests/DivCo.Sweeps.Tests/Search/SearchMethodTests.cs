@@ -1,8 +1,8 @@
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Search;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Tests.Search;
+namespace DivCo.Sweeps.Tests.Search;
 
 /// <summary>Requirements for every search method, including future ones.</summary>
 [Trait("speed", "slow")]

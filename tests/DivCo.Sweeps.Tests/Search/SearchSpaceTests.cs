@@ -1,9 +1,9 @@
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Protocol.Tests.Search;
+namespace DivCo.Sweeps.Tests.Search;
 
 public sealed class SearchSpaceTests
 {

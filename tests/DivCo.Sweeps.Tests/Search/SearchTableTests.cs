@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Runtime.CompilerServices;
-using DivCo.Protocol.Search;
+using DivCo.Sweeps.Search;
 
-namespace DivCo.Protocol.Tests.Search;
+namespace DivCo.Sweeps.Tests.Search;
 
 /// <summary>
 /// Generator for the table in docs/measurements/search-methods.md, which compares every search method with Optuna on every

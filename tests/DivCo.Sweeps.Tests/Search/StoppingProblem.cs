@@ -1,6 +1,6 @@
-using DivCo.Protocol.Search;
+using DivCo.Sweeps.Search;
 
-namespace DivCo.Protocol.Tests.Search;
+namespace DivCo.Sweeps.Tests.Search;
 
 /// <summary>
 /// Simulation of 100 training runs under a stopping rule, as search-anchors.json

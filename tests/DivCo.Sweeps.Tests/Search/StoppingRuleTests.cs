@@ -1,6 +1,6 @@
-using DivCo.Protocol.Search;
+using DivCo.Sweeps.Search;
 
-namespace DivCo.Protocol.Tests.Search;
+namespace DivCo.Sweeps.Tests.Search;
 
 public sealed class StoppingRuleTests
 {

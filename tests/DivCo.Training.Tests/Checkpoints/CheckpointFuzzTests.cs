@@ -1,4 +1,4 @@
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
 
 namespace DivCo.Training.Tests.Checkpoints;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 
 namespace DivCo.Training.Tests.Checkpoints;
 

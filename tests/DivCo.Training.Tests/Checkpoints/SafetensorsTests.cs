@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
 
 namespace DivCo.Training.Tests.Checkpoints;
 

@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Checkpoints;
+using DivCo.Engine.Checkpoints;
 
 namespace DivCo.Training.Tests.Checkpoints;
 

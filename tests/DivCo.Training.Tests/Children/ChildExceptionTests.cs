@@ -1,4 +1,4 @@
-using DivCo.Training.Children;
+using DivCo.Children;
 
 namespace DivCo.Training.Tests.Children;
 

@@ -1,5 +1,5 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
+using DivCo.Children;
+using DivCo.Engine.Checkpoints;
 
 namespace DivCo.Training.Tests.Children;
 

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Data;
+using DivCo.Children;
+using DivCo.Tasks.Data;
 using DivCo.Training.Tests.Gan.Paired;
 
 namespace DivCo.Training.Tests.Data;

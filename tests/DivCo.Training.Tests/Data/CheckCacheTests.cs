@@ -1,4 +1,5 @@
-using DivCo.Training.Data;
+using DivCo.Engine.Inputs;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data;
 

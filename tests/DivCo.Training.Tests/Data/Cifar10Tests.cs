@@ -1,5 +1,5 @@
 using System.Security.Cryptography;
-using DivCo.Training.Data;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data;
 

@@ -1,5 +1,4 @@
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Training.Tests.Data;
 

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
-using DivCo.Protocol;
-using DivCo.Training.Data;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data;
 

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.IO.Compression;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data;
 

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using DivCo.Training.Data;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data;
 

@@ -1,4 +1,4 @@
-using DivCo.Training.Evaluation;
+using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Training.Tests.Evaluation;
 

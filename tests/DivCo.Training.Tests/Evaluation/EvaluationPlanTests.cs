@@ -1,5 +1,5 @@
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
 using DivCo.Training.Tests.Evaluation.KnownAnswers;
 
 namespace DivCo.Training.Tests.Evaluation;

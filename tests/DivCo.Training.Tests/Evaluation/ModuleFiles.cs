@@ -1,9 +1,9 @@
 using System.Runtime.CompilerServices;
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Sampling;
 
 namespace DivCo.Training.Tests.Evaluation;
 

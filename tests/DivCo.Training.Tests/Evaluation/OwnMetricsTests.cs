@@ -1,5 +1,5 @@
-using DivCo.Training.Evaluation;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Evaluation;
 using DivCo.Training.Tests.Gan.Unpaired;
 
 namespace DivCo.Training.Tests.Evaluation;

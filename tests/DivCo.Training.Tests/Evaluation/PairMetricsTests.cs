@@ -1,14 +1,14 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Evaluation.Metrics;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation;
 
@@ -184,7 +184,7 @@ public sealed class PairMetricsTests : IDisposable
         for (var i = 0; i < 20; i++)
         {
             NormalDistribution.Draw(
-                new PhiloxStream(seed, StreamPurpose.EvaluationLatent),
+                new PhiloxSequence(seed, StreamPurpose.EvaluationLatent),
                 1,
                 condition,
                 i,

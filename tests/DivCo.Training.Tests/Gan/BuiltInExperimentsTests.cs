@@ -1,8 +1,9 @@
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Diagnosis;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Gan;
 

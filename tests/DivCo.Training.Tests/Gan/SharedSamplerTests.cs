@@ -1,6 +1,6 @@
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Sampling;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Sampling;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
 

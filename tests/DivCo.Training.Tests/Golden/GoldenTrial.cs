@@ -1,7 +1,7 @@
 using System.Text.Json;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 using Google.Protobuf.WellKnownTypes;
 using YamlDotNet.Serialization;
 

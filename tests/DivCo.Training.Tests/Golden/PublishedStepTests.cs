@@ -1,7 +1,7 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Golden;
 

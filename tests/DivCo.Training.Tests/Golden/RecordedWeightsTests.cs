@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.Intrinsics.X86;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Golden;
 

@@ -1,6 +1,6 @@
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Torch;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Golden;
 

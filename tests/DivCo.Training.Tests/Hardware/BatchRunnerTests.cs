@@ -1,4 +1,4 @@
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
 namespace DivCo.Training.Tests.Hardware;
 

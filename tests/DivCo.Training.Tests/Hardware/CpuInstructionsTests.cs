@@ -1,6 +1,6 @@
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Hardware;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Training.Tests.Hardware;
 

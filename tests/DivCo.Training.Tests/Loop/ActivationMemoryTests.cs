@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Training.Tests.Loop;
 

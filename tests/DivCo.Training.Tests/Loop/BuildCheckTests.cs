@@ -1,6 +1,6 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Training.Tests.Loop;
 

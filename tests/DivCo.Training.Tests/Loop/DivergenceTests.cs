@@ -1,7 +1,7 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using TorchSharp;
 
 namespace DivCo.Training.Tests.Loop;

@@ -1,5 +1,5 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Diagnosis;
+using DivCo.Api.V1;
+using DivCo.Engine.Diagnosis;
 
 namespace DivCo.Training.Tests.Loop;
 

@@ -1,4 +1,4 @@
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
 
 namespace DivCo.Training.Tests.Loop;
 

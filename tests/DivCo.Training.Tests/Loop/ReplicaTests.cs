@@ -1,12 +1,12 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Loop;
 

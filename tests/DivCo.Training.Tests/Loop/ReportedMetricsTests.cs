@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
 
 namespace DivCo.Training.Tests.Loop;
 

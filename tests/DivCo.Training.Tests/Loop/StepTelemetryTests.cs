@@ -1,5 +1,5 @@
 using System.Diagnostics.Metrics;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
 
 namespace DivCo.Training.Tests.Loop;
 

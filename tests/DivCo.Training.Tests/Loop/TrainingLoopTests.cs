@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Loop;
 
@@ -221,7 +221,7 @@ public sealed class TrainingLoopTests
         folder.Run(TestTrials.Config(), 1);
         using var replica = new BuiltInReplica(
             TestTrials.Config(),
-            DivCo.Training.Data.Modes.Create(32, 1, DivCo.Training.Data.Split.Test),
+            DivCo.Tasks.Data.Modes.Create(32, 1, DivCo.Tasks.Data.Split.Test),
             ComputeDevice.Cpu
         );
         var refusal = Assert.Throws<CheckpointException>(() =>

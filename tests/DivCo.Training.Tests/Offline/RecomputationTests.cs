@@ -1,6 +1,5 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Loop;
-using DivCo.Training.Offline;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
 
 namespace DivCo.Training.Tests.Offline;
 

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Hardware;
-using DivCo.Training.Torch;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.OnNullGpu;

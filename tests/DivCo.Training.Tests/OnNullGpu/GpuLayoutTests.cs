@@ -1,7 +1,7 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 

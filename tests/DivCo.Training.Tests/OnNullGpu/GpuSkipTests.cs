@@ -1,6 +1,6 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Gan;
 using DivCo.Training.Tests.Diagnosis;
 
 namespace DivCo.Training.Tests.OnNullGpu;

@@ -1,5 +1,5 @@
-using DivCo.Training.Gan;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 

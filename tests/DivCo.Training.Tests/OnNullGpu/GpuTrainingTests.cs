@@ -1,13 +1,13 @@
 using System.Numerics.Tensors;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
 using DivCo.Training.Tests.Torch;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 

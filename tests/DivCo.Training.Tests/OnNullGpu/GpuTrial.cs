@@ -1,13 +1,13 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 

@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 

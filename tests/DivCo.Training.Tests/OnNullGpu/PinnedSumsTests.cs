@@ -1,6 +1,6 @@
 using DivCo.Collectives.Shards;
-using DivCo.Training.Gan;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.OnNullGpu;

@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Training.Tests.OnNullGpu;
 

@@ -1,4 +1,4 @@
-using DivCo.Training.Pictures;
+using DivCo.Tasks.Pictures;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Pictures;

@@ -1,5 +1,6 @@
-using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
+using DivCo.Engine.Pictures;
+using DivCo.Tasks.Pictures;
+using DivCo.Tasks.Sampling;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Pictures;

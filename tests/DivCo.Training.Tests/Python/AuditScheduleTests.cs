@@ -1,5 +1,5 @@
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Python;
+using DivCo.Engine.Diagnosis;
+using DivCo.Loops;
 
 namespace DivCo.Training.Tests.Python;
 

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Python;
+using DivCo.Children;
+using DivCo.Engine.Diagnosis;
+using DivCo.Formats;
+using DivCo.Loops;
 
 namespace DivCo.Training.Tests.Python;
 

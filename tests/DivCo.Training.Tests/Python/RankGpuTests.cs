@@ -1,4 +1,4 @@
-using DivCo.Training.Python;
+using DivCo.Loops;
 
 namespace DivCo.Training.Tests.Python;
 

@@ -1,6 +1,6 @@
-using DivCo.Training.Loop;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Loops;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Training.Tests.Python;
 

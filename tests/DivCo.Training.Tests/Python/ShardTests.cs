@@ -1,6 +1,6 @@
-using DivCo.Training.Children;
-using DivCo.Training.Loop;
-using DivCo.Training.Python;
+using DivCo.Children;
+using DivCo.Engine.Training;
+using DivCo.Loops;
 
 namespace DivCo.Training.Tests.Python;
 

@@ -1,5 +1,5 @@
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Python;
+using DivCo.Loops;
 
 namespace DivCo.Training.Tests.Python;
 

@@ -1,6 +1,5 @@
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Python;
+using DivCo.Children;
+using DivCo.Loops;
 
 namespace DivCo.Training.Tests.Python;
 

@@ -1,5 +1,5 @@
-using DivCo.Training.Hardware;
-using DivCo.Training.Python;
+using DivCo.Loops;
+using DivCo.Platform;
 
 namespace DivCo.Training.Tests.Python;
 

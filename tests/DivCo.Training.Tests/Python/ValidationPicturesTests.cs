@@ -1,5 +1,5 @@
-using DivCo.Training.Children;
-using DivCo.Training.Python;
+using DivCo.Children;
+using DivCo.Loops;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Python;

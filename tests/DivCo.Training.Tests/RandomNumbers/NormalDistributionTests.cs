@@ -1,4 +1,4 @@
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
 
 namespace DivCo.Training.Tests.RandomNumbers;
 

@@ -1,4 +1,4 @@
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
 
 namespace DivCo.Training.Tests.RandomNumbers;
 
@@ -34,20 +34,20 @@ public sealed class PhiloxTests
     [Fact]
     public void A_number_depends_on_its_address_alone()
     {
-        var stream = new PhiloxStream(7, StreamPurpose.Query);
+        var stream = new PhiloxSequence(7, StreamPurpose.Query);
         var seven = new double[7];
         var three = new double[3];
         stream.Uniforms(1, 2, 3, seven);
         stream.Uniforms(1, 2, 3, three);
         Assert.Equal(seven[..3], three);
-        Assert.Equal(seven[4], PhiloxStream.ToUniform(stream.Bits(1, 2, 3, 4)));
-        Assert.Equal(seven[5], PhiloxStream.ToUniform(stream.Bits(1, 2, 3, 5)));
+        Assert.Equal(seven[4], PhiloxSequence.ToUniform(stream.Bits(1, 2, 3, 4)));
+        Assert.Equal(seven[5], PhiloxSequence.ToUniform(stream.Bits(1, 2, 3, 5)));
     }
 
     [Fact]
     public void Every_part_of_the_address_matters()
     {
-        var stream = new PhiloxStream(7, StreamPurpose.Query);
+        var stream = new PhiloxSequence(7, StreamPurpose.Query);
         ulong[] drawn =
         [
             stream.Bits(1, 2, 3, 4),
@@ -55,9 +55,9 @@ public sealed class PhiloxTests
             stream.Bits(1, 0, 3, 4),
             stream.Bits(1, 2, 0, 4),
             stream.Bits(1, 2, 3, 5),
-            new PhiloxStream(8, StreamPurpose.Query).Bits(1, 2, 3, 4),
-            new PhiloxStream(7, StreamPurpose.Positive).Bits(1, 2, 3, 4),
-            new PhiloxStream(7 + (1ul << 32), StreamPurpose.Query).Bits(1, 2, 3, 4),
+            new PhiloxSequence(8, StreamPurpose.Query).Bits(1, 2, 3, 4),
+            new PhiloxSequence(7, StreamPurpose.Positive).Bits(1, 2, 3, 4),
+            new PhiloxSequence(7 + (1ul << 32), StreamPurpose.Query).Bits(1, 2, 3, 4),
         ];
         Assert.Equal(drawn.Length, drawn.Distinct().Count());
     }
@@ -65,13 +65,13 @@ public sealed class PhiloxTests
     [Fact]
     public void An_index_that_would_run_into_the_purpose_is_refused() =>
         Assert.Throws<ArgumentOutOfRangeException>(() =>
-            new PhiloxStream(7, StreamPurpose.Query).Bits(0, 0, 1u << 24, 0)
+            new PhiloxSequence(7, StreamPurpose.Query).Bits(0, 0, 1u << 24, 0)
         );
 
     [Fact]
     public void Uniforms_are_strictly_inside_the_unit_interval()
     {
-        Assert.Equal(Math.ScaleB(1, -53), PhiloxStream.ToUniform(0));
-        Assert.Equal(1 - Math.ScaleB(1, -53), PhiloxStream.ToUniform(ulong.MaxValue));
+        Assert.Equal(Math.ScaleB(1, -53), PhiloxSequence.ToUniform(0));
+        Assert.Equal(1 - Math.ScaleB(1, -53), PhiloxSequence.ToUniform(ulong.MaxValue));
     }
 }

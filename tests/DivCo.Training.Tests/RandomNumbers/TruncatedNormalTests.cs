@@ -1,5 +1,5 @@
 using CsCheck;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
 
 namespace DivCo.Training.Tests.RandomNumbers;
 
@@ -20,7 +20,7 @@ public sealed class TruncatedNormalTests
     [InlineData(0.001, -38)]
     public void Draws_follow_the_truncated_normal_distribution(double radius, float query)
     {
-        var stream = new PhiloxStream(11, StreamPurpose.Negative);
+        var stream = new PhiloxSequence(11, StreamPurpose.Negative);
         var uniforms = new double[Draws];
         stream.Uniforms(0, 0, 0, uniforms);
         var distribution = new TruncatedNormal(query, radius);

@@ -1,5 +1,5 @@
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using TorchSharp;
 
 namespace DivCo.Training.Tests.Torch;

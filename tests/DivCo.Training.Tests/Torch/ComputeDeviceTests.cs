@@ -1,11 +1,11 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
-using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Torch;

@@ -1,5 +1,5 @@
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Torch;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Torch;
@@ -21,7 +21,7 @@ public sealed class DeviceNoiseTests
         for (var i = 0; i < indices * samples; i++)
         {
             NormalDistribution.Draw(
-                new PhiloxStream(seed, StreamPurpose.ContentNoise),
+                new PhiloxSequence(seed, StreamPurpose.ContentNoise),
                 step,
                 first + (i % samples),
                 i / samples,

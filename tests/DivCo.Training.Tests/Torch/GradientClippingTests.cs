@@ -1,4 +1,4 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Torch;
 

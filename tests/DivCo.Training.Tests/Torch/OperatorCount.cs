@@ -1,7 +1,7 @@
 using System.Collections.Frozen;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Torch;
 

@@ -1,6 +1,6 @@
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Torch;
 

@@ -1,5 +1,5 @@
-using DivCo.Training.Hardware;
-using DivCo.Training.Torch;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Torch;
 

@@ -1,4 +1,4 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
 

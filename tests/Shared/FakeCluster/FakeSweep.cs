@@ -1,6 +1,6 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Tests;

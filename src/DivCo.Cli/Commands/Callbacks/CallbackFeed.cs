@@ -1,13 +1,13 @@
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 

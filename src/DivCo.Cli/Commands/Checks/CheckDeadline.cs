@@ -1,5 +1,5 @@
+using DivCo.Children;
 using DivCo.Cli.Options;
-using DivCo.Training.Children;
 
 namespace DivCo.Cli.Commands;
 

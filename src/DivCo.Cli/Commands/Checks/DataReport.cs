@@ -1,12 +1,12 @@
 using System.Text.Json.Nodes;
+using DivCo.Api.V1;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Pictures;
 
 namespace DivCo.Cli.Commands;
 
@@ -175,7 +175,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
     /// <summary>Checks that there are enough images for a step. Without this check, the trial would fail only after it has started.</summary>
     private static void CheckBatch(TrialSpec trial, FolderReport training)
     {
-        var images = trial.Task == Tasks.Unpaired ? training.Folders.Min(folder => folder.Value) : training.Count;
+        var images = trial.Task == TaskKinds.Unpaired ? training.Folders.Min(folder => folder.Value) : training.Count;
         var batches = TrainingWay.Of(trial).CountImagesPerCondition(trial);
         var needed = batches * trial.BatchSize;
         if (needed > images)

@@ -2,8 +2,8 @@ using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.Reflection;
 
 namespace DivCo.Cli.Commands;

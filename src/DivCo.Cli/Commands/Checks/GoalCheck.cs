@@ -1,7 +1,7 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Commands;

@@ -1,12 +1,12 @@
 using System.CommandLine;
+using DivCo.Children;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
-using DivCo.Training.Children;
-using DivCo.Training.Hardware;
-using DivCo.Training.Torch;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cli.Commands;
 

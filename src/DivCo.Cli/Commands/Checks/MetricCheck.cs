@@ -1,11 +1,11 @@
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,16 +1,16 @@
 using System.Collections.Concurrent;
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Hardware;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Hardware;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,17 +1,17 @@
 using System.Diagnostics;
+using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Platform;
+using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 

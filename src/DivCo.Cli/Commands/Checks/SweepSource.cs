@@ -3,8 +3,8 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,12 +1,12 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Pictures;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Pictures;
 
 namespace DivCo.Cli.Commands;
 

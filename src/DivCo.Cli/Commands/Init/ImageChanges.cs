@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Commands;
 

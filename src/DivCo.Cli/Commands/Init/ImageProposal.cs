@@ -1,8 +1,8 @@
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Commands;
 
@@ -61,7 +61,7 @@ internal sealed record ImageProposal(
     /// <summary>Returns a copy that uses as many of a machine's devices as its batch allows, and has more steps in the same time.</summary>
     public ImageProposal SpreadOver(int devices)
     {
-        var hasClasses = DatasetKinds.TaskOf(Survey.Kind) == Tasks.ClassConditional;
+        var hasClasses = DatasetKinds.TaskOf(Survey.Kind) == TaskKinds.ClassConditional;
         var most = hasClasses ? Math.Max(1, Size.Batch / LeastShardOfClasses) : Size.Batch;
         var workers = Enumerable.Range(1, Math.Min(devices, most)).Last(count => Size.Batch % count == 0);
         var spread = this with { Workers = workers };

@@ -4,10 +4,10 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Commands;
 
@@ -26,7 +26,7 @@ internal static class InitCommand
     {
         Description =
             "Learn from classes, from pairs, or from two domains without pairs (default: paired with --input, class_conditional with --images)",
-    }.AcceptOnlyFromAmong(Tasks.ClassConditional, Tasks.Paired, Tasks.Unpaired);
+    }.AcceptOnlyFromAmong(TaskKinds.ClassConditional, TaskKinds.Paired, TaskKinds.Unpaired);
 
     public static readonly Option<string?> Input = new("--input")
     {
@@ -166,8 +166,8 @@ internal static class InitCommand
     private static string Purpose(string task) =>
         task switch
         {
-            Tasks.Paired => "learns to generate the target of each pair from its input",
-            Tasks.Unpaired => "learns to translate images between the two domains",
+            TaskKinds.Paired => "learns to generate the target of each pair from its input",
+            TaskKinds.Unpaired => "learns to translate images between the two domains",
             _ => "learns to generate new images of each class",
         };
 

@@ -1,6 +1,6 @@
 using DivCo.Cli.Output;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,5 +1,5 @@
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.Commands;
 
@@ -41,7 +41,7 @@ internal sealed record TrainingRecipe(
     public static TrainingRecipe Choose(string task, TrainingSize size, bool hasFewImages)
     {
         // Pairs gain from augmentation after a few epochs already.
-        var isAugmented = hasFewImages || task == Tasks.Paired;
+        var isAugmented = hasFewImages || task == TaskKinds.Paired;
         var augment = (
             $"augment: {(isAugmented ? "true" : "false")}",
             "keeps the discriminator from memorising few images"
@@ -70,13 +70,13 @@ internal sealed record TrainingRecipe(
         var radii = Vary("radius", 0.1, 2);
         return task switch
         {
-            Tasks.Paired => new(
+            TaskKinds.Paired => new(
                 "modulated_unet",
                 EmaDecay,
                 [.. contrast, oneImage, augment, ("adversarial: hinge", "lsgan is the loss of the paper")],
                 [Weights, Vary("tau", 0.01, 0.1), radii]
             ),
-            Tasks.Unpaired => new(
+            TaskKinds.Unpaired => new(
                 Architecture: null,
                 $"lr: {domainRate}, {EmaDecay}",
                 [.. contrast, augment],

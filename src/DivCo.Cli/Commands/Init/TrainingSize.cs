@@ -1,5 +1,5 @@
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 
@@ -34,8 +34,8 @@ internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, doubl
         // The sides and widths in the order of their cost, the batch at 32 pixels, and a CPU core's seconds for one condition at width 16.
         ((int Side, int Width)[] Levels, int Batch, double Seconds) usual = task switch
         {
-            Tasks.Paired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 4, 0.008),
-            Tasks.Unpaired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 4, 0.32),
+            TaskKinds.Paired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 4, 0.008),
+            TaskKinds.Unpaired => ([(32, 8), (64, 8), (64, 16), (128, 16), (128, 32), (256, 32), (256, 64)], 4, 0.32),
             _ => ([(32, 8), (32, 16), (64, 16), (64, 32), (128, 32), (128, 64), (128, 128)], 32, 0.0022),
         };
         var sizes = Array.ConvertAll(usual.Levels, level => Create(level.Side, level.Width));
@@ -52,7 +52,7 @@ internal sealed record TrainingSize(ImageSize Image, int Width, int Batch, doubl
             var shrunk = usual.Batch * LeastSide / side;
             var least = onGpu ? usual.Batch : 16;
             var most =
-                task == Tasks.ClassConditional
+                task == TaskKinds.ClassConditional
                     ? Math.Min(images, Math.Max(least, shrunk))
                     : Math.Min(images / 2, shrunk);
             var batch = 1 << int.Log2(Math.Clamp(most, 1, usual.Batch));

@@ -1,16 +1,17 @@
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

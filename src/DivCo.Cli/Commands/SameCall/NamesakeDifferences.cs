@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 

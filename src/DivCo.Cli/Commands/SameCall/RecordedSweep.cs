@@ -1,10 +1,10 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,13 +1,13 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 

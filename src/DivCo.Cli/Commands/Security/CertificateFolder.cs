@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Commands;
 

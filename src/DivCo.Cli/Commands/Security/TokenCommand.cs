@@ -4,7 +4,7 @@ using System.Text;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Options;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,5 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
@@ -7,14 +9,12 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Loop;
-using DivCo.Training.Offline;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,13 +1,13 @@
 using System.CommandLine;
+using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.Offline;
-using DivCo.Training.Python;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Platform;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,8 +1,9 @@
+using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps;
+using DivCo.Sweeps.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

@@ -5,14 +5,15 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Sampling;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cli.Commands;
 

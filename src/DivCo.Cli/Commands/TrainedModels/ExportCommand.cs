@@ -1,7 +1,7 @@
 using System.CommandLine;
 using DivCo.Cli.Output;
-using DivCo.Training.Gan;
-using DivCo.Training.Python;
+using DivCo.Loops;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Cli.Commands;
 

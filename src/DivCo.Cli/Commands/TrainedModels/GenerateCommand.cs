@@ -1,12 +1,12 @@
 using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Pictures;
 
 namespace DivCo.Cli.Commands;
 

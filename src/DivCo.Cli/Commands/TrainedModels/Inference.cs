@@ -4,12 +4,12 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Hardware;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cli.Commands;
 

@@ -6,12 +6,12 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cli.Commands;
 
@@ -34,7 +34,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <summary>The folder with a copy of the step's configs, if a server has sent the checkpoint. Otherwise null.</summary>
     private SweepFolder? DownloadedReads { get; init; }
 
-    private Protocol.V1.TrialSpec? Trial { get; init; }
+    private Api.V1.TrialSpec? Trial { get; init; }
 
     private Action<string>? Warn { get; init; }
 
@@ -366,7 +366,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     private sealed record Place(
         string Folder,
         SweepFolder? Sweep,
-        Protocol.V1.Checkpoint? Listed,
+        Api.V1.Checkpoint? Listed,
         SweepFolder? DownloadedReads = null
     );
 }

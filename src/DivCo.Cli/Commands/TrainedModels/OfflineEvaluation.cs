@@ -1,10 +1,11 @@
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Hardware;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Sampling;
 
 namespace DivCo.Cli.Commands;
 

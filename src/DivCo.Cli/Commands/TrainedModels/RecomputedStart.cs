@@ -1,10 +1,10 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

@@ -1,8 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,11 +1,11 @@
 using System.CommandLine;
+using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Protocol;
-using DivCo.Training.Children;
-using DivCo.Training.Offline;
-using DivCo.Training.Python;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Loops;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,9 +1,9 @@
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cli.LocalCluster;
 

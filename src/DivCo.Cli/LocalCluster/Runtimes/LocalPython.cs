@@ -1,13 +1,13 @@
 using System.Diagnostics;
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Loops;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.LocalCluster;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.LocalCluster;
 

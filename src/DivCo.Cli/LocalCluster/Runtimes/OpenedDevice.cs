@@ -1,8 +1,8 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Children;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.LocalCluster;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 using Google.Rpc;
 using Grpc.Core;

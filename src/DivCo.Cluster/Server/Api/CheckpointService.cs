@@ -1,15 +1,15 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
 
 /// <summary>The gRPC service for the checkpoints and sample pictures of a trial.</summary>
 internal sealed class CheckpointService(IGrainFactory grains, ServerOptions options)
-    : Protocol.V1.CheckpointService.CheckpointServiceBase
+    : Api.V1.CheckpointService.CheckpointServiceBase
 {
     public override async Task<ListCheckpointsResponse> List(
         ListCheckpointsRequest request,

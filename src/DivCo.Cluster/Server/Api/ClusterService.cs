@@ -1,10 +1,10 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Packs;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -15,7 +15,7 @@ internal sealed class ClusterService(
     ServerOptions options,
     CertificatesInUse certificates,
     CurrentTokens? tokens = null
-) : Protocol.V1.ClusterService.ClusterServiceBase
+) : Api.V1.ClusterService.ClusterServiceBase
 {
     private const int MaxQueued = 1000;
     private const int MaxReasonLength = 200;
@@ -39,7 +39,7 @@ internal sealed class ClusterService(
         }
 
         response.Devices.AddRange(
-            uses.Select(use => new Protocol.V1.Device
+            uses.Select(use => new Api.V1.Device
             {
                 Id = use.Device.Id,
                 Silo = use.Device.Silo,
@@ -59,7 +59,7 @@ internal sealed class ClusterService(
             })
         );
         response.Servers.AddRange(
-            (await pool.Servers()).Select(server => new Protocol.V1.Server
+            (await pool.Servers()).Select(server => new Api.V1.Server
             {
                 Name = server.Name,
                 Build = server.Build,
@@ -69,7 +69,7 @@ internal sealed class ClusterService(
         );
         if (options.Role == ServerRole.Gateway)
         {
-            response.Servers.Add(new Protocol.V1.Server { Name = options.Name, Build = Product.Build });
+            response.Servers.Add(new Api.V1.Server { Name = options.Name, Build = Product.Build });
         }
 
         return response;
@@ -123,7 +123,7 @@ internal sealed class ClusterService(
         );
     }
 
-    private static Protocol.V1.Cordon Describe(Devices.Cordon cordon) =>
+    private static Api.V1.Cordon Describe(Devices.Cordon cordon) =>
         new()
         {
             Name = cordon.Name,

@@ -1,7 +1,7 @@
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Server;
 

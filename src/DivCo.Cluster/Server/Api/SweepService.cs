@@ -1,12 +1,12 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Sweeps.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -19,7 +19,7 @@ internal sealed class SweepService(
     TimeProvider time,
     IHostApplicationLifetime lifetime,
     QuotaAnnouncer? quotas = null
-) : Protocol.V1.SweepService.SweepServiceBase
+) : Api.V1.SweepService.SweepServiceBase
 {
     /// <summary>Number of sweeps that one call of List may read, so that it doesn't time out if few of them match.</summary>
     private const int MaxExamined = 1000;

@@ -1,11 +1,12 @@
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Packs;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -16,7 +17,7 @@ internal sealed class TransferService(
     ServerOptions options,
     UploadFolder uploads,
     ILogger<TransferService> log
-) : Protocol.V1.TransferService.TransferServiceBase
+) : Api.V1.TransferService.TransferServiceBase
 {
     private static readonly TimeSpan _firstTimeout = TimeSpan.FromMinutes(1);
 

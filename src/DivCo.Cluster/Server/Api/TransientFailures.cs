@@ -18,7 +18,7 @@ internal sealed class TransientFailures(RedisRecords? records = null) : CallWrap
             throw ApiErrors.Refused(loss);
         }
 
-        var isStream = type != MethodType.Unary && request is not Protocol.V1.GetWholeRequest;
+        var isStream = type != MethodType.Unary && request is not Api.V1.GetWholeRequest;
         try
         {
             await call();

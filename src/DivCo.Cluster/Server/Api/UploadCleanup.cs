@@ -1,5 +1,5 @@
 using DivCo.Cluster.Results;
-using DivCo.Training.Data;
+using DivCo.Engine.Inputs;
 
 namespace DivCo.Cluster.Server;
 

@@ -1,5 +1,5 @@
 using DivCo.Cluster.Options;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

@@ -1,5 +1,5 @@
 using DivCo.Cluster.Options;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Server;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Security.Cryptography.X509Certificates;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Server;
 

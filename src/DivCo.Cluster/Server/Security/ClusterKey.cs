@@ -2,8 +2,8 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
-using DivCo.Training.Data.Folders;
+using DivCo.Formats;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cluster.Server;
 

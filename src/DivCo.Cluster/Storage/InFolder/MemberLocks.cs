@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Storage;
 

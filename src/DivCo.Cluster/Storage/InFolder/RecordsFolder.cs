@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Storage;
 

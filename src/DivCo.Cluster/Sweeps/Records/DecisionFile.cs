@@ -1,6 +1,6 @@
 using System.Text;
 using DivCo.Cluster.Results;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Sweeps;

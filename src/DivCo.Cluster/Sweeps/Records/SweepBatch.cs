@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Sweeps;
 

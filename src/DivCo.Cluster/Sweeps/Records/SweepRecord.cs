@@ -1,6 +1,6 @@
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Orleans.Storage;
 
 namespace DivCo.Cluster.Sweeps;

@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;

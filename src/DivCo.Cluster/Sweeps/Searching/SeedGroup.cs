@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 using DivCo.Cluster.Trials;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;

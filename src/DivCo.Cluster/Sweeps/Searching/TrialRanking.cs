@@ -1,5 +1,5 @@
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -1,7 +1,7 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.Collections;
 
 namespace DivCo.Cluster.Sweeps;

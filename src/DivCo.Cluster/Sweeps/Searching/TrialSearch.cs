@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;

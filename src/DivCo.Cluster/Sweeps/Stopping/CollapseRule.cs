@@ -1,5 +1,5 @@
 using System.Globalization;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -48,7 +48,7 @@ internal static class CollapseRule
     /// <returns>The reason for the collapse. Null if the trial is healthy.</returns>
     public static string? FindCollapse(CollapseWatch watch, string task)
     {
-        var condition = task is Tasks.Paired or Tasks.Unpaired or Tasks.Tensors ? "input" : "class";
+        var condition = task is TaskKinds.Paired or TaskKinds.Unpaired or TaskKinds.Tensors ? "input" : "class";
         var window = watch.Window;
         var last = watch.Window[^1];
         if (window.Count < Checkpoints || window[0].Step < FirstSteps)

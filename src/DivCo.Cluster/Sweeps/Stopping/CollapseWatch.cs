@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 

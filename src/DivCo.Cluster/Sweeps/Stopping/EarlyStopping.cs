@@ -1,6 +1,6 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Sweeps.Search;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -1,5 +1,5 @@
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -1,11 +1,11 @@
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Sweeps;

@@ -1,6 +1,7 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
+using DivCo.Sweeps;
 
 namespace DivCo.Cluster.Sweeps;
 

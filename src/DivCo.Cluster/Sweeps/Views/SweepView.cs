@@ -1,9 +1,9 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;
@@ -281,14 +281,14 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         return warnings;
     }
 
-    private static Protocol.V1.State ToApiState(SweepPhase phase) =>
+    private static Api.V1.State ToApiState(SweepPhase phase) =>
         phase switch
         {
-            SweepPhase.Running => Protocol.V1.State.Running,
-            SweepPhase.Stopping => Protocol.V1.State.Stopping,
-            SweepPhase.Stopped => Protocol.V1.State.Stopped,
-            SweepPhase.Succeeded => Protocol.V1.State.Succeeded,
-            SweepPhase.Failed => Protocol.V1.State.Failed,
+            SweepPhase.Running => Api.V1.State.Running,
+            SweepPhase.Stopping => Api.V1.State.Stopping,
+            SweepPhase.Stopped => Api.V1.State.Stopped,
+            SweepPhase.Succeeded => Api.V1.State.Succeeded,
+            SweepPhase.Failed => Api.V1.State.Failed,
         };
 }
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
-using DivCo.Protocol;
-using DivCo.Training.Data;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Cluster.Trials;
 

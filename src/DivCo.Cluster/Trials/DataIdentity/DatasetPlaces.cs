@@ -1,10 +1,10 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Cluster.Trials;
 

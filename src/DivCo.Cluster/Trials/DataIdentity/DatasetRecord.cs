@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,9 +1,9 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,6 +1,6 @@
 using DivCo.Cluster.Devices;
-using DivCo.Training.Settings;
-using TrialSpec = DivCo.Protocol.V1.TrialSpec;
+using DivCo.Sweeps.Settings;
+using TrialSpec = DivCo.Api.V1.TrialSpec;
 
 namespace DivCo.Cluster.Trials;
 
@@ -13,7 +13,11 @@ public sealed record QuorumSource(Device? Member, CheckpointEntry? Checkpoint, Q
 
     /// <summary>Returns the state at a trial's start, which every worker can create by itself. It has steps if it comes from another trial.</summary>
     public static QuorumSource StartOf(TrialSpec trial) =>
-        new(null, null, new QuorumCommit(0, (long)Tasks.UpdatesPerStep(trial) * StartFields.GetFirstStep(trial), ""));
+        new(
+            null,
+            null,
+            new QuorumCommit(0, (long)TaskKinds.UpdatesPerStep(trial) * StartFields.GetFirstStep(trial), "")
+        );
 
     /// <summary>
     /// Creates a source from a checkpoint. The state's hash isn't known yet. The members

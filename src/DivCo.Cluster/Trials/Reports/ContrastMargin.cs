@@ -1,5 +1,5 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -17,7 +17,7 @@ internal static class ContrastMargin
     public static double Of(double loss, TrialSpec trial)
     {
         var queries = trial.ContrastiveReduction == "sum" ? trial.BatchSize : 1;
-        var directions = trial.Task == Tasks.Unpaired ? 2 : 1;
+        var directions = trial.Task == TaskKinds.Unpaired ? 2 : 1;
         return 1 - (loss / queries / directions / Math.Log(trial.Negatives + 1));
     }
 

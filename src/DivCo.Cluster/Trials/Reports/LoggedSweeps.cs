@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Trials;
 

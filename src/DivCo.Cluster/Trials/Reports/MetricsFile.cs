@@ -1,5 +1,5 @@
 using System.Text;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Cluster.Trials;

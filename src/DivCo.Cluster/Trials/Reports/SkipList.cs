@@ -1,5 +1,5 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Loop;
+using DivCo.Api.V1;
+using DivCo.Engine.Training;
 
 namespace DivCo.Cluster.Trials;
 

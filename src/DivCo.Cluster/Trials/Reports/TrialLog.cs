@@ -1,7 +1,7 @@
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Trials;
 

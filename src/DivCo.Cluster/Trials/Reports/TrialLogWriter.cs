@@ -2,11 +2,11 @@ using System.Diagnostics;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using System.Threading.Channels;
+using DivCo.Api.V1;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Trials;

@@ -1,5 +1,5 @@
 using DivCo.Cluster.Storage;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using DivCo.Protocol;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Trials;
 

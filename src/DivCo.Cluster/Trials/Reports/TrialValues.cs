@@ -1,5 +1,5 @@
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,16 +1,16 @@
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Collectives;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cluster.Trials;
 

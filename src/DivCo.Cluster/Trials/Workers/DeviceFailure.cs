@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,15 +1,16 @@
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Cluster.Trials;
 
@@ -151,7 +152,7 @@ internal abstract class DeviceTrial<TReplica>(
     )
     {
         reports.Resend(communicator.Rank == 0 ? Replica!.RecentReports : []);
-        _skips = SkipList.Truncate(_skips, Updates, Tasks.UpdatesPerStep(Ticket.Trial));
+        _skips = SkipList.Truncate(_skips, Updates, TaskKinds.UpdatesPerStep(Ticket.Trial));
         reports.EnqueueSkips(_skips);
 
         var replica = Replica!;
@@ -316,7 +317,7 @@ internal abstract class DeviceTrial<TReplica>(
 
     protected void SaveAlone(uint epoch)
     {
-        var perStep = Tasks.UpdatesPerStep(Ticket.Trial);
+        var perStep = TaskKinds.UpdatesPerStep(Ticket.Trial);
         if (IsSavedByOthers((int)((Updates + perStep - 1) / perStep), epoch))
         {
             return;

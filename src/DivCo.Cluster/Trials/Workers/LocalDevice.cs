@@ -2,9 +2,9 @@ using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
-using DivCo.Training.Hardware;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cluster.Trials;
 

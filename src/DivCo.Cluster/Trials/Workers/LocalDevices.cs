@@ -3,8 +3,8 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
-using DivCo.Training.Hardware;
-using DivCo.Training.Torch;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Cluster.Trials;
 

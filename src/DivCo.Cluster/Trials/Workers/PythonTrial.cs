@@ -1,15 +1,14 @@
 using System.Diagnostics;
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Loops;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 

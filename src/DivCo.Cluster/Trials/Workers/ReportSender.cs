@@ -1,8 +1,8 @@
 using System.Threading.Channels;
+using DivCo.Api.V1;
 using DivCo.Cluster.Storage;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Loop;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
 
 namespace DivCo.Cluster.Trials;
 

@@ -3,11 +3,11 @@ using System.Text;
 using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -38,7 +38,7 @@ internal sealed class SimulatedTrial(
         ticket.GetClaim(options)
     );
     private readonly SimulatedCurve _curve = new(ticket.Trial, ticket.TrialHash);
-    private readonly int _updatesPerStep = Tasks.UpdatesPerStep(ticket.Trial);
+    private readonly int _updatesPerStep = TaskKinds.UpdatesPerStep(ticket.Trial);
     private int _step;
     private bool _isCheckpoint;
 

@@ -98,7 +98,7 @@ internal sealed record WorkerSample
 
     public long Updates { get; init; }
 
-    /// <inheritdoc cref="Training.Children.ChildMonitor.IsComputing"/>
+    /// <inheritdoc cref="Children.ChildMonitor.IsComputing"/>
     public bool WaitsForChild { get; init; }
 
     /// <summary>True if the trial has to stop or to pause, and waits for work of a GPU or a child that isn't the saving of a state.</summary>

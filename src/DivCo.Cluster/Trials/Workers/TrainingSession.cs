@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using DivCo.Cluster.Devices;
-using DivCo.Protocol;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Trials;
 

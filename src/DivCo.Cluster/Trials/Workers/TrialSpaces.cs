@@ -1,8 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Children;
 using DivCo.Cluster.Options;
-using DivCo.Training.Children;
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,8 +1,8 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Diagnosis;
+using DivCo.Engine.Diagnosis;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Trials;
 
@@ -67,7 +67,7 @@ public sealed record WorkerTicket(
     internal Patience? FindPatience() => Patience.Create(EarlyTerminate, WatchedMetric);
 
     internal SweepClaim? GetClaim(ServerOptions options) =>
-        options.GetClaim(Protocol.TrialId.Parse(TrialId).Sweep, Identity);
+        options.GetClaim(Formats.TrialId.Parse(TrialId).Sweep, Identity);
 
     /// <summary>
     /// Returns true if a device's present trial has to give it to a trial that asks. A newer lease wins. So does any

@@ -1,13 +1,13 @@
+using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cluster.Storage;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
 
@@ -193,7 +193,7 @@ internal abstract class WorkerTrial(
             Held is { } before && before.Updates != Updates
                 ? new QuorumCommit(Assignment!.Epoch, Updates, ComputeSha256())
                 {
-                    Step = Updates / Tasks.UpdatesPerStep(Ticket.Trial),
+                    Step = Updates / TaskKinds.UpdatesPerStep(Ticket.Trial),
                     MayDiffer = IsInexact,
                 }
                 : Held;

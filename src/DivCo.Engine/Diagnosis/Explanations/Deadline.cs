@@ -1,9 +1,9 @@
 using System.Diagnostics;
 
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The time limit of an examination. It starts when it's created.</summary>
-internal sealed class Deadline(TimeSpan limit, CancellationToken abort)
+public sealed class Deadline(TimeSpan limit, CancellationToken abort)
 {
     private readonly long _start = Stopwatch.GetTimestamp();
 

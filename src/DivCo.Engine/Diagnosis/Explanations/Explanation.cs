@@ -1,10 +1,10 @@
 using System.Globalization;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The pure functions that write a finding for users: what has happened, where, on what it depends, and the cure.</summary>
-internal static class Explanation
+public static class Explanation
 {
     /// <summary>Weights go astray before they overflow, so a fork should start this many steps earlier.</summary>
     private const int ForkMargin = 100;

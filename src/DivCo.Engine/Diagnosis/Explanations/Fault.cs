@@ -1,10 +1,10 @@
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The way of a NaN or an infinity through an update.</summary>
 /// <param name="Target">The tensor that it has spoiled, such as "the gradient of G.0.weight" or "the buffer D.1.running_var".</param>
 /// <param name="Terms">The terms of the loss that aren't finite.</param>
 /// <param name="Origin">Null if it's unknown.</param>
-internal sealed record Fault(string Target, IReadOnlyList<string> Terms, FaultOrigin? Origin);
+public sealed record Fault(string Target, IReadOnlyList<string> Terms, FaultOrigin? Origin);
 
 /// <summary>The first NaN or infinity of those that have reached a gradient or the state.</summary>
 /// <param name="Event">A clause such as "aten.div made a NaN from 0 / 0".</param>
@@ -13,10 +13,10 @@ internal sealed record Fault(string Target, IReadOnlyList<string> Terms, FaultOr
 /// Lines that say where, such as "train.py:29, in standardise: return x / x.std()" or "in the layer G.3". For the backward pass, they name the
 /// forward operator.
 /// </param>
-internal sealed record FaultOrigin(FaultKind Kind, string Event, bool IsBackward, IReadOnlyList<string> Places);
+public sealed record FaultOrigin(FaultKind Kind, string Event, bool IsBackward, IReadOnlyList<string> Places);
 
 /// <summary>The kind of a <see cref="FaultOrigin"/>, which decides the cure.</summary>
-internal enum FaultKind
+public enum FaultKind
 {
     /// <summary>An operator has no finite result for its input, such as the logarithm of 0.</summary>
     Undefined,

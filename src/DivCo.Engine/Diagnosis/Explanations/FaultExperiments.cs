@@ -1,6 +1,6 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>
 /// The experiments that tell a bad row from a divergence. Each computes a failed update again with the present weights, and with some of its rows
@@ -8,7 +8,7 @@ namespace DivCo.Training.Diagnosis;
 /// </summary>
 /// <param name="failedStep">The step in which the update has failed.</param>
 /// <param name="update">The update of a built-in task, or the body of a loop.</param>
-internal abstract class FaultExperiments(int failedStep, string update, TrainingConfig config, Deadline deadline)
+public abstract class FaultExperiments(int failedStep, string update, TrainingConfig config, Deadline deadline)
 {
     /// <summary>The search ends after this many guilty rows.</summary>
     public const int MaxBadRows = 8;

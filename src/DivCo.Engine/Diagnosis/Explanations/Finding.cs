@@ -1,9 +1,9 @@
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The result of examining a skipped update, or a state that isn't finite.</summary>
 /// <param name="Step">The step of the update at fault, counted from 1.</param>
 /// <param name="Update">Empty if only the step is known.</param>
-internal sealed record Finding(int Step, string Update, FaultCause Cause)
+public sealed record Finding(int Step, string Update, FaultCause Cause)
 {
     /// <summary>Null if the update didn't fail again, or if the examination ended early.</summary>
     public Fault? Fault { get; init; }
@@ -19,7 +19,7 @@ internal sealed record Finding(int Step, string Update, FaultCause Cause)
 }
 
 /// <summary>The thing on which a failure depends, as experiments show it.</summary>
-internal enum FaultCause
+public enum FaultCause
 {
     /// <summary>The examination ended before the answer.</summary>
     Unknown,

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The latest of the validations that are part of a loop's training.</summary>
 /// <param name="Step">Number of completed steps before it.</param>

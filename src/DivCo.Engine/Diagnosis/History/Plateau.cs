@@ -1,4 +1,4 @@
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The best value of a trial's metric, and the checkpoints since. It's part of the trial's state, so it survives any failure.</summary>
 /// <param name="Step">The step of the last checkpoint that counts.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>
 /// The values of one loss in the last tenth of the steps so far. That tenth doesn't depend on the trial's length, so a longer or a shorter trial

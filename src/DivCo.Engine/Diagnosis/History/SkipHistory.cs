@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The skipped updates of a trial. Checkpoints hold it, so it doesn't depend on workers or failures.</summary>
 /// <param name="Counts">Number of skips since the trial began, by update. Updates without any are absent.</param>

@@ -1,10 +1,10 @@
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>
 /// The rule for how many skipped updates a trial survives. A bad row comes once in each epoch, but weights that have diverged fail on every batch.
 /// The rule depends only on step numbers, so it gives the same answer for any workers, and whenever it's asked.
 /// </summary>
-internal static class SkipLimit
+public static class SkipLimit
 {
     /// <summary>A trial fails if it skips one update this many times in a row.</summary>
     public const int LongestStreak = 10;

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>An update that has changed nothing, because its gradient or its changes to buffers weren't finite.</summary>
 /// <param name="Step">The update's step, counted from 1.</param>

@@ -1,6 +1,6 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>
 /// The steps from which a trial's schedules, weights and averages count. They differ from those of its settings only if the trial has started from
@@ -30,6 +30,6 @@ public sealed record Timeline(
         );
 
     /// <summary>Returns the settings of a network, with a schedule that begins where this timeline says.</summary>
-    internal OptimizerConfig Place(string network, OptimizerConfig settings) =>
+    public OptimizerConfig Place(string network, OptimizerConfig settings) =>
         settings.StartAt(Schedules.GetValueOrDefault(network)?.Start ?? 0);
 }

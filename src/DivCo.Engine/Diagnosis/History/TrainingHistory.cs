@@ -1,10 +1,10 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The numbers that a trial's updates have left for reports, and its skips. It's the same on every worker.</summary>
 /// <remarks>Only <see cref="Skips"/> knows of skipped updates. Their losses and norms would hide those that have trained the weights.</remarks>
-internal sealed record TrainingHistory
+public sealed record TrainingHistory
 {
     public static TrainingHistory Empty { get; } = new();
 
@@ -143,7 +143,7 @@ internal sealed record TrainingHistory
 /// <summary>The values of a curve since the last report.</summary>
 /// <param name="Max">The largest value, or the first NaN.</param>
 /// <param name="MaxStep">The first step with that value, counted from 1.</param>
-internal sealed record CurveSummary(double Sum, int Count, double Max, int MaxStep)
+public sealed record CurveSummary(double Sum, int Count, double Max, int MaxStep)
 {
     public CurveSummary Add(double value, int step)
     {

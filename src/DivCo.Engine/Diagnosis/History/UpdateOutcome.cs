@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The fate of an update. All workers have the same sum of the shards, so they agree on it without a message.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<UpdateOutcome>))]

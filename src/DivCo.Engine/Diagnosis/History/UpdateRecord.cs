@@ -1,4 +1,4 @@
-namespace DivCo.Training.Diagnosis;
+namespace DivCo.Engine.Diagnosis;
 
 /// <summary>The numbers of one update. A GPU keeps them until the training reads them.</summary>
 /// <param name="Step">The update's step, counted from 1: the first step leads to the state after 1 step.</param>
@@ -7,7 +7,7 @@ namespace DivCo.Training.Diagnosis;
 /// <param name="Norms">The L2 norm of each network's gradient, before clipping.</param>
 /// <param name="Rates">The learning rate of each network.</param>
 /// <param name="LossScale">The factor of a loop's GradScaler. Null without one.</param>
-internal sealed record UpdateRecord(
+public sealed record UpdateRecord(
     int Step,
     string Update,
     UpdateOutcome Outcome,

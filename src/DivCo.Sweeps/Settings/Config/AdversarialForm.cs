@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The formula of the adversarial loss.</summary>
 public enum AdversarialForm

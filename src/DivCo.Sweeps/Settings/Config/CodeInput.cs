@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>A part of a sweep that decides what it runs: a bundle, an argument of its step, a stored file, or the state in a checkpoint.</summary>
 /// <param name="Title">Its name in a message.</param>

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The images that a trial trains on, and their preparation.</summary>
 public sealed record DatasetConfig
@@ -105,7 +105,7 @@ public sealed record DatasetConfig
     )]
     public bool Balance { get; init; }
 
-    internal ImagePatterns Patterns => new(Images, Input, Target, InputHalf);
+    public ImagePatterns Patterns => new(Images, Input, Target, InputHalf);
 
     internal static FieldRule PatternRule => ImagePatterns.Rule;
 
@@ -122,9 +122,9 @@ public sealed record DatasetConfig
                 trial.Task switch
                 {
                     _ when trial.HasModule => KnownDataset.Python,
-                    Tasks.Paired => "edges-to-fashion",
-                    Tasks.Unpaired => "sneakers-to-boots",
-                    Tasks.Tensors => KnownDataset.Python,
+                    TaskKinds.Paired => "edges-to-fashion",
+                    TaskKinds.Unpaired => "sneakers-to-boots",
+                    TaskKinds.Tensors => KnownDataset.Python,
                     _ => "fashion-mnist",
                 },
         };
@@ -141,7 +141,7 @@ public sealed record DatasetConfig
         Values = ["center", "none", "random"],
         DefaultText = "center if images differ in size, else none"
     )]
-    internal static DatasetConfig Parse(TrialSpec trial)
+    public static DatasetConfig Parse(TrialSpec trial)
     {
         var (images, inputs) = PixelFormat.Parse(trial);
         return TrialSettings.Read<DatasetConfig>(trial) with

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The curve along which a learning rate falls.</summary>
 public enum DecayCurve

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The layer that turns the discriminator's last feature maps (its trunk) into a feature vector.</summary>
 public enum EncoderHead

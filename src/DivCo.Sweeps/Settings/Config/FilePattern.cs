@@ -1,12 +1,12 @@
 using System.Text.RegularExpressions;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// A pattern for the files of one split, such as <c>train/*/blur/*.png</c>. docs/image-folders.md describes the syntax. Matching never backtracks,
 /// so no pattern can make it slow.
 /// </summary>
-internal sealed partial class FilePattern
+public sealed partial class FilePattern
 {
     public const string ClassWord = "{class}",
         AnyWord = "{any}";

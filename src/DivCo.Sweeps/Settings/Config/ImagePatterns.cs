@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The settings with which users name the files of an image-folder. Without a pattern, the task's usual folders are read.</summary>
 /// <param name="Images"><c>dataset.images</c>.</param>
@@ -29,8 +29,8 @@ public sealed record ImagePatterns(
     public string? ImpliedTask =>
         this switch
         {
-            _ when (Input ?? Target ?? InputHalf) is not null => Tasks.Paired,
-            { Images: not null } => Tasks.ClassConditional,
+            _ when (Input ?? Target ?? InputHalf) is not null => TaskKinds.Paired,
+            { Images: not null } => TaskKinds.ClassConditional,
             _ => null,
         };
 
@@ -40,7 +40,7 @@ public sealed record ImagePatterns(
             "a pattern of at most 256 characters, in quotes, such as \"{train|val}/photos/*.jpg\""
         );
 
-    internal bool HasPatterns => (Images ?? Input ?? Target) is not null;
+    public bool HasPatterns => (Images ?? Input ?? Target) is not null;
 
     /// <param name="read">Returns the value of a field, or null.</param>
     public static ImagePatterns Create(Func<string, string?> read) =>
@@ -80,7 +80,7 @@ public sealed record ImagePatterns(
             return $"'{text}' {error}";
         }
 
-        var hasClasses = field == ImagesField && task == Tasks.ClassConditional;
+        var hasClasses = field == ImagesField && task == TaskKinds.ClassConditional;
         return !hasClasses && text.Contains(FilePattern.ClassWord, StringComparison.Ordinal)
             ? $"'{text}' has {FilePattern.ClassWord}, which belongs to {ImagesField} of task class_conditional; write a star instead"
             : null;
@@ -92,7 +92,7 @@ public sealed record ImagePatterns(
         var side = Input is null ? TargetField : InputField;
         return this switch
         {
-            _ when hasSides && task is not (Tasks.Paired or Tasks.Unpaired) => (
+            _ when hasSides && task is not (TaskKinds.Paired or TaskKinds.Unpaired) => (
                 side,
                 $"doesn't fit task {task}; set task to paired or unpaired, or name the images of classes in {ImagesField}"
             ),
@@ -103,11 +103,11 @@ public sealed record ImagePatterns(
             ),
             { Input: not null, Target: null } => (TargetField, $"is missing; {InputField} needs it"),
             { Input: null, Target: not null } => (InputField, $"is missing; {TargetField} needs it"),
-            { InputHalf: not null } when task != Tasks.Paired => (
+            { InputHalf: not null } when task != TaskKinds.Paired => (
                 HalfField,
                 $"doesn't fit task {task}; set task to paired, or remove it"
             ),
-            { Images: not null, InputHalf: null } when task is Tasks.Paired or Tasks.Unpaired => (
+            { Images: not null, InputHalf: null } when task is TaskKinds.Paired or TaskKinds.Unpaired => (
                 ImagesField,
                 $"isn't enough for task {task}; use {InputField} and {TargetField} instead, or add {HalfField} if each file holds a pair side by side"
             ),
@@ -123,7 +123,7 @@ public sealed record ImagePatterns(
             return (TargetField, $"'{target}' is also the pattern of {InputField}; name the other files here");
         }
 
-        if (task == Tasks.Unpaired)
+        if (task == TaskKinds.Unpaired)
         {
             return FilePattern.HasSplits(input) == FilePattern.HasSplits(target)
                 ? null

@@ -1,7 +1,7 @@
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Search;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The schedule of the learning rate: a factor for each step of a training.</summary>
 /// <param name="DecayFrom">Number of steps before the rate starts to fall.</param>
@@ -119,7 +119,7 @@ public sealed record LearningRateSchedule(DecayCurve Curve, int DecayFrom, int E
     /// <summary>Returns this schedule for a later stage. It counts on if it would have given the source's factors so far. Otherwise it spans the stage.</summary>
     /// <param name="source">The network's schedule in the source. Null if it had none.</param>
     /// <param name="step">The step at which the stage begins.</param>
-    internal LearningRateSchedule Continue(LearningRateSchedule? source, int step)
+    public LearningRateSchedule Continue(LearningRateSchedule? source, int step)
     {
         if (source is null || source.Start >= step)
         {

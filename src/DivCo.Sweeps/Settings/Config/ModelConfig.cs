@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Sizes and layers of a trial's networks.</summary>
 public sealed record ModelConfig

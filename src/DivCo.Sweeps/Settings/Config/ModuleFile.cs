@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>A PyTorch module that computes a metric, or the features for one. Only a child process may open its file.</summary>
 /// <param name="Name">The name that the user knows, such as <c>metrics.py:Edges</c> or <c>inception.safetensors</c>.</param>

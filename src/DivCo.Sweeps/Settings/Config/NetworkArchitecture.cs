@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The built-in networks for classes and pairs.</summary>
 public enum NetworkArchitecture

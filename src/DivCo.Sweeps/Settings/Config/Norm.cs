@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The normalisation between convolutions.</summary>
 public enum Norm

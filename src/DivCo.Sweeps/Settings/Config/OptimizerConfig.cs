@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The settings of a built-in network's optimizer, Adam (Kingma and Ba, 2015).</summary>
 public sealed record OptimizerConfig
@@ -87,7 +87,7 @@ public sealed record OptimizerConfig
         ByNetworks(
             new("0.0002; unpaired: 0.0001, and 0.00004 for D_content")
             {
-                OfTrial = trial => trial.Task == Tasks.Unpaired ? null : 2e-4,
+                OfTrial = trial => trial.Task == TaskKinds.Unpaired ? null : 2e-4,
             },
             "0.032 / model.width, at most 0.002",
             model => 0.032 / Math.Max(16, model.Width)
@@ -128,13 +128,13 @@ public sealed record OptimizerConfig
 
     /// <summary>Returns the share of a running average that is kept after a step. It's smaller at first, so that the initial weights fade quickly.</summary>
     /// <param name="steps">Number of steps that the average has seen, including this one.</param>
-    internal static double LimitDecay(double decay, int steps) => Math.Min(decay, (1.0 + steps) / (10.0 + steps));
+    public static double LimitDecay(double decay, int steps) => Math.Min(decay, (1.0 + steps) / (10.0 + steps));
 
     /// <summary>Returns the learning rate after a number of completed steps.</summary>
-    internal double GetRate(int step) => LearningRate * Schedule.Factor(step - Schedule.Start);
+    public double GetRate(int step) => LearningRate * Schedule.Factor(step - Schedule.Start);
 
     /// <summary>Returns these settings for weights that are new at a step.</summary>
-    internal OptimizerConfig StartAt(int step) => this with { Schedule = Schedule.StartAt(step) };
+    public OptimizerConfig StartAt(int step) => this with { Schedule = Schedule.StartAt(step) };
 
     /// <summary>Adds a default for the newer built-in networks to that of the papers.</summary>
     private static FieldDefault ByNetworks(FieldDefault published, string text, Func<ModelSpec, double> newer) =>

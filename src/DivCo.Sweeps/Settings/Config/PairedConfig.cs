@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Settings of the paired task. <see cref="UnpairedConfig"/> shares them.</summary>
 public sealed record PairedConfig
@@ -46,7 +46,7 @@ public sealed record PairedConfig
             OfTrial = trial =>
                 trial switch
                 {
-                    { Task: Tasks.Unpaired } => "content",
+                    { Task: TaskKinds.Unpaired } => "content",
                     _ when FieldConditions.IsPix2Pix(trial) => "generator",
                     _ => "vae",
                 },

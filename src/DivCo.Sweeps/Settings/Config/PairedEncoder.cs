@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The features by which the contrastive term of the paired task compares images. The network that computes them gets no gradient from this term.

@@ -1,9 +1,9 @@
 using System.Globalization;
 using System.Text.Json.Serialization;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The 8-bit values that an image stores, and their meaning for the networks. Packs and checkpoints have it as JSON.</summary>
 /// <param name="Channels">Stored channels. A label map has one.</param>
@@ -15,7 +15,7 @@ public sealed record PixelFormat(
 )
 {
     /// <summary>The most channels of an image file.</summary>
-    internal const int MaxChannels = 4;
+    public const int MaxChannels = 4;
 
     /// <summary>The type of a stored value. It's part of the JSON, and so of the hashes of packs.</summary>
     public string Type { get; } = "uint8";
@@ -25,13 +25,13 @@ public sealed record PixelFormat(
     public int ModelChannels => Labels?.Length ?? Channels;
 
     /// <summary>True for ordinary images, grey or in colour.</summary>
-    internal bool IsPhoto => this is { Channels: 1 or 3, Labels: null };
+    public bool IsPhoto => this is { Channels: 1 or 3, Labels: null };
 
     /// <summary>True if image files can have this format.</summary>
-    internal bool IsValid => Labels is null ? Channels is >= 1 and <= MaxChannels : Channels == 1 && AreLabels(Labels);
+    public bool IsValid => Labels is null ? Channels is >= 1 and <= MaxChannels : Channels == 1 && AreLabels(Labels);
 
     /// <summary>True if files mark the labels with colours instead of numbers.</summary>
-    internal bool HasColours => Labels?.All(name => name.StartsWith('#')) == true;
+    public bool HasColours => Labels?.All(name => name.StartsWith('#')) == true;
 
     internal static FieldRule LabelsRule =>
         new FieldRule.List(
@@ -47,7 +47,7 @@ public sealed record PixelFormat(
         Labels is null ? $"{Channels} x {Type}" : $"labels {string.Join(", ", Labels)}";
 
     /// <summary>Returns the number or colour of each label in image files.</summary>
-    internal int[] ListLabelValues() => Array.ConvertAll(Labels!, ParseLabel);
+    public int[] ListLabelValues() => Array.ConvertAll(Labels!, ParseLabel);
 
     /// <summary>Returns the formats in which a folder's generated images and inputs are stored. Null for one that the trial says nothing about.</summary>
     [Setting(

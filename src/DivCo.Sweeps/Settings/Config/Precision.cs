@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The precision of convolutions and matrix products. All other arithmetic is float32 or higher.</summary>
 public enum Precision

@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The user's own step, written in PyTorch.</summary>
 /// <param name="File">Path of the step's bundle. It has the user's code, so only a child process may open it.</param>

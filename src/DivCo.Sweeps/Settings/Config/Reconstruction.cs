@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The loss that keeps a translated image similar to its source in the unpaired task. The choice also determines which networks the task has.

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The way in which the contrastive losses of all queries are combined into one loss.</summary>
 public enum Reduction

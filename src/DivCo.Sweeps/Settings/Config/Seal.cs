@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>A signature that shows who has written a text. So a <see cref="Trust"/> needs one mark for each writer, instead of one for each checkpoint.</summary>
 /// <param name="Signer">The writer's public key.</param>

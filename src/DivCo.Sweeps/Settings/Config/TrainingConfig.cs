@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The settings that determine a trial's weights. They are parsed from the trial's spec once, before training. So the training itself never compares
@@ -273,16 +273,22 @@ public sealed record TrainingConfig
     public UnpairedConfig? Unpaired { get; init; }
 
     /// <summary>The trial that this config was parsed from. Code that declares its own settings reads them from here.</summary>
-    internal TrialSpec Spec { get; init; } = new();
+    public TrialSpec Spec { get; init; } = new();
 
     /// <summary>The number of rows in one shard's batch.</summary>
-    internal int ShardRows => BatchSize / DataShards;
+    public int ShardRows => BatchSize / DataShards;
 
     internal static FieldRule TaskRule =>
-        new FieldRule.Names(Tasks.ClassConditional, Tasks.Paired, Tasks.Unpaired) { Note = Tasks.Tensors };
+        new FieldRule.Names(TaskKinds.ClassConditional, TaskKinds.Paired, TaskKinds.Unpaired)
+        {
+            Note = TaskKinds.Tensors,
+        };
 
     internal static FieldDefault TaskDefault =>
-        new("class_conditional") { OfTrial = trial => trial.HasModule ? Tasks.Tensors : Tasks.ClassConditional };
+        new("class_conditional")
+        {
+            OfTrial = trial => trial.HasModule ? TaskKinds.Tensors : TaskKinds.ClassConditional,
+        };
 
     internal static FieldDefault BatchSizeDefault => EpochFields.BatchSizeDefault;
 
@@ -345,16 +351,16 @@ public sealed record TrainingConfig
             Optimizers = named
                 .Where(networks.Names.Contains)
                 .ToDictionary(name => name, name => OptimizerConfig.Parse(trial, networks, name)),
-            Paired = trial.Task == Tasks.Paired ? TrialSettings.Read<PairedConfig>(trial) : null,
-            Unpaired = trial.Task == Tasks.Unpaired ? UnpairedConfig.Parse(trial) : null,
+            Paired = trial.Task == TaskKinds.Paired ? TrialSettings.Read<PairedConfig>(trial) : null,
+            Unpaired = trial.Task == TaskKinds.Unpaired ? UnpairedConfig.Parse(trial) : null,
         };
     }
 
     /// <summary>Returns the optimizer of a built-in network, such as <see cref="TrainedNetworks.Generator"/>.</summary>
-    internal OptimizerConfig GetOptimizer(string network) => Optimizers.GetValueOrDefault(network, Optimizer);
+    public OptimizerConfig GetOptimizer(string network) => Optimizers.GetValueOrDefault(network, Optimizer);
 
     /// <summary>Returns the config for networks that only generate. They may have fewer images than a batch.</summary>
-    internal TrainingConfig WithoutTraining() => this with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };
+    public TrainingConfig WithoutTraining() => this with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };
 }
 
 /// <summary>A term of the generator's loss.</summary>

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// Thrown if a trial can't be trained with its settings. The message names the field, the value, the allowed values and what to change.

@@ -1,12 +1,12 @@
 using System.Reflection;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Copies the values of a trial into the properties that declare them with <see cref="SettingAttribute"/>.</summary>
-internal static class TrialSettings
+public static class TrialSettings
 {
     /// <summary>Creates an object with the trial's settings. If the trial doesn't use a setting, its property keeps its initial value.</summary>
     public static T Read<T>(TrialSpec trial)

@@ -1,8 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The <see cref="CodeInput"/>s that may run: those that a user has given or allowed, and the files that their steps have read. Each is an empty

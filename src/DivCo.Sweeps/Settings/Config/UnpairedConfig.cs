@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Settings that only the unpaired task has.</summary>
 public sealed record UnpairedConfig
@@ -40,7 +40,7 @@ public sealed record UnpairedConfig
     public required double LambdaKl { get; init; }
 
     /// <summary>True if the task has DRIT's attribute encoder and content discriminator, and reconstructs images with them.</summary>
-    internal bool EncodesAttributes =>
+    public bool EncodesAttributes =>
         Reconstruction switch
         {
             Reconstruction.CrossCycle => true,

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The features that the contrastive term of the unpaired task compares. The term doesn't train the encoder that computes them.</summary>
 public enum UnpairedEncoder

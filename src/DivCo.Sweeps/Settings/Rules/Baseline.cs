@@ -1,6 +1,6 @@
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The settings of a search that leave out the searched loss terms. The winner has to beat them.</summary>
 public static class Baseline

@@ -1,9 +1,9 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The kinds of networks that a built-in GAN has, and the updates that train them.</summary>
-internal enum GanScheme
+public enum GanScheme
 {
     /// <summary>One generator and one discriminator, which are updated in turns.</summary>
     Alternating,
@@ -21,7 +21,7 @@ internal enum GanScheme
 /// <summary>A pair of task and architecture that can be trained without Python. A pair that isn't in <see cref="All"/> is refused.</summary>
 /// <param name="Architecture">The value of <c>model.architecture</c>. Null if the task has no choice.</param>
 /// <param name="Script">The name of the generator's twin in PyTorch, which an export contains.</param>
-internal sealed record BuiltInGan(TaskFacts Task, string? Architecture, GanScheme Scheme, string Script)
+public sealed record BuiltInGan(TaskFacts Task, string? Architecture, GanScheme Scheme, string Script)
 {
     /// <summary>The first row of a task is its default.</summary>
     public static IReadOnlyList<BuiltInGan> All { get; } =
@@ -85,13 +85,13 @@ internal sealed record BuiltInGan(TaskFacts Task, string? Architecture, GanSchem
 /// <summary>The defaults and limits that all architectures of a task share.</summary>
 /// <param name="Tau">The default of <c>tau</c>, unless the trial's encoder has its own.</param>
 /// <param name="Sides">The least height and width of an image, and the number that divides both.</param>
-internal sealed record TaskFacts(string Name, int LatentDim, double Tau, (int Least, int Multiple) Sides)
+public sealed record TaskFacts(string Name, int LatentDim, double Tau, (int Least, int Multiple) Sides)
 {
-    public static readonly TaskFacts Classes = new(Tasks.ClassConditional, LatentDim: 100, Tau: 1, Sides: (8, 1));
+    public static readonly TaskFacts Classes = new(TaskKinds.ClassConditional, LatentDim: 100, Tau: 1, Sides: (8, 1));
 
     // The patch discriminators need 24 pixels.
-    public static readonly TaskFacts Pairs = new(Tasks.Paired, LatentDim: 8, Tau: 0.03, Sides: (24, 1));
+    public static readonly TaskFacts Pairs = new(TaskKinds.Paired, LatentDim: 8, Tau: 0.03, Sides: (24, 1));
 
     // DRIT reduces images to a quarter of their height and width, and needs 4 x 4 pixels there.
-    public static readonly TaskFacts Domains = new(Tasks.Unpaired, LatentDim: 8, Tau: 0.03, Sides: (16, 4));
+    public static readonly TaskFacts Domains = new(TaskKinds.Unpaired, LatentDim: 8, Tau: 0.03, Sides: (16, 4));
 }

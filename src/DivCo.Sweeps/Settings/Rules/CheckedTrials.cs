@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The few trials of a sweep on which commands try its modules and its <c>start_from</c>.</summary>
 public static class CheckedTrials

@@ -1,7 +1,7 @@
 using System.Numerics;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The default of <c>checkpoint.every</c>. Each trial gets at least ten checkpoints, and those of a long trial take at most a tenth of its time.

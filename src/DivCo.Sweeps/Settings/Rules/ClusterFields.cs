@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The fields with which a sweep chooses its workers on a cluster. A command that starts its own servers has no choice.</summary>
 public static class ClusterFields

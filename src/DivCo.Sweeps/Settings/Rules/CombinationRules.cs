@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Checks rules that involve several fields, for all values that the search can draw.</summary>
 internal static class CombinationRules
@@ -109,7 +109,7 @@ internal static class CombinationRules
     private static Violation? CheckBatchParts(SweepSpec spec, FieldValues space)
     {
         // Each such trial gets a default that fits its own shards.
-        var hasOwnDefaults = spec.Trial.Task == Tasks.Tensors && !space.IsSet("batch_size");
+        var hasOwnDefaults = spec.Trial.Task == TaskKinds.Tensors && !space.IsSet("batch_size");
         return hasOwnDefaults ? null : CheckDivisor(space, "shards.data", "batch_size");
     }
 

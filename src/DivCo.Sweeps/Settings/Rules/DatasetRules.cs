@@ -1,11 +1,11 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Checks that the fields of <c>dataset</c> match the data set, the model and the task, for all values that the search can draw.</summary>
-internal static class DatasetRules
+public static class DatasetRules
 {
     private const string Name = "dataset.name";
 
@@ -65,9 +65,9 @@ internal static class DatasetRules
     public static string Kind(string task) =>
         task switch
         {
-            Tasks.Paired => "pairs of images",
-            Tasks.Unpaired => "images of two domains",
-            Tasks.Tensors => "named tensors",
+            TaskKinds.Paired => "pairs of images",
+            TaskKinds.Unpaired => "images of two domains",
+            TaskKinds.Tensors => "named tensors",
             _ => "labelled images",
         };
 

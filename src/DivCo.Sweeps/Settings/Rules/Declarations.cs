@@ -1,6 +1,6 @@
 using System.Reflection;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The settings that the code of this project declares with <see cref="SettingAttribute"/>.</summary>
 public static class Declarations

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The field <c>epochs</c>, and the facts about the data that turn it into <c>steps</c>. A command's check writes these facts below <c>loader</c>. So
@@ -191,11 +191,11 @@ public static class EpochFields
         var parts = Math.Min(CountShards(trial), LargestBatch);
         return trial.Task switch
         {
-            Tasks.Paired or Tasks.Unpaired => 1,
+            TaskKinds.Paired or TaskKinds.Unpaired => 1,
             _ when FindLoaderBatch(trial) is { } size => (int)(parts * Math.Min(size, LargestBatch / parts)),
 
             // Only the check shows whether the data are a DataLoader, which allows any number of shards.
-            Tasks.Tensors => (int)(parts * DivideUp(UsualBatch, parts)),
+            TaskKinds.Tensors => (int)(parts * DivideUp(UsualBatch, parts)),
             _ => UsualBatch,
         };
     }

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The settings below <c>trial.evaluation</c>.</summary>
 [Setting(
@@ -36,7 +36,7 @@ namespace DivCo.Training.Settings;
     Default = 2000,
     When = nameof(FieldConditions.Evaluation)
 )]
-internal static class EvaluationFields
+public static class EvaluationFields
 {
     public const int MinSamples = 100;
 

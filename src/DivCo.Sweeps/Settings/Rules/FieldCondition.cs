@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The condition under which a trial uses a field. The field is never set in other trials.</summary>
 /// <param name="Text">Completes the sentence "is only used ...".</param>

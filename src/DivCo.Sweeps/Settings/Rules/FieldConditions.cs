@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Conditions under which a trial uses a field, each with the error message for trials that don't use the field.</summary>
 internal static class FieldConditions
@@ -37,13 +37,13 @@ internal static class FieldConditions
 
     public static readonly FieldCondition Images = new(
         "with tasks paired and unpaired",
-        trial => trial.Task is Tasks.Paired or Tasks.Unpaired,
+        trial => trial.Task is TaskKinds.Paired or TaskKinds.Unpaired,
         "belongs to tasks paired and unpaired; remove it"
     );
 
     public static readonly FieldCondition Pairs = new(
         "with task paired",
-        trial => trial.Task == Tasks.Paired,
+        trial => trial.Task == TaskKinds.Paired,
         "belongs to task paired; remove it"
     );
 
@@ -61,7 +61,10 @@ internal static class FieldConditions
 
     public static readonly FieldCondition ImageEncoder = new(
         "with the contrastive loss of bicycle_gan, pix2pix and task: unpaired",
-        trial => trial.Task is Tasks.Paired or Tasks.Unpaired && !IsTrainedInTurns(trial) && HasContrastiveTerm(trial),
+        trial =>
+            trial.Task is TaskKinds.Paired or TaskKinds.Unpaired
+            && !IsTrainedInTurns(trial)
+            && HasContrastiveTerm(trial),
         "belongs to the contrastive loss of bicycle_gan, pix2pix and task: unpaired; remove it"
     );
 
@@ -79,13 +82,13 @@ internal static class FieldConditions
 
     public static readonly FieldCondition ContrastiveHead = new(
         "with task: class_conditional and the contrastive loss",
-        trial => trial.Task == Tasks.ClassConditional && HasContrastiveTerm(trial),
+        trial => trial.Task == TaskKinds.ClassConditional && HasContrastiveTerm(trial),
         "belongs to the contrastive loss of task: class_conditional; remove it"
     );
 
     public static readonly FieldCondition Classes = new(
         "with task: class_conditional",
-        trial => trial.Task == Tasks.ClassConditional,
+        trial => trial.Task == TaskKinds.ClassConditional,
         "belongs to task: class_conditional; remove it"
     );
 
@@ -103,7 +106,7 @@ internal static class FieldConditions
 
     public static readonly FieldCondition Domains = new(
         "with task: unpaired",
-        trial => trial.Task == Tasks.Unpaired,
+        trial => trial.Task == TaskKinds.Unpaired,
         "belongs to task: unpaired; remove it"
     );
 
@@ -127,7 +130,8 @@ internal static class FieldConditions
     public static bool IsBicycleGan(TrialSpec trial) =>
         !trial.HasModule && BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.BicycleGan;
 
-    public static bool IsCrossCycle(TrialSpec trial) => trial.Task == Tasks.Unpaired && trial.Reconstruction != "cycle";
+    public static bool IsCrossCycle(TrialSpec trial) =>
+        trial.Task == TaskKinds.Unpaired && trial.Reconstruction != "cycle";
 
     /// <summary>Returns true if the trial updates the discriminator and the generator alternately.</summary>
     public static bool IsTrainedInTurns(TrialSpec trial) =>

@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The value that replaces a missing field. It comes from <see cref="OfTrial"/>, <see cref="OfSweep"/> or <see cref="Implied"/>. If none of
@@ -34,7 +34,7 @@ public sealed record FieldDefault(string Text)
     /// <summary>Creates a default that depends on the task. <paramref name="value"/> is for all tasks without a value of their own.</summary>
     internal static FieldDefault ByTask(object value, object? paired = null, object? unpaired = null)
     {
-        (string Task, object? Value)[] others = [(Tasks.Paired, paired), (Tasks.Unpaired, unpaired)];
+        (string Task, object? Value)[] others = [(TaskKinds.Paired, paired), (TaskKinds.Unpaired, unpaired)];
         var text = string.Concat(
             others.Where(other => other.Value is not null).Select(other => $"; {other.Task}: {Show(other.Value!)}")
         );

@@ -1,8 +1,8 @@
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>A rule for the values that a field allows. It tests values, and describes the allowed ones in words.</summary>
 public abstract record FieldRule

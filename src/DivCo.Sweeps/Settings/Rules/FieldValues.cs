@@ -1,12 +1,12 @@
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The values that each field of the trial can have: the one in <c>trial</c>, or those that the search can draw.</summary>
-internal sealed class FieldValues(SweepSpec spec)
+public sealed class FieldValues(SweepSpec spec)
 {
     /// <summary>
     /// Maximum number of integers that are checked in a range. If any integer of the range breaks a rule about divisors, one of these does too,

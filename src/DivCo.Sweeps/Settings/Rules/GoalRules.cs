@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Checks that metrics, early termination, repeats and the order of results fit together.</summary>
 public static class GoalRules
@@ -19,11 +19,11 @@ public static class GoalRules
             (Func<TrialSpec, bool>)objective.IsIn
         ),
         (MetricNames.LossR1, "r1 above 0", trial => trial.R1 > 0),
-        (MetricNames.LossL1, "task: paired", trial => trial.Task == Tasks.Paired),
+        (MetricNames.LossL1, "task: paired", trial => trial.Task == TaskKinds.Paired),
         (MetricNames.LossCycle, "task: unpaired", FieldConditions.Domains.Holds),
-        (MetricNames.SpreadRatio, "task: paired", trial => trial.Task == Tasks.Paired),
-        (MetricNames.TargetError, "task: paired", trial => trial.Task == Tasks.Paired),
-        (MetricNames.NearestError, "task: paired", trial => trial.Task == Tasks.Paired),
+        (MetricNames.SpreadRatio, "task: paired", trial => trial.Task == TaskKinds.Paired),
+        (MetricNames.TargetError, "task: paired", trial => trial.Task == TaskKinds.Paired),
+        (MetricNames.NearestError, "task: paired", trial => trial.Task == TaskKinds.Paired),
         (MetricNames.LossKl, "an encoder of latents: task: paired or unpaired", FieldConditions.LatentEncoder.Holds),
     ];
 

@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Number of trials of a complete grid search.</summary>
 public static class GridSize

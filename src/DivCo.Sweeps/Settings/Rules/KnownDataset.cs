@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>A data set that trials can select by its name. This record has only what the rules need; the built-in tasks read the images.</summary>
 /// <param name="Images">Number of training images. For a data set with two domains, the number per domain. Null for the user's own images.</param>
@@ -18,25 +18,22 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
 
     public static readonly IReadOnlyList<KnownDataset> All =
     [
-        new("fashion-mnist", 60_000, Settings.Tasks.ClassConditional) { Form = _greyClothes },
-        new("modes", 8192, Settings.Tasks.ClassConditional) { HasModes = true },
-        new("cifar-10", 50_000, Settings.Tasks.ClassConditional)
+        new("fashion-mnist", 60_000, TaskKinds.ClassConditional) { Form = _greyClothes },
+        new("modes", 8192, TaskKinds.ClassConditional) { HasModes = true },
+        new("cifar-10", 50_000, TaskKinds.ClassConditional)
         {
             IsMirrored = true,
             Form = new(32, "its images are 32x32", 3, "its images are in colour"),
         },
-        new("edges-to-fashion", 24_000, Settings.Tasks.Paired) { IsMirrored = true, Form = _greyClothes },
-        new("fills", 4000, Settings.Tasks.Paired)
+        new("edges-to-fashion", 24_000, TaskKinds.Paired) { IsMirrored = true, Form = _greyClothes },
+        new("fills", 4000, TaskKinds.Paired)
         {
             HasModes = true,
             Form = new(32, "its images are 32x32", 1, "its images are grey"),
         },
-        new("sneakers-to-boots", 6000, Settings.Tasks.Unpaired) { IsMirrored = true, Form = _greyClothes },
-        new(ImageFolder, null, Settings.Tasks.ClassConditional, Settings.Tasks.Paired, Settings.Tasks.Unpaired)
-        {
-            IsMirrored = true,
-        },
-        new(Python, null, Settings.Tasks.Tensors),
+        new("sneakers-to-boots", 6000, TaskKinds.Unpaired) { IsMirrored = true, Form = _greyClothes },
+        new(ImageFolder, null, TaskKinds.ClassConditional, TaskKinds.Paired, TaskKinds.Unpaired) { IsMirrored = true },
+        new(Python, null, TaskKinds.Tensors),
     ];
 
     private static DatasetForm _greyClothes => new(32, "its 28x28 images are padded to 32", 1, "its images are grey");
@@ -55,7 +52,7 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
     /// </summary>
     public DatasetForm? Form { get; init; }
 
-    internal static IReadOnlyList<string> Names(Func<KnownDataset, bool> which) =>
+    public static IReadOnlyList<string> Names(Func<KnownDataset, bool> which) =>
         [.. All.Where(which).Select(set => set.Name)];
 
     /// <summary>Returns the data set of a complete trial. Null if its name is unknown.</summary>
@@ -94,5 +91,5 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
         && names.TrueForAll(name => All.Any(set => set.Name == name && such(set)));
 
     private static bool HasClasses(SweepSpec spec) =>
-        new FieldValues(spec).Texts("task").Contains(Settings.Tasks.ClassConditional);
+        new FieldValues(spec).Texts("task").Contains(TaskKinds.ClassConditional);
 }

@@ -1,9 +1,9 @@
-using DivCo.Protocol.V1;
-using static DivCo.Protocol.MetricNames;
+using DivCo.Api.V1;
+using static DivCo.Formats.MetricNames;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
-/// <summary>All metrics of a trial: those of <see cref="Protocol.MetricNames"/>, and those that objectives declare.</summary>
+/// <summary>All metrics of a trial: those of <see cref="Formats.MetricNames"/>, and those that objectives declare.</summary>
 public static class KnownMetrics
 {
     /// <summary>Terms of the generator loss that make images of one condition differ.</summary>
@@ -73,9 +73,9 @@ public static class KnownMetrics
             Frechet => "feature distance between generated and real images (FID): quality and variety in one number",
             Kernel => "feature distance between generated and real images (KID), reliable with few images",
             DifferentBins => "number of bins, out of at most 100, that generated and real images fill differently",
-            Protocol.MetricNames.Divergence =>
+            Formats.MetricNames.Divergence =>
                 "Jensen-Shannon divergence between generated and real images over the bins of ndb",
-            Protocol.MetricNames.Precision => "share of generated images that look real",
+            Formats.MetricNames.Precision => "share of generated images that look real",
             Recall => "share of real images that the generator can reproduce",
             Density => "closeness of generated to real images; about 1 for real images",
             Coverage => "share of real images with a generated image nearby",

@@ -1,11 +1,11 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>A value of <c>diversity_loss</c>. It adds a setting for the weight of its loss term, and a metric.</summary>
 /// <param name="Name">Value of <c>diversity_loss</c> in a sweep file.</param>
-internal sealed record Objective(string Name)
+public sealed record Objective(string Name)
 {
     /// <summary>Path of the setting for the term's weight.</summary>
     public required string Weight { get; init; }

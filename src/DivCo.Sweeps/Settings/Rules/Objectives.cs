@@ -1,7 +1,7 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The losses with which a built-in task can fight mode collapse.</summary>
-internal static class Objectives
+public static class Objectives
 {
     public static Objective Contrastive { get; } =
         new("divco")

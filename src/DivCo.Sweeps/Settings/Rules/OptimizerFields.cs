@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The fields of optimizers. Each is declared once, as <c>optimizer.X</c> for all networks, and also exists as <c>optimizers.NAME.X</c>.</summary>
 public static class OptimizerFields

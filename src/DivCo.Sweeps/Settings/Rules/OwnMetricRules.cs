@@ -1,8 +1,8 @@
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Checks the user's own metrics, as far as that's possible without their files.</summary>
 internal static class OwnMetricRules

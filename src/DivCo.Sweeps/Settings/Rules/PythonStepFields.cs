@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The fields that a trial with its own step uses. All other fields belong to DivCo's step.</summary>
 public static class PythonStepFields

@@ -1,9 +1,9 @@
 using System.Reflection;
 using System.Text.Json;
-using DivCo.Protocol;
+using DivCo.Formats;
 using Value = Google.Protobuf.WellKnownTypes.Value;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The declaration of a trial's setting. Validation, defaults, <c>divco explain</c>, the schema, docs/fields.md and trial.proto all come from it.

@@ -1,6 +1,6 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// A field of the spec: its allowed values, its default, its purpose, and the trials that use it. Validation, defaults, help texts, the JSON Schema

@@ -1,9 +1,9 @@
 using System.Globalization;
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The fields of a trial that starts from another trial's checkpoint, its source. A user names the source in <c>start_from</c>. When the sweep is

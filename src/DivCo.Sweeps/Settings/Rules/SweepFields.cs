@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// Fields of a sweep except its trial, one row each. A new field needs a line in <c>sweep.proto</c>, a row here, and code that uses it. A

@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Creates the search space of a sweep. A point has only the parameters that its trial uses.</summary>
 public static class SweepSpace

@@ -1,9 +1,9 @@
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Values of a trial's <c>task</c>.</summary>
-public static class Tasks
+public static class TaskKinds
 {
     public const string ClassConditional = "class_conditional";
     public const string Paired = "paired";

@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Checks that the networks of each trial's task take its images, and have what its objectives and its encoder need.</summary>
 internal static class TaskRules
@@ -28,7 +28,7 @@ internal static class TaskRules
         Func<TrialSpec, ImageSize, string?> findError
     ) =>
         from trial in space.Corners
-        where trial.Task != Tasks.Tensors
+        where trial.Task != TaskKinds.Tensors
         from value in space.Integers(Size).Select(side => Value.ForNumber(side)).Append(trial.Model.ImageSize)
         where TrialRules.FindError(Size, value) is null
         let error = findError(trial, ImageSize.Of(value))
@@ -69,7 +69,7 @@ internal static class TaskRules
     /// <summary>Returns false if another rule reports the task or the architecture: a misspelled one, or tensors without a step.</summary>
     private static bool HasKnownNames(TrialSpec trial)
     {
-        return trial.Task != Tasks.Tensors
+        return trial.Task != TaskKinds.Tensors
             && IsKnown("task", trial.Task)
             && IsKnown("model.architecture", trial.Model.Architecture);
 
@@ -108,17 +108,17 @@ internal static class TaskRules
 
         var encoderError = (trial.Task, trial.Encoder) switch
         {
-            (Tasks.Paired, "vae") when isPix2Pix =>
+            (TaskKinds.Paired, "vae") when isPix2Pix =>
                 "vae can't be used with model.architecture: pix2pix, which has no such encoder; use generator, or bicycle_gan",
-            (Tasks.Paired, "generator")
+            (TaskKinds.Paired, "generator")
                 when trial.Model.HasInputChannels && trial.Model.InputChannels != trial.Model.Channels =>
                 $"generator takes images of model.input_channels ({trial.Model.InputChannels}), so it can't compare generated ones of model.channels ({trial.Model.Channels}); "
                     + "use vae with model.architecture: bicycle_gan, or diversity_loss: mode_seeking or none",
-            (Tasks.Unpaired, "attribute") when isCycle =>
+            (TaskKinds.Unpaired, "attribute") when isCycle =>
                 "attribute can't be used with reconstruction: cycle, which encodes none; use content, or cross_cycle",
-            (Tasks.Paired, "content" or "attribute") =>
+            (TaskKinds.Paired, "content" or "attribute") =>
                 $"{trial.Encoder} does not belong to task: paired; use generator or vae",
-            (Tasks.Unpaired, "generator" or "vae") =>
+            (TaskKinds.Unpaired, "generator" or "vae") =>
                 $"{trial.Encoder} does not belong to task: unpaired; use content or attribute",
             _ => null,
         };

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The networks that a built-in task trains. They give the fields of optimizers their meaning: <c>optimizers.NAME.X</c> comes
@@ -11,16 +11,16 @@ namespace DivCo.Training.Settings;
 public sealed record TrainedNetworks(IReadOnlyList<string> Names, TrialSpec Defaults)
 {
     /// <summary>The built-in networks that make images.</summary>
-    internal const string Generator = "G";
+    public const string Generator = "G";
 
     /// <summary>The built-in discriminators of images.</summary>
-    internal const string Discriminator = "D";
+    public const string Discriminator = "D";
 
     /// <summary>The built-in encoder from images to latents.</summary>
-    internal const string Encoder = "E";
+    public const string Encoder = "E";
 
     /// <summary>DRIT's discriminator of contents.</summary>
-    internal const string ContentDiscriminator = "D_content";
+    public const string ContentDiscriminator = "D_content";
 
     /// <summary>The networks that make no samples, and so have no use for an average.</summary>
     private IReadOnlyList<string> WithoutAverage { get; init; } = [];
@@ -35,7 +35,7 @@ public sealed record TrainedNetworks(IReadOnlyList<string> Names, TrialSpec Defa
             _ => [Generator, Discriminator],
         };
         var defaults = new TrialSpec();
-        foreach (var name in trial.Task == Tasks.Unpaired ? names : [])
+        foreach (var name in trial.Task == TaskKinds.Unpaired ? names : [])
         {
             // These are the values of DRIT's published code.
             defaults.Optimizers[name] =

@@ -1,9 +1,9 @@
 using System.Runtime.CompilerServices;
-using DivCo.Protocol;
-using DivCo.Protocol.Search;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Counts the trials that a sweep can have. Equal settings give equal weights, so each combination is trained only once.</summary>
 public static class TrialCount

@@ -1,13 +1,13 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// Completes trials with the defaults of <see cref="TrialFields"/>. Some defaults depend on other fields, and some trials don't use all
 /// fields. If a default depends on a searched field, each trial gets its own default, and the trial in the sweep's spec leaves the field out.
 /// </summary>
-internal static class TrialDefaults
+public static class TrialDefaults
 {
     /// <summary>Sets the defaults that all trials of a sweep share, and removes fields whose value means the same as leaving them out.</summary>
     public static void Apply(SweepSpec spec)

@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Checks each field of the trial on its own.</summary>
 internal static class TrialRules

@@ -1,8 +1,8 @@
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// Fields that name a PyTorch module which a cluster must get: a Python step, a metric, or a network for features. In a sweep file, such a field

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The advice for a trial on pairs whose samples hardly vary. One target for each input can't show whether that's a fault.</summary>
 public static class VarietyAdvice

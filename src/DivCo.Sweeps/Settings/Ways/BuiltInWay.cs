@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The rules for DivCo's own GANs, whose networks, losses and updates follow from a trial's settings.</summary>
 internal sealed class BuiltInWay : TrainingWay
@@ -121,7 +121,7 @@ internal sealed class BuiltInWay : TrainingWay
 
     private static IEnumerable<Violation> CheckData(FieldValues space)
     {
-        if (space.Corners.Any(trial => trial.Task == Tasks.Tensors))
+        if (space.Corners.Any(trial => trial.Task == TaskKinds.Tensors))
         {
             yield return new(
                 $"trial.{PythonStepFields.Path}",

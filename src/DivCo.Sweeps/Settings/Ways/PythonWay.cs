@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The rules for a user's step, as far as they are known without its code. A child checks the rest.</summary>
 internal sealed class PythonWay : TrainingWay
@@ -63,7 +63,7 @@ internal sealed class PythonWay : TrainingWay
 
     internal override IEnumerable<Violation> Check(SweepSpec complete, FieldValues space)
     {
-        foreach (var (path, own) in new[] { ("task", Tasks.Tensors), ("dataset.name", KnownDataset.Python) })
+        foreach (var (path, own) in new[] { ("task", TaskKinds.Tensors), ("dataset.name", KnownDataset.Python) })
         {
             if (space.Texts(path).FirstOrDefault(value => value != own) is { } other)
             {

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
+using DivCo.Api.V1;
+using DivCo.Formats;
 
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// The rules and the advice in which a built-in task and a Python step differ. Shared code calls these members instead of asking which of the two it
@@ -73,7 +73,7 @@ public abstract class TrainingWay
     /// <summary>Returns the changes with which a trial needs less memory than it did on so many workers.</summary>
     public abstract string AdviseMemory(TrialSpec trial, Resources resources, int workers);
 
-    /// <inheritdoc cref="Tasks.UpdatesPerStep"/>
+    /// <inheritdoc cref="TaskKinds.UpdatesPerStep"/>
     internal abstract int CountUpdates(TrialSpec trial);
 
     /// <summary>Returns true if the user's code takes the place of a field below <c>trial</c>. The field then has no default.</summary>

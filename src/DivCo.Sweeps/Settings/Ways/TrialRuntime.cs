@@ -1,4 +1,4 @@
-namespace DivCo.Training.Settings;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The software that computes a trial's steps. A device has a hardware class for each.</summary>
 public enum TrialRuntime

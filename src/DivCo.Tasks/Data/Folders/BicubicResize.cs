@@ -3,9 +3,9 @@ using System.Drawing;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>
 /// Image resizing by cubic convolution (Keys 1981, a = -0.5). When an image shrinks, the kernel is widened to prevent aliasing. The image is resized

@@ -1,6 +1,6 @@
-using DivCo.Training.Data.Packs;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>A search for images or pairs that two lists have in common. It only reads the files whose lengths occur in both.</summary>
 internal static class EqualFiles

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>Report that shows users which images were found in their folder.</summary>
 /// <param name="Folders">Number of images in each folder, in the order of classes or domains.</param>

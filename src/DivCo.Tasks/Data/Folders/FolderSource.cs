@@ -1,10 +1,10 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
-using DivCo.Training.Data.Packs;
+using DivCo.Formats;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>
 /// The training or test images of a folder. Every file is read before training, so that all problems are reported together. The result doesn't

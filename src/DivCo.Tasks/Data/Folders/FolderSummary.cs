@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>A summary of a folder's images, grouped by the shape of their paths. It helps users to write patterns, and decides nothing.</summary>
 internal static partial class FolderSummary

@@ -2,11 +2,11 @@ using System.Buffers;
 using System.Numerics;
 using System.Runtime.InteropServices;
 using System.Text;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using Sdcb.SimdCodecs.Png;
 using SkiaSharp;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>
 /// Decoder for PNG, JPEG and WebP. The same bytes always give the same pixels, because colour profiles are ignored. Transparent pixels are blended

@@ -1,6 +1,6 @@
-using DivCo.Training.Data.Packs;
+using DivCo.Tasks.Data.Packs;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>
 /// Reader for folders with a user's own images. <see cref="FolderLayout"/> decides which files are images and how they are grouped.

@@ -1,8 +1,8 @@
 using System.Drawing;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>Settings that turn the images of a folder into those from which training crops its windows.</summary>
 /// <param name="Formats">Format of each image of a sample: the input before the target.</param>

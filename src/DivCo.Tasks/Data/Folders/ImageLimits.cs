@@ -1,4 +1,4 @@
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>Limits for folders of images. The files aren't trusted, and a small file can decode to a huge image.</summary>
 internal static class ImageLimits

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>The scales of pairs whose sizes differ by a whole factor, as for super-resolution. The smaller image has scale 1.</summary>
 internal sealed record PairScales(int A, int B)

@@ -1,6 +1,6 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>The default patterns of each task: the folders that docs/image-folders.md lists. Their names may be in upper or lower case.</summary>
 internal static class UsualFolders

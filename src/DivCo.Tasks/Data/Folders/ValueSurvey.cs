@@ -1,8 +1,8 @@
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data.Folders;
+namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>The channels, labels and shapes that images have before training changes them. Warnings and the proposals of <c>divco init</c> come from it.</summary>
 /// <param name="Format">The format in which training reads the images.</param>

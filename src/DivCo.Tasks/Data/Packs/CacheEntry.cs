@@ -1,8 +1,9 @@
 using System.Text;
 using System.Text.Json;
-using DivCo.Protocol;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>The link from a source to its pack. Its file has the SHA-256 of the JSON, and then the JSON.</summary>
 /// <param name="Pack">SHA-256 of the pack's index, which is also the pack's name.</param>

@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Training.Data.Folders;
+using DivCo.Formats;
+using DivCo.Tasks.Data.Folders;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>The files of one source in the cache. Only the holder of the lock may change them.</summary>
 /// <param name="Root">The cache folder.</param>

@@ -1,7 +1,8 @@
 using System.Diagnostics;
-using DivCo.Protocol;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>Images that are prepared once, into a pack in the cache. Later commands and processes map that pack.</summary>
 internal abstract class CachedSource(DatasetRequest request) : IImageSource

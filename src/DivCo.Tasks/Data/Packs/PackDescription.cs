@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Folders;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>The meaning of a pack's samples.</summary>
 /// <param name="Names">Names of the classes or domains. Empty for pairs.</param>

@@ -4,10 +4,10 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
-using DivCo.Training.Data.Folders;
+using DivCo.Formats;
+using DivCo.Tasks.Data.Folders;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>Everything in a pack after its pixels: a row for each sample, the description as JSON, and the footer.</summary>
 /// <param name="Sha256">Hash of rows and description. The rows have the hashes of the samples, so it identifies the whole pack.</param>

@@ -1,8 +1,8 @@
 using System.Text.Json;
-using DivCo.Protocol;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>The settings that decide which pixels a trial gets from a data set, as a text. Running sweeps have it in their files, so don't change it.</summary>
 public static class PackKey

@@ -1,7 +1,7 @@
 using System.IO.Hashing;
-using DivCo.Protocol;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>The row of a sample in a pack's index, with the same layout as in the file. A sample is one image or a pair.</summary>
 /// <param name="Label">Position of the sample's class or domain in <see cref="PackDescription.Names"/>.</param>

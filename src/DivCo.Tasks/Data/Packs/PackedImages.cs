@@ -1,8 +1,10 @@
 using System.Buffers;
-using DivCo.Protocol;
-using DivCo.Training.Data.Folders;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Tasks.Data.Folders;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>The samples of a data set, as training reads them. A sample that the pack can't deliver intact comes from the source. Thread-safe.</summary>
 /// <param name="pack">Null if the cache couldn't take the pack.</param>

@@ -1,6 +1,6 @@
-using DivCo.Training.Data.Folders;
+using DivCo.Tasks.Data.Folders;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>The results of reading a source, other than its pack.</summary>
 /// <param name="Sha256">The data set's identity, <see cref="Dataset.Sha256"/>.</param>

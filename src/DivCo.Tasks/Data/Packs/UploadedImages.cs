@@ -1,9 +1,10 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Protocol;
-using DivCo.Training.Data.Folders;
+using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Tasks.Data.Folders;
 
-namespace DivCo.Training.Data.Packs;
+namespace DivCo.Tasks.Data.Packs;
 
 /// <summary>
 /// The images of a folder on another machine: a JSON file that lists a pack for each way in which a sweep reads them. The packs lie beside it. They

@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Formats;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>
 /// Synthetic image pairs for which all correct outputs are known. The input is the outline of a shape; the target is the same shape filled with one
@@ -110,7 +110,7 @@ internal sealed record FillsFigure(byte[] Parts, int Grey)
     private const int MaxSide = 24;
 
     // A fixed seed: every trial gets the same pairs.
-    private static readonly PhiloxStream _stream = new(seed: 0, StreamPurpose.SyntheticData);
+    private static readonly PhiloxSequence _stream = new(seed: 0, StreamPurpose.SyntheticData);
 
     public static FillsFigure Draw(int number, int size, int greys)
     {
@@ -136,7 +136,7 @@ internal sealed record FillsFigure(byte[] Parts, int Grey)
 
         // The data set 'modes' uses time 0 of the same random stream. Use time 1 to get different numbers.
         int Below(uint element, int bound) =>
-            (int)(PhiloxStream.ToUniform(_stream.Bits(time: 1, (uint)number, 0, element)) * bound);
+            (int)(PhiloxSequence.ToUniform(_stream.Bits(time: 1, (uint)number, 0, element)) * bound);
 
         bool Covers(int x, int y) =>
             x >= 0

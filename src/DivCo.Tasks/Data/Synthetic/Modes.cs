@@ -1,11 +1,11 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Data;
+namespace DivCo.Tasks.Data;
 
 /// <summary>
 /// Synthetic labelled images whose modes are known exactly. The class is a shape, and the mode is the shape's position (one of eight on a circle). A
@@ -22,7 +22,7 @@ public sealed class Modes : LabelledImages
     private const int ImagesPerMode = 256; // in the training split; the test split has half as many
 
     // A fixed seed: every trial gets the same images.
-    private static readonly PhiloxStream _noise = new(seed: 0, StreamPurpose.SyntheticData);
+    private static readonly PhiloxSequence _noise = new(seed: 0, StreamPurpose.SyntheticData);
 
     private readonly float[] _centres;
 

@@ -1,13 +1,13 @@
 using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Hardware;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Engine.Inputs;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Packs;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Evaluation.FeatureNets;
+namespace DivCo.Tasks.Evaluation.FeatureNets;
 
 /// <summary>
 /// A network in a child Python: InceptionV3, LPIPS, or the user's own. On the CPU, each thread that

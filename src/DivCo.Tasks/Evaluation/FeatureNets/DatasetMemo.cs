@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
-using DivCo.Training.Data;
+using DivCo.Tasks.Data;
 
-namespace DivCo.Training.Evaluation.FeatureNets;
+namespace DivCo.Tasks.Evaluation.FeatureNets;
 
 /// <summary>Values that a process computes once for an open data set. They stay in memory as long as the data set does.</summary>
 internal sealed class DatasetMemo<T>

@@ -2,10 +2,10 @@ using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
-using DivCo.Protocol;
-using DivCo.Training.Data;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
 
-namespace DivCo.Training.Evaluation.FeatureNets;
+namespace DivCo.Tasks.Evaluation.FeatureNets;
 
 /// <summary>
 /// Cache of what evaluations compute from real images: features, neighbours and bins. Several processes can share it. Each entry is one file with a

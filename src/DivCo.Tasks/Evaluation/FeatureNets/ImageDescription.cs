@@ -1,8 +1,8 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Pictures;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Pictures;
 
-namespace DivCo.Training.Evaluation.FeatureNets;
+namespace DivCo.Tasks.Evaluation.FeatureNets;
 
 /// <summary>The values that the default metric keeps of an image.</summary>
 /// <param name="Features">Values that describe its look.</param>

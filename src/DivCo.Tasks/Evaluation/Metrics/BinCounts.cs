@@ -1,7 +1,7 @@
 using System.Numerics.Tensors;
 using MathNet.Numerics;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Comparison of the bin counts of two sets of samples (Richardson and Weiss, "On GANs and GMMs", NeurIPS 2018). It gives the number of

@@ -1,6 +1,6 @@
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Alternatives to precision and recall that outliers can't distort, because only the balls of real samples count (Naeem, Oh, Uh, Choi and

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>Differences between images of the same condition. They are 0 if a generator ignores its latent.</summary>
 public static class Diversity

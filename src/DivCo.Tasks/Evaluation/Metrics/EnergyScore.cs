@@ -1,7 +1,7 @@
-using DivCo.Protocol;
+using DivCo.Sweeps;
 using MathNet.Numerics.LinearAlgebra;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// The energy score (Gneiting and Raftery, 2007) of samples whose inputs have one target each: their mean distance from the target, minus half their

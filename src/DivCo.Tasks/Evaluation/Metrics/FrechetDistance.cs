@@ -1,8 +1,8 @@
 using System.Numerics.Tensors;
-using DivCo.Protocol;
+using DivCo.Sweeps;
 using MathNet.Numerics.LinearAlgebra;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Frechet distance (squared 2-Wasserstein distance) of two Gaussians: |m1 - m2|^2 + tr(C1 + C2 - 2 (C1 C2)^(1/2)). Heusel et al. (2017)

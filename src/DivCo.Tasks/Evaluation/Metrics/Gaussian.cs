@@ -1,6 +1,6 @@
 using System.Numerics.Tensors;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>A normal distribution of n dimensions.</summary>
 /// <param name="Mean">[n]</param>

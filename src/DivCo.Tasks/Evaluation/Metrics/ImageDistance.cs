@@ -1,9 +1,10 @@
 using System.Numerics.Tensors;
-using DivCo.Protocol;
-using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Formats;
+using DivCo.Sweeps;
+using DivCo.Tasks.Evaluation.FeatureNets;
 using MathNet.Numerics.LinearAlgebra;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// The formulas of the default metric. It adds up two gaps: one asks whether images look real, the other whether they fit their conditions.

@@ -1,7 +1,7 @@
-using DivCo.Training.Hardware;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Platform;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Result of k-means clustering: Lloyd's algorithm with k-means++ seeds (Arthur and Vassilvitskii 2007), best of several runs. The same
@@ -27,7 +27,7 @@ internal sealed record KMeans(FeatureRows Centres, int[] Assignment, double Iner
         ArgumentOutOfRangeException.ThrowIfGreaterThan(clusters, rows.Count);
         ArgumentOutOfRangeException.ThrowIfLessThan(starts, 1);
         ArgumentOutOfRangeException.ThrowIfLessThan(maxIterations, 1);
-        var stream = new PhiloxStream(seed, StreamPurpose.EvaluationDraw);
+        var stream = new PhiloxSequence(seed, StreamPurpose.EvaluationDraw);
         var silent = runner is null ? null : runner with { Progress = null };
         return Enumerable
             .Range(0, starts)
@@ -128,7 +128,7 @@ internal sealed record KMeans(FeatureRows Centres, int[] Assignment, double Iner
     private static FeatureRows Seeds(
         FeatureRows rows,
         int clusters,
-        PhiloxStream stream,
+        PhiloxSequence stream,
         uint start,
         BatchRunner? runner
     )
@@ -141,7 +141,7 @@ internal sealed record KMeans(FeatureRows Centres, int[] Assignment, double Iner
             RowProducts.SquaredDistances(rows, rows.Select([chosen[^1]]), runner, (row, distances) =>
                 nearest[row] = Math.Min(nearest[row], distances[0])
             );
-            var place = PhiloxStream.ToUniform(stream.Bits(1, start, 0, (uint)chosen.Count)) * nearest.Sum();
+            var place = PhiloxSequence.ToUniform(stream.Bits(1, start, 0, (uint)chosen.Count)) * nearest.Sum();
             var next = 0;
             for (; next < nearest.Length - 1 && place >= nearest[next]; next++)
             {

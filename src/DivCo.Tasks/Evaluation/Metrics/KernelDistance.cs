@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Sweeps;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Kernel distance of two sets of features (KID; Binkowski, Sutherland, Arbel and Gretton, ICLR 2018). It's the unbiased estimate of MMD^2
@@ -21,7 +21,7 @@ internal static class KernelDistance
         var samples = Math.Min(real.Count, generated.Count);
         var size = Math.Min(blockSize, samples);
         ArgumentOutOfRangeException.ThrowIfLessThan(size, 2, nameof(blockSize));
-        var stream = new PhiloxStream(seed, StreamPurpose.EvaluationDraw);
+        var stream = new PhiloxSequence(seed, StreamPurpose.EvaluationDraw);
         var first = RandomOrder.Shuffle(real.Count, stream, sample: 0);
         var second = RandomOrder.Shuffle(generated.Count, stream, sample: 1);
         var blocks = Enumerable

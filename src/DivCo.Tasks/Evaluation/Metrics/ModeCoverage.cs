@@ -1,6 +1,6 @@
-using DivCo.Training.Data;
+using DivCo.Tasks.Data;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>Finds out which of the known modes of a synthetic data set an image shows.</summary>
 internal static class ModeCoverage

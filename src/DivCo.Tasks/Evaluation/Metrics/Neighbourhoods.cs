@@ -1,6 +1,6 @@
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Estimated support of a distribution: a ball around each sample, with the distance to the k-th nearest other sample as its radius (Kynkäänniemi et al.,

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>Pixel distances between two images of the same size.</summary>
 internal static class PixelDistance

@@ -1,6 +1,6 @@
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Precision and recall of a generator (Kynkäänniemi, Karras, Laine, Lehtinen and Aila, "Improved Precision and Recall Metric for Assessing

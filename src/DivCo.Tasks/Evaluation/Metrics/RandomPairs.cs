@@ -1,6 +1,6 @@
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>Random pairs of different images of a condition, for the mean perceptual distance.</summary>
 internal static class RandomPairs
@@ -10,7 +10,7 @@ internal static class RandomPairs
     public static (int One, int Other)[] Draw(int images, int pairs, ulong seed, int condition)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(images, 2);
-        var stream = new PhiloxStream(seed, StreamPurpose.EvaluationDraw);
+        var stream = new PhiloxSequence(seed, StreamPurpose.EvaluationDraw);
         var drawn = new (int, int)[pairs];
         for (var i = 0; i < pairs; i++)
         {

@@ -1,7 +1,7 @@
-using DivCo.Training.Hardware;
+using DivCo.Platform;
 using MathNet.Numerics.LinearAlgebra;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Inner products and distances between all rows of two sets, in float64 and with the same bits on every machine. The results come in blocks, so the

@@ -1,7 +1,7 @@
-using DivCo.Training.Hardware;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Platform;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Bins for comparing the distributions of training samples and generated samples (Richardson and Weiss, "On GANs and GMMs", NeurIPS 2018). The bins
@@ -73,7 +73,7 @@ internal sealed class SampleBins
     /// </summary>
     public static int[] Dimensions(int length, ulong seed) =>
         length > ManyDimensions
-            ? RandomOrder.Shuffle(length, new PhiloxStream(seed, StreamPurpose.EvaluationDraw), sample: 0, time: 2)[
+            ? RandomOrder.Shuffle(length, new PhiloxSequence(seed, StreamPurpose.EvaluationDraw), sample: 0, time: 2)[
                 ..Math.Min(length / Share, MostDimensions)
             ]
             : [.. Enumerable.Range(0, length)];

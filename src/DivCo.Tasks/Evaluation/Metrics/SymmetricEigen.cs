@@ -1,7 +1,7 @@
 using System.Numerics.Tensors;
 using MathNet.Numerics.LinearAlgebra;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// The eigenvalues and eigenvectors of a symmetric matrix, by Householder reflections and implicit QR steps (Golub and Van Loan, section 8.3).

@@ -1,7 +1,7 @@
 using System.Numerics.Tensors;
-using DivCo.Training.Evaluation.FeatureNets;
+using DivCo.Tasks.Evaluation.FeatureNets;
 
-namespace DivCo.Training.Evaluation.Metrics;
+namespace DivCo.Tasks.Evaluation.Metrics;
 
 /// <summary>
 /// Detector of generated images that copy a training image, or its mirror image. The thumbnail of a copy is less than half as far from that image's

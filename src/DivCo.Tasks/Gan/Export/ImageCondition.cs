@@ -1,6 +1,6 @@
-using DivCo.Training.Pictures;
+using DivCo.Tasks.Pictures;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>A condition for which <see cref="ImageWriter"/> generates images.</summary>
 /// <param name="Number">The model's number of the condition. With an input, it only selects the direction of the translation.</param>

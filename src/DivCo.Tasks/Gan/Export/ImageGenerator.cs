@@ -1,12 +1,12 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Pictures;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Pictures;
+using DivCo.Tasks.Sampling;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Generates images with a trained model in evaluation mode. The same condition, seed and index give the same image, regardless of how many images
@@ -49,8 +49,8 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
         var width = config.Model.Width;
         var maps = config.Task switch
         {
-            Tasks.Unpaired => 36 * (width + (config.Model.LatentDim / 2)),
-            Tasks.Paired => (6 * width) + (3 * config.Model.LatentDim),
+            TaskKinds.Unpaired => 36 * (width + (config.Model.LatentDim / 2)),
+            TaskKinds.Paired => (6 * width) + (3 * config.Model.LatentDim),
             _ => 2 * width,
         };
         return sizeof(float) * (maps + (4L * (config.Model.Channels + config.Model.InputChannels)));

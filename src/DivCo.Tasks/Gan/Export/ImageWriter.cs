@@ -1,12 +1,12 @@
 using System.Runtime.InteropServices;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Hardware;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Pictures;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>Returns the latent of an image, [latent dim].</summary>
 /// <param name="condition">The <see cref="ImageCondition.Number"/>, which is the same for all inputs.</param>

@@ -1,10 +1,10 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
-using DivCo.Protocol;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Exports a checkpoint for use outside of DivCo.Cluster. The generator becomes a Python module with a model card. Each network that the module
@@ -47,7 +47,7 @@ public static partial class PyTorchExport
             config.Model.Norm.ToString().ToLowerInvariant(),
             [config.Model.ImageSize.Height, config.Model.ImageSize.Width],
             config.Model.Channels,
-            config.Task == Tasks.ClassConditional ? null : config.Model.InputChannels,
+            config.Task == TaskKinds.ClassConditional ? null : config.Model.InputChannels,
             config.Model.LatentDim,
             ClassesOf(config, snapshot),
             classNames
@@ -106,7 +106,7 @@ public static partial class PyTorchExport
     /// shows the number. Null if the task has no classes.
     /// </summary>
     private static int? ClassesOf(TrainingConfig config, TrainingSnapshot snapshot) =>
-        config.Task == Tasks.ClassConditional ? BesideTheLatent(config, snapshot, "generator.layer1.weight") : null;
+        config.Task == TaskKinds.ClassConditional ? BesideTheLatent(config, snapshot, "generator.layer1.weight") : null;
 
     private static int BesideTheLatent(TrainingConfig config, TrainingSnapshot snapshot, string first) =>
         snapshot.Weights.FirstOrDefault(tensor => tensor.Name == first)?.Shape is { Count: 4 } shape

@@ -1,13 +1,10 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Gan.Paired;
-using DivCo.Training.Gan.Unpaired;
-using DivCo.Training.Offline;
-using DivCo.Training.Python;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan.Paired;
+using DivCo.Tasks.Gan.Unpaired;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>Writer of a built-in task's <see cref="StepBatch"/>.</summary>
 public static class TaskBatch

@@ -1,9 +1,9 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The networks of a checkpoint, for generating and evaluating images. The model has no optimizer, so it can't be trained.</summary>
 public sealed class TrainedModel : IDisposable

@@ -1,8 +1,8 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Adversarial losses as functions of a discriminator's logits, one value for each logit. <see cref="MultiScaleLoss"/> sums them in float64.

@@ -1,9 +1,9 @@
 using DivCo.Losses;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The <see cref="Contrastive"/> loss as a term of the built-in tasks.</summary>
 /// <param name="negatives">N: number of negatives for each query.</param>

@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The discriminator's loss terms for real and for generated images.</summary>
 internal static class DiscriminatorLosses

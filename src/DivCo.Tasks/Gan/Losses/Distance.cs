@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>Sums of the absolute differences (L1) between two tensors, such as generated images and their targets.</summary>
 internal static class Distance

@@ -1,8 +1,8 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Penalties that keep the latents of an encoder close to N(0, I), so that images can later be generated from latents drawn from N(0, I).

@@ -1,8 +1,7 @@
 using DivCo.Losses;
-using DivCo.Training.Settings;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary><see cref="LatentRegression"/> as a term of the built-in tasks.</summary>
 internal sealed class LatentRegressionTerm : DiversityTerm

@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>One term of an update's loss. The loss is the sum of weight times value over all terms.</summary>
 /// <param name="Name">Name of the metric that reports the term's value, without its weight.</param>

@@ -1,7 +1,7 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>A shard's part of a mean over the whole batch. Only this type knows where a sum lies in the vector that the ranks exchange.</summary>
 /// <param name="Sum">A float64 scalar.</param>

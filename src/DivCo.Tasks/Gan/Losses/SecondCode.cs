@@ -1,4 +1,4 @@
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The use of a sample's second code: another random latent, independent of the sample's query.</summary>
 internal enum SecondCode

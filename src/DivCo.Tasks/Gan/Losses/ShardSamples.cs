@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The samples of a shard, as the task passes them to the terms of its loss.</summary>
 /// <param name="Code">

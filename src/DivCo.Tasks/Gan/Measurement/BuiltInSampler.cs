@@ -1,10 +1,10 @@
-using DivCo.Training.Evaluation;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Sampling;
-using DivCo.Training.Torch;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Sampling;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The sampler of a built-in task. The rows may come from any split of the task's data. Several threads can use it.</summary>
 public sealed class BuiltInSampler : Sampler
@@ -60,7 +60,7 @@ public sealed class BuiltInSampler : Sampler
         }
         else
         {
-            var stream = new PhiloxStream(request.Seed, StreamPurpose.EvaluationLatent);
+            var stream = new PhiloxSequence(request.Seed, StreamPurpose.EvaluationLatent);
             NormalDistribution.Draw(stream, time: 1, draw.Condition, draw.Number, latent);
         }
 

@@ -1,12 +1,12 @@
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Loop;
-using DivCo.Training.Sampling;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>Finishes a picture and the metrics of samples. It needs no sampler, so the training can continue meanwhile.</summary>
 internal delegate (byte[] Png, IReadOnlyList<MetricSet> Sets) FinishSamples();

@@ -1,7 +1,7 @@
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The images and settings with which a built-in task measures its checkpoints. They don't affect the weights.</summary>
 public sealed record MeasurementInputs

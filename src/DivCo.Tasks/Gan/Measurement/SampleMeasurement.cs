@@ -1,8 +1,8 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Loop;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Evaluation;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Gives the checkpoints of a built-in task a picture of samples, the metrics of these samples, and the trial's evaluation. Unless the ranks make the

@@ -1,13 +1,12 @@
+using DivCo.Children;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Children;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Sampling;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Training;
+using DivCo.Platform;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Evaluates a trial's checkpoints on the workers that train it. When the group of workers changes, a new object replaces this one. A checkpoint is

@@ -1,8 +1,8 @@
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Sampling;
+using DivCo.Engine.Training;
+using DivCo.Platform;
+using DivCo.Tasks.Sampling;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// A sampler whose batches the ranks of a run compute in turns. All ranks must make the same calls, and each gets all results. The rows and the random

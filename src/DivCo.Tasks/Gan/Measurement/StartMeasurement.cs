@@ -1,10 +1,10 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data.Packs;
+using DivCo.Tasks.Evaluation;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// The picture and the metrics of the state from which a trial starts, so that users see whether the training improves it. The first step waits

@@ -1,9 +1,9 @@
 using DivCo.Losses;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The update whose loss has the trial's diversity terms, with the contrastive term if the trial uses it.</summary>
 /// <param name="directions">Number of images for each latent: 2 if the task translates in both directions, and adds the terms of both.</param>

@@ -1,6 +1,6 @@
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Draws the latents of DivCo (Liu et al., CVPR 2021, section 3.2). A query is drawn from N(0, I). Each element of a positive is uniformly
@@ -14,9 +14,9 @@ namespace DivCo.Training.Gan;
 /// <param name="radius">R, above 0 and at most 3.</param>
 internal sealed class LatentAugmentation(ulong seed, double radius)
 {
-    private readonly PhiloxStream _queries = new(seed, StreamPurpose.Query);
-    private readonly PhiloxStream _positives = new(seed, StreamPurpose.Positive);
-    private readonly PhiloxStream _negatives = new(seed, StreamPurpose.Negative);
+    private readonly PhiloxSequence _queries = new(seed, StreamPurpose.Query);
+    private readonly PhiloxSequence _positives = new(seed, StreamPurpose.Positive);
+    private readonly PhiloxSequence _negatives = new(seed, StreamPurpose.Negative);
 
     public void DrawQuery(int step, int sample, Span<float> destination) =>
         NormalDistribution.Draw(_queries, step, sample, 0, destination);

@@ -1,7 +1,7 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// The order of a shard's latents and of everything computed from them, with one row for each latent. First come the queries, then the positives, the

@@ -1,9 +1,9 @@
 using DivCo.Collectives.Shards;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Draws the latents of a shard. The first latent of a sample is its query. For the contrastive term, a sample also has a positive, which is close to
@@ -13,7 +13,7 @@ namespace DivCo.Training.Gan;
 internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool contrasts, SecondCode secondCode)
 {
     private readonly LatentAugmentation _augmentation = new(config.Seed, config.Radius);
-    private readonly PhiloxStream _secondCodes = new(config.Seed, StreamPurpose.SecondCode);
+    private readonly PhiloxSequence _secondCodes = new(config.Seed, StreamPurpose.SecondCode);
     private readonly int _negatives = config.Negatives / grid.Negatives;
     private readonly int _dim = config.Model.LatentDim;
 

@@ -1,10 +1,10 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Copies tensors between the GPUs of one process. Each GPU fetches what it needs, with one stream for each peer, so all copies run at the same

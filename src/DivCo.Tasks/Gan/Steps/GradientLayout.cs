@@ -1,8 +1,8 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// The layout of the tensor that is summed over shards. It starts with the gradient, in the layout of the trained tensors, one network after the

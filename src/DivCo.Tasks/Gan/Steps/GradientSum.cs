@@ -1,11 +1,11 @@
 using System.Diagnostics;
 using System.Runtime.ExceptionServices;
 using DivCo.Collectives.Shards;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Adds up the gradients of one rank's shards along the binary tree, in flat buffers that all updates reuse. One buffer is enough for two shards,

@@ -1,9 +1,9 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Shards;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// The copies of one sum between a GPU and pinned memory. They are made in buckets, so the all-reduce can send the first buckets while later ones

@@ -2,14 +2,14 @@ using System.Numerics;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Collectives.Shards;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 using NodeSums = System.Collections.Generic.IReadOnlyList<(
     DivCo.Collectives.Shards.TreeNode Node,
     TorchSharp.torch.Tensor? Sum
 )>;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Creates the exchanges of one rank. The GPUs of one process form a group, and copy tensors directly. Groups communicate through host memory.

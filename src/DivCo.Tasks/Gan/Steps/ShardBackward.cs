@@ -1,7 +1,7 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Runs the backward passes of shards. A backward pass starts from the gradient of the loss with respect to the shard's outputs, and adds what the

@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// The forward passes of a rank's shards. The loss depends on sums over all shards, so backward passes can't start before all forward passes are

@@ -1,11 +1,11 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
-using DivCo.Training.Hardware;
-using DivCo.Training.Loop;
-using DivCo.Training.Torch;
+using DivCo.Engine.Training;
+using DivCo.Platform;
+using DivCo.Tasks.Torch;
 using TorchSharp;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>Runs the steps of a built-in task on one rank. Each update is computed from the shards of all ranks, and then applied to the state.</summary>
 internal sealed class StepRunner(

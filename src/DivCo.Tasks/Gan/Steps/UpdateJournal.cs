@@ -1,9 +1,8 @@
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Loop;
-using DivCo.Training.Torch;
+using DivCo.Engine.Diagnosis;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// The history of a built-in task's updates. A CPU adds each update at once. A GPU collects the numbers in a ring in its own memory, so the host

@@ -1,7 +1,7 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The losses of one update. They stay on the device until they are read.</summary>
 internal sealed class UpdateLosses

@@ -1,7 +1,7 @@
-using DivCo.Training.Diagnosis;
+using DivCo.Engine.Diagnosis;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The numbers that an applied or skipped update leaves on the device.</summary>
 /// <param name="Losses">Names the losses. Its own tensor may be gone.</param>

@@ -1,10 +1,10 @@
 using DivCo.Collectives;
 using DivCo.Collectives.Shards;
-using DivCo.Training.Loop;
-using DivCo.Training.Torch;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Computes updates on this rank's shards, without changing the trained state. First it runs the forward passes. Each one returns statistics (the

@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// The result of an update's computation, ready to be applied to the weights. It has the same bits on every worker, for any number of workers. The

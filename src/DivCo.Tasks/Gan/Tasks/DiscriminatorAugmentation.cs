@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Torch;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Formats;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Differentiable augmentation (Zhao et al., NeurIPS 2020). The discriminator never sees an original image, real or generated. It sees a shifted copy
@@ -16,8 +16,8 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
     private const double LargestShift = 1.0 / 8,
         Cutout = 1.0 / 2;
 
-    private readonly PhiloxStream _reals = new(seed, StreamPurpose.RealVariation);
-    private readonly PhiloxStream _generated = new(seed, StreamPurpose.GeneratedVariation);
+    private readonly PhiloxSequence _reals = new(seed, StreamPurpose.RealVariation);
+    private readonly PhiloxSequence _generated = new(seed, StreamPurpose.GeneratedVariation);
 
     /// <summary>Draws random augmentations for the images of some samples, to pass to <see cref="Apply"/>. The tensors are in host memory.</summary>
     /// <param name="time">Number of the batch since the start of the trial.</param>

@@ -1,12 +1,12 @@
 using DivCo.Collectives.Shards;
-using DivCo.Training.Data;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Sampling;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// Base class of the tasks that run DivCo's step. They generate images for given conditions, such as class labels. A task defines its networks and
@@ -160,7 +160,7 @@ internal abstract class GanTask : IDisposable
     /// <summary>Fills [count, latent dim] with the latents of a condition, from number <paramref name="first"/> on. All checkpoints get the same.</summary>
     public void DrawFixedLatents(ulong seed, int condition, int first, Span<float> latents)
     {
-        var stream = new PhiloxStream(seed, StreamPurpose.EvaluationLatent);
+        var stream = new PhiloxSequence(seed, StreamPurpose.EvaluationLatent);
         var dim = LatentDim;
         for (var i = 0; i * dim < latents.Length; i++)
         {
@@ -188,7 +188,7 @@ internal abstract class GanTask : IDisposable
         {
             var noise = new HostTensor<float>([Latents.Samples, .. shape]);
             var samples = Latents.Samples;
-            var stream = new PhiloxStream(Config.Seed, purpose);
+            var stream = new PhiloxSequence(Config.Seed, purpose);
             var length = noise.Values.Length / samples;
             for (var i = 0; i < samples; i++)
             {

@@ -1,9 +1,9 @@
 using DivCo.Collectives.Shards;
-using DivCo.Protocol;
-using DivCo.Training.Torch;
+using DivCo.Formats;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>
 /// One update of a training step. It computes a loss and trains some of the networks. A step can consist of several updates. The batch is divided

@@ -1,6 +1,6 @@
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The <see cref="DiscriminatorAugmentation"/> of a shard's real or generated images in one batch.</summary>
 /// <param name="drawn">Its random values, with one row for each sample. Null if the trial doesn't augment.</param>

@@ -1,7 +1,7 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 /// <summary>The output of one shard for one update. The loss is computed only from these values.</summary>
 /// <param name="Statistics">

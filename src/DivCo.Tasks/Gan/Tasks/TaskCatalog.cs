@@ -1,11 +1,11 @@
-using DivCo.Training.Data;
-using DivCo.Training.Gan.Alternating;
-using DivCo.Training.Gan.Paired;
-using DivCo.Training.Gan.Unpaired;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan.Alternating;
+using DivCo.Tasks.Gan.Paired;
+using DivCo.Tasks.Gan.Unpaired;
+using DivCo.Tasks.Torch;
 
-namespace DivCo.Training.Gan;
+namespace DivCo.Tasks.Gan;
 
 internal static class TaskCatalog
 {

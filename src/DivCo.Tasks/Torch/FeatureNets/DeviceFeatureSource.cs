@@ -1,8 +1,8 @@
-using DivCo.Training.Children;
-using DivCo.Training.Sampling;
+using DivCo.Children;
+using DivCo.Tasks.Sampling;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The built-in networks of the metrics in libtorch.</summary>
 public sealed class DeviceFeatureSource(ComputeDevice device) : FeatureSource

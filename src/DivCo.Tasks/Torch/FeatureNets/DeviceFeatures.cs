@@ -1,7 +1,7 @@
-using DivCo.Training.Sampling;
+using DivCo.Tasks.Sampling;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>The built-in network for some images, on a device of this process.</summary>
 internal sealed class DeviceFeatures(FeatureUse use, FeatureInput form, ComputeDevice device) : IFeatureNet

@@ -1,10 +1,10 @@
-using DivCo.Protocol;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Formats;
 using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// Features for images that <see cref="PhotoFeatures"/> don't suit. A thumbnail describes the layout and the colours, and the saturation how
@@ -99,7 +99,7 @@ internal sealed class FixedFilters : ILayoutNet
         using var scope = NewDisposeScope();
         using var scale = Math.Sqrt(2.0 / (9 * inputs)).ToScalar();
         var values = new float[outputs * inputs * 9];
-        NormalDistribution.Draw(new PhiloxStream(seed: 0, StreamPurpose.FixedFilter), 0, layer, 0, values);
+        NormalDistribution.Draw(new PhiloxSequence(seed: 0, StreamPurpose.FixedFilter), 0, layer, 0, values);
         var filters = device.From<float>(values, outputs, inputs, 3, 3);
         return (filters - filters.mean([2, 3], keepdim: true)).mul(scale).DetachFromDisposeScope();
     }

@@ -1,7 +1,7 @@
-using DivCo.Training.Sampling;
+using DivCo.Tasks.Sampling;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>A built-in network for features, in libtorch.</summary>
 internal interface ITensorNet : IDisposable

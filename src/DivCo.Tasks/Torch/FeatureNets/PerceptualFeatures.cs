@@ -1,7 +1,7 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The normalised maps of three stages of <see cref="ResNet18"/>. Their squared distance is like LPIPS (Zhang et al., CVPR 2018), without its

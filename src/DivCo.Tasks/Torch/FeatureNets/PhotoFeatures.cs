@@ -1,9 +1,9 @@
-using DivCo.Protocol;
+using DivCo.Formats;
 using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The default features of grey and colour images: the mean responses of <see cref="ResNet18"/> from its second stage on. The network sees the whole

@@ -1,12 +1,12 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Sampling;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Sampling;
 using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
-namespace DivCo.Training.Torch;
+namespace DivCo.Tasks.Torch;
 
 /// <summary>
 /// The first stages of a ResNet18 (He, Zhang, Ren and Sun, CVPR 2016) that Microsoft trained on ImageNet. The build takes its weights from a NuGet

@@ -43,7 +43,6 @@ from divco._child.training.loop.runner import Runner
 from divco._child.training.optimizers import Optimizers
 from divco._child.training.positions import Positions
 from divco._child.training.seeds import Generators, noting_unseeded
-from divco._child.training.state.state import State
 from divco._child.training.step import Step
 from divco._child.training.validation import Validation, validates
 from divco._core import messages, tensors
@@ -64,6 +63,7 @@ from divco._core.fixed_data import FixedData
 from divco._core.placement import Redirection, get_own_gpu
 from divco._lightning.step import Length, LightningStep
 from divco._state.found import ROOT
+from divco._state.state import State
 
 
 @dataclasses.dataclass

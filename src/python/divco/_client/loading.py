@@ -10,7 +10,6 @@ from torch import nn
 from divco._bundle import bundle
 from divco._child.patches.without_fsdp import keeping_whole
 from divco._child.training.optimizers import AVERAGE
-from divco._child.training.state.state import StoredFile, read_found, read_tree
 from divco._child.training.step import Step
 from divco._client import comparison
 from divco._client.local_worker import LocalWorker
@@ -22,6 +21,7 @@ from divco._program import Json
 from divco._script.loop import Loop, loaded_loops
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT, StoredValues, load_found
+from divco._state.state import StoredFile, read_found, read_tree
 
 _LIGHTNING_ADVICE = "If a value comes from the data, a clock or an unseeded generator, keep it in a buffer"
 _LOOP_ADVICE = "load() has run your setup again, so a time or the folder of a log may differ without harm"

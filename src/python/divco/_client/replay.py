@@ -12,12 +12,12 @@ from divco._child.data.rows import Rows
 from divco._child.handlers.stream_dataset import StreamDataset
 from divco._child.process import channel
 from divco._child.training.exchange.link import Link
-from divco._child.training.state import shard_parts, whole_files
 from divco._client.local_worker import LocalWorker
 from divco._client.weights import read_file
 from divco._core import messages, tensors
 from divco._core.errors import format_names
 from divco._program import write_notice
+from divco._state import shard_parts, whole_files
 
 _EXAMINATION_SECONDS = 600
 

@@ -1,6 +1,6 @@
 """The messages between a server and its child: a Protocol for each role, with a method for each request.
 
-tests/generate writes this file from src/DivCo.Training/Children/Messages, which explains each field. Don't edit it.
+tests/generate writes this file from src/DivCo.Children/Messages, which explains each field. Don't edit it.
 """
 
 from collections.abc import Callable

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using DivCo.Training.Data;
+using DivCo.Tasks.Data;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Data.Folders;

@@ -1,4 +1,4 @@
-using DivCo.Training.Data;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data.Folders;
 

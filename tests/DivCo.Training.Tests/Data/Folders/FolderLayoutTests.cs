@@ -1,6 +1,6 @@
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Training.Tests.Data.Folders;
 
@@ -178,7 +178,7 @@ public sealed class FolderLayoutTests : IDisposable
     [InlineData("a/*", null)]
     [InlineData("a/*", "a/*")]
     public void Invalid_patterns_are_refused(string input, string? target) =>
-        Assert.Single(new ImagePatterns(null, input, target).FindErrors(Tasks.Paired));
+        Assert.Single(new ImagePatterns(null, input, target).FindErrors(TaskKinds.Paired));
 
     [Fact]
     public void Neither_many_stars_nor_links_in_a_loop_make_a_search_endless()

@@ -1,4 +1,5 @@
-using DivCo.Training.Data;
+using DivCo.Engine.Checkpoints;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data.Folders;
 

@@ -1,5 +1,5 @@
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Data.Folders;

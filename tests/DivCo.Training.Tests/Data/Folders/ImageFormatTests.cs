@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Data.Packs;
+using DivCo.Tasks.Pictures;
 using DivCo.Training.Tests.Gan.Paired;
 using Sdcb.SimdCodecs.Png;
 

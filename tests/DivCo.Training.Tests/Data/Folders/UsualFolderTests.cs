@@ -1,6 +1,6 @@
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Training.Tests.Data.Folders;
 

@@ -1,6 +1,6 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 using DivCo.Training.Tests.Data.Folders;
 
 namespace DivCo.Training.Tests.Data.Packs;

@@ -2,9 +2,9 @@ using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.Data.Packs;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
+using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Training.Tests.Data.Packs;
 

@@ -1,4 +1,4 @@
-using DivCo.Training.Diagnosis;
+using DivCo.Engine.Diagnosis;
 
 namespace DivCo.Training.Tests.Diagnosis;
 

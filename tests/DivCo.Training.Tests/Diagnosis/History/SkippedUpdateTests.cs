@@ -1,7 +1,7 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
+using DivCo.Engine.Checkpoints;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Training.Tests.Diagnosis;
 

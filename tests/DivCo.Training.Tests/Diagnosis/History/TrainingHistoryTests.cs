@@ -1,5 +1,5 @@
-using DivCo.Training.Diagnosis;
-using DivCo.Training.Loop;
+using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
 
 namespace DivCo.Training.Tests.Diagnosis;
 

@@ -1,8 +1,8 @@
-using DivCo.Training.Children;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Sampling;
-using DivCo.Training.Settings;
+using DivCo.Children;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Sampling;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;
 

@@ -1,6 +1,6 @@
-using DivCo.Training.Evaluation;
-using DivCo.Training.Sampling;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Sampling;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Evaluation.FeatureNets;

@@ -1,8 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Sweeps;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Pictures;
 using MathNet.Numerics.Statistics;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;

@@ -1,6 +1,6 @@
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 

@@ -1,6 +1,6 @@
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 
@@ -29,7 +29,7 @@ public enum Imitation
 /// <summary>Images from the fake generators.</summary>
 internal static class Imitations
 {
-    private static readonly PhiloxStream _stream = new(seed: 7, StreamPurpose.SyntheticData);
+    private static readonly PhiloxSequence _stream = new(seed: 7, StreamPurpose.SyntheticData);
 
     /// <summary>Returns a function that generates an imitation's images for the conditions of a data set.</summary>
     /// <param name="training">The training split. Its images are the correct results for their classes.</param>

@@ -1,15 +1,15 @@
 using System.Globalization;
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.Evaluation.Metrics;
-using DivCo.Training.Gan;
-using DivCo.Training.Hardware;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
+using DivCo.Formats;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Evaluation.Metrics;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Pictures;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 

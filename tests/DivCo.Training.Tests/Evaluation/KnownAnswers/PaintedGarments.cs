@@ -1,7 +1,7 @@
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 
@@ -48,7 +48,7 @@ internal sealed class PaintedGarments
     /// <summary>Makes a true image of a random garment.</summary>
     public void IgnoreCondition(int condition, int number, Span<float> chw)
     {
-        var bits = new PhiloxStream(2, StreamPurpose.SyntheticData).Bits(0, (uint)condition, (uint)number, 0);
+        var bits = new PhiloxSequence(2, StreamPurpose.SyntheticData).Bits(0, (uint)condition, (uint)number, 0);
         var garment = Rows + (int)(bits % (ulong)(_garments.Count - Rows));
         Generate(garment, condition, DrawStyle(condition, number + 1, variety: 1), chw);
     }
@@ -56,7 +56,7 @@ internal sealed class PaintedGarments
     private static float[] DrawStyle(int row, int number, float variety)
     {
         var style = new float[5];
-        NormalDistribution.Draw(new PhiloxStream(1, StreamPurpose.SyntheticData), 0, row, number, style);
+        NormalDistribution.Draw(new PhiloxSequence(1, StreamPurpose.SyntheticData), 0, row, number, style);
         return Array.ConvertAll(style, value => variety * value);
     }
 

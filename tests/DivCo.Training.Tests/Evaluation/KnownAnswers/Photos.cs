@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.Data.Folders;
-using DivCo.Training.RandomNumbers;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 
@@ -78,7 +78,7 @@ internal sealed class Photos
 
         // Random gives similar numbers for neighbouring seeds.
         static int Scramble(int seed) =>
-            (int)(new PhiloxStream(1, StreamPurpose.SyntheticData).Bits(0, (uint)seed, 0, 0) >> 33);
+            (int)(new PhiloxSequence(1, StreamPurpose.SyntheticData).Bits(0, (uint)seed, 0, 0) >> 33);
     }
 
     private sealed class Labelled(Photos photos, int first)

@@ -1,5 +1,6 @@
-using DivCo.Protocol;
-using DivCo.Training.Evaluation;
+using DivCo.Formats;
+using DivCo.Sweeps;
+using DivCo.Tasks.Evaluation;
 using MathNet.Numerics.Distributions;
 using MathNet.Numerics.Statistics;
 using Values = System.Collections.Generic.IReadOnlyDictionary<string, double>;

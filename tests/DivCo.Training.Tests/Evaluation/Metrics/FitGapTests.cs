@@ -1,6 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Training.Evaluation.FeatureNets;
-using DivCo.Training.Evaluation.Metrics;
+using DivCo.Formats;
+using DivCo.Sweeps;
+using DivCo.Tasks.Evaluation.FeatureNets;
+using DivCo.Tasks.Evaluation.Metrics;
 using MathNet.Numerics.Distributions;
 using MathNet.Numerics.Statistics;
 

@@ -1,4 +1,4 @@
-using DivCo.Training.Evaluation.Metrics;
+using DivCo.Tasks.Evaluation.Metrics;
 
 namespace DivCo.Training.Tests.Evaluation.Metrics;
 

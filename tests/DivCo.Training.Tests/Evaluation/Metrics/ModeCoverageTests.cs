@@ -1,5 +1,5 @@
-using DivCo.Training.Data;
-using DivCo.Training.Evaluation.Metrics;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Evaluation.Metrics;
 
 namespace DivCo.Training.Tests.Evaluation.Metrics;
 

@@ -1,15 +1,15 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Gan.Paired;
-using DivCo.Training.Gan.Unpaired;
-using DivCo.Training.Hardware;
-using DivCo.Training.Pictures;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Platform;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Gan.Paired;
+using DivCo.Tasks.Gan.Unpaired;
+using DivCo.Tasks.Pictures;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Gan;
 

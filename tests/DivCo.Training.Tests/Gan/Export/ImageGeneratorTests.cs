@@ -1,6 +1,6 @@
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Gan;
-using DivCo.Training.Torch;
+using DivCo.Engine.Checkpoints;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 
 namespace DivCo.Training.Tests.Gan;
 
@@ -38,7 +38,7 @@ public sealed class ImageGeneratorTests : IDisposable
         var snapshot = _folder.Checkpoints.Load(_folder.Written[^1].Path, TrainingFolder.TrialHash);
         using var alone = new TrainedModel(
             TestTrials.Config(),
-            DivCo.Training.Data.LabelledImages.WithoutImages(_folder.Written[^1].Manifest.ClassNames!, 1, 32),
+            DivCo.Tasks.Data.LabelledImages.WithoutImages(_folder.Written[^1].Manifest.ClassNames!, 1, 32),
             snapshot,
             "here",
             ComputeDevice.Cpu

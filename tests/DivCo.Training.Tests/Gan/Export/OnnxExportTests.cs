@@ -1,10 +1,10 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Gan;
 

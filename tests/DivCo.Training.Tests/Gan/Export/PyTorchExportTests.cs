@@ -1,13 +1,13 @@
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using DivCo.Training.Checkpoints;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Data.Folders;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Gan;
 

@@ -1,5 +1,5 @@
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan;

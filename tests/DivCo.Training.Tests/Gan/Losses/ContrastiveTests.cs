@@ -1,5 +1,5 @@
+using DivCo.Engine.RandomNumbers;
 using DivCo.Losses;
-using DivCo.Training.RandomNumbers;
 using TorchSharp;
 using static TorchSharp.torch;
 

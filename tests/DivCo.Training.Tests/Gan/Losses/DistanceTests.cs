@@ -1,5 +1,5 @@
 using DivCo.Losses;
-using DivCo.Training.Gan;
+using DivCo.Tasks.Gan;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan;

@@ -1,4 +1,4 @@
-using DivCo.Training.Gan;
+using DivCo.Tasks.Gan;
 using DivCo.Training.Tests.RandomNumbers;
 
 namespace DivCo.Training.Tests.Gan;

@@ -1,5 +1,5 @@
 using DivCo.Collectives.Shards;
-using DivCo.Training.Gan;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Training.Tests.Gan;
 

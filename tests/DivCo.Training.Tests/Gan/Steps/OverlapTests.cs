@@ -1,6 +1,6 @@
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
 
 namespace DivCo.Training.Tests.Gan;
 

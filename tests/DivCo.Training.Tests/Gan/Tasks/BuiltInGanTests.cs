@@ -1,8 +1,8 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Gan;
 

@@ -1,6 +1,6 @@
-using DivCo.Training.Gan;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Torch;
-using DivCo.Training.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan;

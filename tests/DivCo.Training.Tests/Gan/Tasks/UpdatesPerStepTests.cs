@@ -1,10 +1,10 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
-using DivCo.Training.Torch;
 
 namespace DivCo.Training.Tests.Gan;
 
@@ -53,6 +53,6 @@ public sealed class UpdatesPerStepTests
     private static void Check(int updates, TrialSpec trial, TrainingConfig config, Dataset dataset)
     {
         using var task = TaskCatalog.Create(config, dataset, ComputeDevice.Cpu);
-        Assert.Equal((updates, updates), (task.Updates.Count, Tasks.UpdatesPerStep(trial)));
+        Assert.Equal((updates, updates), (task.Updates.Count, TaskKinds.UpdatesPerStep(trial)));
     }
 }

@@ -1,5 +1,5 @@
-using DivCo.Protocol.V1;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Training.Tests.Settings;
 

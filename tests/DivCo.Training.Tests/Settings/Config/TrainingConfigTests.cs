@@ -1,7 +1,7 @@
-using DivCo.Protocol;
-using DivCo.Protocol.V1;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Api.V1;
+using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 

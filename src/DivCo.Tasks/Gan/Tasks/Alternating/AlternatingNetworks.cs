@@ -1,9 +1,9 @@
 using System.Diagnostics;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Alternating;
+namespace DivCo.Tasks.Gan.Alternating;
 
 /// <summary>A network that generates images from latents and conditions.</summary>
 internal interface IGenerator

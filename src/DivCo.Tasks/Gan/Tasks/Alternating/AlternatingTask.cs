@@ -1,9 +1,10 @@
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Inputs;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Alternating;
+namespace DivCo.Tasks.Gan.Alternating;
 
 /// <summary>
 /// Updates one discriminator and one generator in turns. With classes and DCGAN, this is the first task of the DivCo paper (Liu et al., CVPR 2021).

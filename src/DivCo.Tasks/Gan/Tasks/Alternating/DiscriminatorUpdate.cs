@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Alternating;
+namespace DivCo.Tasks.Gan.Alternating;
 
 /// <summary>
 /// Trains the discriminator on real and generated images. The generator gets no gradient. One shard of each slice of the batch takes part. The other

@@ -1,7 +1,7 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Alternating;
+namespace DivCo.Tasks.Gan.Alternating;
 
 /// <summary>
 /// Trains the generator, and with it the layer that estimates latents. The discriminator was updated before and doesn't change here. The contrastive

@@ -1,10 +1,10 @@
 using System.Numerics;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Alternating;
+namespace DivCo.Tasks.Gan.Alternating;
 
 /// <summary>
 /// A U-Net that halves an image until its shorter side has 4 to 7 pixels, and enlarges it with resize convolutions. On the way up, the latent scales

@@ -1,7 +1,7 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Alternating;
+namespace DivCo.Tasks.Gan.Alternating;
 
 /// <summary>
 /// The inputs of one shard in one step (conditions, real images, latents), and the images generated from them. The discriminator's update and the

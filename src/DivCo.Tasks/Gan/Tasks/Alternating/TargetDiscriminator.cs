@@ -1,8 +1,8 @@
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Alternating;
+namespace DivCo.Tasks.Gan.Alternating;
 
 /// <summary>
 /// The discriminator of the <see cref="ModulatedUNet"/>, which rates patches of an image. Three convolutions halve the size, so a patch has 38 x 38

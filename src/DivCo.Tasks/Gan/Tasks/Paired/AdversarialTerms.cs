@@ -1,7 +1,7 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Paired;
+namespace DivCo.Tasks.Gan.Paired;
 
 /// <summary>
 /// Computes the adversarial loss terms of the discriminators and of the generator. In each term, the gradient reaches only the networks that the term

@@ -1,11 +1,12 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Paired;
+namespace DivCo.Tasks.Gan.Paired;
 
 /// <summary>The inputs of a shard in a step, and the images generated from them in one call of the generator.</summary>
 /// <param name="Inputs">Conditions, [samples, input channels, H, W].</param>

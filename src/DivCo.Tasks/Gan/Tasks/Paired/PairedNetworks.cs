@@ -1,7 +1,7 @@
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 
-namespace DivCo.Training.Gan.Paired;
+namespace DivCo.Tasks.Gan.Paired;
 
 /// <summary>The networks of the paired task. All their tensors are trained: there are no running statistics, because they use instance norm.</summary>
 internal sealed class PairedNetworks

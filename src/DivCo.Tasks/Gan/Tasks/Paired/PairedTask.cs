@@ -1,9 +1,9 @@
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Paired;
+namespace DivCo.Tasks.Gan.Paired;
 
 /// <summary>
 /// Generates an image from an input image and a latent, such as a photo of a shoe from its outline. The networks are trained on pairs of an input

@@ -1,8 +1,8 @@
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Paired;
+namespace DivCo.Tasks.Gan.Paired;
 
 /// <summary>
 /// The only update of the paired task. It trains all networks at once, because BicycleGAN computes all gradients from the same images and weights.

@@ -1,4 +1,4 @@
-namespace DivCo.Training.Gan.Paired;
+namespace DivCo.Tasks.Gan.Paired;
 
 /// <summary>The quantities from which a step's loss is computed. Each is averaged over the batch.</summary>
 internal static class Quantity

@@ -1,9 +1,9 @@
 using System.Numerics;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Paired;
+namespace DivCo.Tasks.Gan.Paired;
 
 /// <summary>
 /// BicycleGAN's encoder, which estimates the latent of an image. A convolution and several residual blocks halve the size until its shorter side has 8 to 15 pixels.

@@ -1,9 +1,9 @@
 using System.Numerics;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Paired;
+namespace DivCo.Tasks.Gan.Paired;
 
 /// <summary>
 /// BicycleGAN's generator (Zhu et al., NeurIPS 2017): a U-Net that halves an image until its shorter side has one pixel, and enlarges it again. Before

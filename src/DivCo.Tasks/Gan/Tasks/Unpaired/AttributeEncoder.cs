@@ -1,9 +1,9 @@
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 
-namespace DivCo.Training.Gan.Unpaired;
+namespace DivCo.Tasks.Gan.Unpaired;
 
 /// <summary>
 /// DRIT's attribute encoder. It encodes the appearance of an image, such as its colours, as a normal distribution of latents. Each domain has its own

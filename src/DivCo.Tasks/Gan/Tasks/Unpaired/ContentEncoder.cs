@@ -1,9 +1,9 @@
-using DivCo.Protocol;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Unpaired;
+namespace DivCo.Tasks.Gan.Unpaired;
 
 /// <summary>
 /// DRIT's content encoder. It encodes what an image shows, without the appearance, in a form that both domains share. First come layers that each

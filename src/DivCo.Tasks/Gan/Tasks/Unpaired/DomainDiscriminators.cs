@@ -1,7 +1,7 @@
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 
-namespace DivCo.Training.Gan.Unpaired;
+namespace DivCo.Tasks.Gan.Unpaired;
 
 /// <summary>
 /// DRIT's image discriminators. Each domain has a discriminator for images that were generated with random latents. With cross-cycle reconstruction,

@@ -1,8 +1,8 @@
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Unpaired;
+namespace DivCo.Tasks.Gan.Unpaired;
 
 /// <summary>
 /// DRIT's generator, which generates an image of a domain from a content and a latent. Both domains share the first residual block. Of DRIT's two

@@ -1,9 +1,9 @@
 using System.Numerics;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Unpaired;
+namespace DivCo.Tasks.Gan.Unpaired;
 
 /// <summary>
 /// DRIT's multi-scale discriminator: stacks of convolutions for the image and for two smaller copies of it. The stacks have the same layers but

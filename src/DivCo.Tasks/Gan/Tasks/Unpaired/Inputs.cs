@@ -1,11 +1,12 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Unpaired;
+namespace DivCo.Tasks.Gan.Unpaired;
 
 /// <summary>
 /// The images of one domain that <see cref="AttributePass"/> computes for a slice of the batch. Gradients can flow from them to the encoders and the
@@ -51,7 +52,7 @@ internal sealed class DomainSampler(ulong seed, int countA, int countB, int size
                 $"trial.batch_size: {CountText.Format(size / 2, "condition")} {CountText.Verb(size / 2, "needs", "need")} {size} images of each domain, but the larger domain has {Math.Max(countA, countB)}; lower batch_size."
             );
 
-    private readonly PhiloxStream _other = new(seed, StreamPurpose.OtherDomain);
+    private readonly PhiloxSequence _other = new(seed, StreamPurpose.OtherDomain);
 
     /// <summary>Returns the index of an image within its domain.</summary>
     /// <param name="batch">Number of the batch, counted from 0 over all epochs.</param>
@@ -61,7 +62,7 @@ internal sealed class DomainSampler(ulong seed, int countA, int countB, int size
         var isLarger = domain == Domain.A ? countA >= countB : countB > countA;
         return isLarger
             ? _larger.Batch(batch)[position]
-            : (int)(PhiloxStream.ToUniform(_other.Bits(checked((uint)batch), (uint)position, 0, 0)) * count);
+            : (int)(PhiloxSequence.ToUniform(_other.Bits(checked((uint)batch), (uint)position, 0, 0)) * count);
     }
 }
 

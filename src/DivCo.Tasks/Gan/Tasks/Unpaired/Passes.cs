@@ -1,8 +1,8 @@
-using DivCo.Training.Data;
-using DivCo.Training.Torch;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Unpaired;
+namespace DivCo.Tasks.Gan.Unpaired;
 
 /// <summary>Translates images of one domain to the other: keeps their content and takes the appearance from latents.</summary>
 internal static class Translation

@@ -1,6 +1,6 @@
-using DivCo.Training.Torch;
+using DivCo.Tasks.Torch;
 
-namespace DivCo.Training.Gan.Unpaired;
+namespace DivCo.Tasks.Gan.Unpaired;
 
 internal sealed class UnpairedNetworks
 {

@@ -1,9 +1,9 @@
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
-namespace DivCo.Training.Gan.Unpaired;
+namespace DivCo.Tasks.Gan.Unpaired;
 
 /// <summary>
 /// Translates images between two domains, and needs no image pairs for training. The method is DRIT (Lee et al., ECCV 2018), the third task in the

@@ -8,14 +8,14 @@ from torch import Tensor
 from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
 from divco._child.training.loop.agreement import refuse_drift
-from divco._child.training.state import whole_files
-from divco._child.training.state.shard_parts import Comparison
-from divco._child.training.state.state import State, StoredFile
 from divco._child.training.validation import explain_lost_weights
 from divco._core import messages, tensors
 from divco._core.errors import require
 from divco._lightning.step import LightningStep
+from divco._state import whole_files
 from divco._state.found import FOUND
+from divco._state.shard_parts import Comparison
+from divco._state.state import State, StoredFile
 
 
 class StateFiles(messages.StateRole):

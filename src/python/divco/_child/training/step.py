@@ -11,7 +11,6 @@ from torch import Tensor, nn
 from divco._child.patches.fsdp import Units
 from divco._child.training.exchange import process_group
 from divco._child.training.split_weights import SplitWeights
-from divco._child.training.state.leftovers import Leftovers, find_wrappers
 from divco._core import tensors
 from divco._core.compiled import join, name_buffers, name_parameters, unwrap
 from divco._core.errors import StepError, format_names
@@ -19,6 +18,7 @@ from divco._lightning.step import LightningStep
 from divco._state import object_graph
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT
+from divco._state.leftovers import Leftovers, find_wrappers
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
 
 FIRST = "first"

@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Gan;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan.ClassConditional;

@@ -1,6 +1,6 @@
-using DivCo.Training.Gan.Alternating;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan.Alternating;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan.ClassConditional;

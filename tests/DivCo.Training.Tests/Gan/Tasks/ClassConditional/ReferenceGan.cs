@@ -1,7 +1,8 @@
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
 using TorchSharp;
 using static TorchSharp.torch;
 
@@ -181,7 +182,7 @@ internal sealed class ReferenceGan(
         augmentation.DrawQuery(step, sample, query);
         if (HasSecondCode && k == 0 && block == Blocks(0) - 1)
         {
-            NormalDistribution.Draw(new PhiloxStream(config.Seed, StreamPurpose.SecondCode), step, sample, 0, latent);
+            NormalDistribution.Draw(new PhiloxSequence(config.Seed, StreamPurpose.SecondCode), step, sample, 0, latent);
             return latent;
         }
 
@@ -279,7 +280,7 @@ internal sealed class ReferenceGan(
     private Tensor Norm(Tensor x, string layer) =>
         config.Model.Norm switch
         {
-            DivCo.Training.Settings.Norm.Batch => nn.functional.batch_norm(
+            DivCo.Sweeps.Settings.Norm.Batch => nn.functional.batch_norm(
                 x,
                 null,
                 null,
@@ -287,7 +288,7 @@ internal sealed class ReferenceGan(
                 Parameters[$"{layer}.norm.bias"],
                 training: true
             ),
-            DivCo.Training.Settings.Norm.Instance => nn.functional.instance_norm(
+            DivCo.Sweeps.Settings.Norm.Instance => nn.functional.instance_norm(
                 x,
                 null,
                 null,

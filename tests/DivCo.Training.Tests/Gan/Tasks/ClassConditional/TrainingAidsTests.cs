@@ -1,5 +1,5 @@
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Training.Tests.Gan.ClassConditional;
 

@@ -1,6 +1,6 @@
-using DivCo.Training.Gan.Paired;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan.Paired;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan.Paired;

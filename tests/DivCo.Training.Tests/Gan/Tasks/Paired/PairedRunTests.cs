@@ -1,6 +1,6 @@
-using DivCo.Training.Data;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 using DivCo.Training.Tests.Data;
 
 namespace DivCo.Training.Tests.Gan.Paired;

@@ -1,8 +1,9 @@
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.Gan.Paired;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Gan.Paired;
 using TorchSharp;
 using static TorchSharp.torch;
 
@@ -213,7 +214,7 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
             blocks.Add(sample =>
                 Filled(code =>
                     NormalDistribution.Draw(
-                        new PhiloxStream(config.Seed, StreamPurpose.SecondCode),
+                        new PhiloxSequence(config.Seed, StreamPurpose.SecondCode),
                         step,
                         sample,
                         0,
@@ -243,7 +244,7 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
                 {
                     var noise = new float[config.Model.LatentDim];
                     NormalDistribution.Draw(
-                        new PhiloxStream(config.Seed, StreamPurpose.PosteriorNoise),
+                        new PhiloxSequence(config.Seed, StreamPurpose.PosteriorNoise),
                         step,
                         sample,
                         0,

@@ -1,5 +1,5 @@
-using DivCo.Training.Gan.Unpaired;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan.Unpaired;
 
 namespace DivCo.Training.Tests.Gan.Unpaired;
 

@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
-using DivCo.Training.Gan;
-using DivCo.Training.Gan.Unpaired;
-using DivCo.Training.Loop;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Engine.Training;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Gan.Unpaired;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan.Unpaired;

@@ -1,9 +1,9 @@
-using DivCo.Training.Gan;
-using DivCo.Training.Gan.Unpaired;
-using DivCo.Training.Settings;
-using DivCo.Training.Torch;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
+using DivCo.Tasks.Gan.Unpaired;
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
-using Generator = DivCo.Training.Gan.Unpaired.Generator;
+using Generator = DivCo.Tasks.Gan.Unpaired.Generator;
 
 namespace DivCo.Training.Tests.Gan.Unpaired;
 

@@ -1,7 +1,8 @@
-using DivCo.Training.Data;
-using DivCo.Training.Gan;
-using DivCo.Training.RandomNumbers;
-using DivCo.Training.Settings;
+using DivCo.Engine.Inputs;
+using DivCo.Engine.RandomNumbers;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+using DivCo.Tasks.Gan;
 using TorchSharp;
 using static TorchSharp.torch;
 
@@ -271,7 +272,7 @@ internal sealed class ReferenceDrit
 
     private Tensor SecondCode()
     {
-        var stream = new PhiloxStream(_config.Seed, StreamPurpose.SecondCode);
+        var stream = new PhiloxSequence(_config.Seed, StreamPurpose.SecondCode);
         return Latents((_, sample, latent) => NormalDistribution.Draw(stream, _step, sample, 0, latent));
     }
 
@@ -326,7 +327,7 @@ internal sealed class ReferenceDrit
             {
                 var noise = new float[shape.Aggregate(1L, (x, y) => x * y)];
                 NormalDistribution.Draw(
-                    new PhiloxStream(_config.Seed, purpose),
+                    new PhiloxSequence(_config.Seed, purpose),
                     _step,
                     sample,
                     (2 * call) + (domain == "a" ? 0 : 1),
@@ -350,8 +351,8 @@ internal sealed class ReferenceDrit
                 var augmentation = new AugmentationStream(_config.Seed).Draw(batch, position, (int)domain);
                 if (domain == Domain.A)
                 {
-                    var uniform = PhiloxStream.ToUniform(
-                        new PhiloxStream(_config.Seed, StreamPurpose.OtherDomain).Bits(
+                    var uniform = PhiloxSequence.ToUniform(
+                        new PhiloxSequence(_config.Seed, StreamPurpose.OtherDomain).Bits(
                             (uint)batch,
                             (uint)position,
                             0,

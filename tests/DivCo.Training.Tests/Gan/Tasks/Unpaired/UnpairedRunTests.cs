@@ -1,5 +1,5 @@
-using DivCo.Training.Data;
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 using DivCo.Training.Tests.Data;
 
 namespace DivCo.Training.Tests.Gan.Unpaired;

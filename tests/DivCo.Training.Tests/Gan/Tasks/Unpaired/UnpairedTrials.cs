@@ -1,4 +1,4 @@
-using DivCo.Training.Settings;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Training.Tests.Gan.Unpaired;
 

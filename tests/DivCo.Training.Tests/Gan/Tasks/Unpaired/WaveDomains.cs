@@ -1,5 +1,5 @@
-using DivCo.Protocol;
-using DivCo.Training.Data;
+using DivCo.Formats;
+using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Gan.Unpaired;
 

@@ -14,11 +14,11 @@ import torch
 from torch import Tensor, nn
 
 from divco._child.training.exchange.collectives import Collectives, untraced
-from divco._child.training.state.leftovers import Leftovers
 from divco._child.training.step import CONSTANT, Buffer, Step
 from divco._core import gradient_sync, tensors
 from divco._core.placement import prevent_compiling
 from divco._script.variables import OWNER
+from divco._state.leftovers import Leftovers
 
 _CALL = "_compiled_call_impl"
 """A module calls this attribute if it has one. Unlike a hook, it stays out of the module's copies and pickles."""

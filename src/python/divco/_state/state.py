@@ -17,18 +17,17 @@ from torch import Tensor
 from divco._child.process import host_memory
 from divco._child.training import finite
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
-from divco._child.training.state import serialization, shard_parts
-from divco._child.training.state.found_state import FoundState
-from divco._child.training.state.leftovers import GRADIENTS
 from divco._child.training.step import Step
 from divco._core import messages, split, tensors
 from divco._core.compiled import join
 from divco._core.errors import ChangedError, StepError, format_names
 from divco._lightning.step import LightningStep
 from divco._script.variables import OWNER
-from divco._state import descriptions
+from divco._state import descriptions, serialization, shard_parts
 from divco._state.captured import Captured, format_tree, parse_tree
 from divco._state.found import FOUND, StoredValues
+from divco._state.found_state import FoundState
+from divco._state.leftovers import GRADIENTS
 from divco._state.object_graph import TensorCopy, find_view
 
 TREE = "state.json"

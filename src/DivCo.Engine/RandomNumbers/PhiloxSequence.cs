@@ -1,10 +1,10 @@
-namespace DivCo.Training.RandomNumbers;
+namespace DivCo.Engine.RandomNumbers;
 
 /// <summary>
 /// The random numbers of one trial for one purpose, addressed by (step or epoch, sample, index, element). A number depends only on its address, never
 /// on the worker that draws it, the order of the draws, or how many other numbers were drawn.
 /// </summary>
-internal readonly struct PhiloxStream(ulong seed, StreamPurpose purpose)
+public readonly struct PhiloxSequence(ulong seed, StreamPurpose purpose)
 {
     private const int IndexBits = 24;
 
