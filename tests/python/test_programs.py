@@ -41,7 +41,7 @@ def test_a_random_program_equals_its_plain_script(seed, request):
 
 
 def test_lost_state_is_noticed_and_shrunk(monkeypatch):
-    monkeypatch.setattr("divco._state.found_state.FoundState.install", lambda *_: None)
+    monkeypatch.setattr("divco._state.live.found_state.FoundState.install", lambda *_: None)
     rarely_read = Variable("variable", "int", reads="rarely")
     program = Program(layer="dropout", variables=(rarely_read,))
     history = [Event(2, "kill")]

@@ -63,7 +63,7 @@ from divco._core.fixed_data import FixedData
 from divco._core.placement import Redirection, get_own_gpu
 from divco._lightning.step import Length, LightningStep
 from divco._state.found import ROOT
-from divco._state.state import State
+from divco._state.live.state import State
 
 
 @dataclasses.dataclass

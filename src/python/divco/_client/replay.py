@@ -17,7 +17,7 @@ from divco._client.weights import read_file
 from divco._core import messages, tensors
 from divco._core.errors import format_names
 from divco._program import write_notice
-from divco._state import shard_parts, whole_files
+from divco._state.live import shard_parts, whole_files
 
 _EXAMINATION_SECONDS = 600
 

@@ -19,9 +19,9 @@ from divco._child.training.loop.runner import Runner
 from divco._child.training.results import Record
 from divco._core import messages, tensors
 from divco._core.errors import StepError
+from divco._state.live.savepoint import Savepoint
+from divco._state.live.state import State, StoredFile
 from divco._state.object_graph import TensorCopy, is_writable
-from divco._state.savepoint import Savepoint
-from divco._state.state import State, StoredFile
 
 _MOST_HELD_WRITES = 100_000
 _WRITES_BEFORE_ERROR = 200

@@ -22,9 +22,9 @@ from divco._child.training.optimizers import Entry
 from divco._child.training.results import Record
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, StepError, summarize
-from divco._state import whole_files
+from divco._state.live import whole_files
+from divco._state.live.state import State, StoredFile
 from divco._state.object_graph import find_view
-from divco._state.state import State, StoredFile
 
 
 @dataclasses.dataclass

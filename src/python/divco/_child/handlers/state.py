@@ -12,10 +12,10 @@ from divco._child.training.validation import explain_lost_weights
 from divco._core import messages, tensors
 from divco._core.errors import require
 from divco._lightning.step import LightningStep
-from divco._state import whole_files
 from divco._state.found import FOUND
-from divco._state.shard_parts import Comparison
-from divco._state.state import State, StoredFile
+from divco._state.live import whole_files
+from divco._state.live.shard_parts import Comparison
+from divco._state.live.state import State, StoredFile
 
 
 class StateFiles(messages.StateRole):

@@ -18,7 +18,7 @@ from divco._lightning.step import LightningStep
 from divco._state import object_graph
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT
-from divco._state.leftovers import Leftovers, find_wrappers
+from divco._state.live.leftovers import Leftovers, find_wrappers
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
 
 FIRST = "first"

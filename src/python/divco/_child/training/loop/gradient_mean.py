@@ -20,7 +20,7 @@ from torch import Tensor
 from divco._child.training.exchange.collectives import Collectives, untraced
 from divco._child.training.exchange.link import Link
 from divco._core import gradient_sync
-from divco._state.leftovers import Leftovers
+from divco._state.live.leftovers import Leftovers
 
 _NAME = "backward()"
 _BUCKET_BYTES = 25 << 20  # as in DDP

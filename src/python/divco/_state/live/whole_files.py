@@ -18,9 +18,9 @@ from divco._child.training.split_weights import Piece
 from divco._child.training.step import Step
 from divco._core import split, tensors
 from divco._core.errors import ChangedError, StepError
-from divco._state import shard_parts
 from divco._state.captured import format_tree
-from divco._state.state import SPLIT, State, StoredFile, choose_small, read_split
+from divco._state.live import shard_parts
+from divco._state.live.state import SPLIT, State, StoredFile, choose_small, read_split
 
 Files = Sequence[Mapping[str, Tensor]]
 Part = tuple[Tensor, list[Piece]]

@@ -23,11 +23,12 @@ from divco._core.compiled import join
 from divco._core.errors import ChangedError, StepError, format_names
 from divco._lightning.step import LightningStep
 from divco._script.variables import OWNER
-from divco._state import descriptions, serialization, shard_parts
+from divco._state import descriptions
 from divco._state.captured import Captured, format_tree, parse_tree
 from divco._state.found import FOUND, StoredValues
-from divco._state.found_state import FoundState
-from divco._state.leftovers import GRADIENTS
+from divco._state.live import serialization, shard_parts
+from divco._state.live.found_state import FoundState
+from divco._state.live.leftovers import GRADIENTS
 from divco._state.object_graph import TensorCopy, find_view
 
 TREE = "state.json"
