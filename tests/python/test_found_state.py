@@ -203,6 +203,20 @@ class Chooses(Validated):
             self.activation = self.activations[1]
 
 
+class KeepsViews(Validated):
+    """The tensors of a state_dict, and slices of a weight, go on changing with the weights."""
+
+    def setup(self):
+        self.kept = []
+
+    def shift(self, x, step):
+        return sum(view.sum() for view in self.kept[0].values()) + self.kept[1][0].sum() if self.kept else 0
+
+    def finish(self, step):
+        if step == 2:
+            self.kept = [self.G.state_dict(), list(next(self.G.parameters()).detach()[1:])]
+
+
 class LazyObject(WithAverage):
     """A checkpoint can't create its weak references."""
 
@@ -245,7 +259,7 @@ class TestData:
         "create",
         [
             *(kind.main for kind in (WithAverage, LateAverage, LazyShadows, Teacher, FadeIn, Buffers)),
-            *(kind.main for kind in (WithVariable, AnnealedDropout, Chooses)),
+            *(kind.main for kind in (WithVariable, AnnealedDropout, Chooses, KeepsViews)),
             with_closure,
         ],
     )

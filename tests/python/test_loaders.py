@@ -518,6 +518,17 @@ class TestSamplers:
             with pytest.raises(StepError, match="epoch 1.*__iter__"):
                 list_batches(dataset, 2, 1)
 
+    def test_a_collate_fn_that_counts_is_named_instead_of_the_sampler(self):
+        calls = [0]
+
+        def collate(rows):
+            calls[0] += 1
+            return torch.tensor(rows) * (calls[0] > 16)
+
+        rows = Rows(DataLoader(range(COUNT), 8, collate_fn=collate), loaders=0, may_fork=False)
+        with pytest.raises(StepError, match="more than its index.*changes calls"):
+            rows.fingerprint(is_exact=True)
+
     def test_a_sampler_that_changes_the_rows_is_refused(self):
         sizes = [1]
 

@@ -178,9 +178,10 @@ class TestRefusals:
             (lambda step: setattr(step, "optimizer", torch.optim.SGD(step.parameters())), ["SGD", "G.0.weight"]),
             (lambda step: step.optimizer.add_param_group({"params": torch.ones(1)}), ["of G", "requires_grad"]),
             (lambda step: setattr(step, "average", copy.deepcopy(step.G)), ["load_state_dict"]),
+            (lambda step: step.G[0].weight.register_hook(lambda gradient: gradient / 2), ["hook", "G.0.weight"]),
         ],
     )
-    def test_a_late_optimizer_group_or_weight_is_named(self, change, words):
+    def test_a_late_optimizer_group_weight_or_hook_is_named(self, change, words):
         class Late(steps.Plain):
             def train_step(self, batch):
                 if batch["step"] == 3:
@@ -191,6 +192,47 @@ class TestRefusals:
         with pytest.raises(StepError) as error:
             trial.train(4).audit()
         assert_mentions(error.value, *words)
+
+    @pytest.mark.parametrize("workers", [0, 1])
+    def test_a_sampler_that_reads_the_losses_is_refused(self, workers):
+        class Hardest:
+            def __init__(self, losses):
+                self.losses = losses
+
+            def __iter__(self):
+                return iter(self.losses.argsort().tolist())
+
+        def main():
+            model = nn.Linear(1, 1)
+            losses = torch.zeros(8).numpy()
+
+            def train_step(batch, step):
+                loss = model(batch).sum()
+                losses[0] = loss.item() if step == 2 else 0
+                return loss
+
+            loader = torch.utils.data.DataLoader(torch.ones(8, 1), 2, sampler=Hardest(losses), num_workers=workers)
+            return divco.Loop(train_step, loader)
+
+        trial = Trial(main).train(2)
+        with pytest.raises(StepError, match="Hardest reads Hardest.losses, which the training changes"):
+            trial.train(3, audits=()).save()
+
+    def test_a_graph_from_an_earlier_step_gets_advice(self):
+        class Summing(steps.Plain):
+            total = 0
+
+            def train_step(self, batch):
+                self.total += self.G(batch["x"]).square().mean()
+                if batch["step"] == 2:
+                    self.total.backward()
+                return self.total
+
+        trial = Trial(Summing.main).train(2, audits=())
+        trial.prove()
+        with pytest.raises(RuntimeError) as error:
+            trial.train(3, audits=())
+        assert_mentions(trial.worker.explain(error.value), "earlier step", "graph")
 
     def test_a_stored_method_steps_the_optimizer(self):
         class Stored(steps.Plain):

@@ -402,6 +402,7 @@ class Worker(messages.Child):
             self.collectives,
             opened.common,
             FixedData(sampler, may_read=True),
+            self.dataset.rows.sampler_inputs.check,
             Validation(opened.step, generators, opened.switches, positions, self.collectives.shard, epoch_steps),
         )
 

@@ -14,6 +14,7 @@ from divco._state.captured import is_same_form
 from divco._state.catalog import Catalog, Names
 from divco._state.encoding import Node, can_create
 from divco._state.values import CONVERTERS, NUMBERS
+from divco._state.views import create_view
 
 _PARSERS: dict[str, Any] = {kind.__name__: parse for kind, (_, parse) in CONVERTERS.items()} | NUMBERS
 _DATA_CLASSES: dict[str, Any] = {objects.name_class(kind): kind for kind in objects.DATA_CLASSES}
@@ -41,7 +42,7 @@ class Decoder:
         if "same" in node:
             return self._packs[node["same"]][node["index"]] if "index" in node else self._by_id[node["same"]]
         if "link" in node:
-            return None if self.is_kept(node) else self._catalog.links.objects[node["link"]]
+            return None if self.is_kept(node) else self._decode_link(node)
 
         original = self._originals.objects.get(node["origin"])
         if "is_array" in node:
@@ -68,6 +69,10 @@ class Decoder:
         """Returns True if an attribute keeps its value, because the node links to what only a training has."""
         is_link = type(node) is dict and "link" in node
         return is_link and not self._catalog.is_complete and node["link"] not in self._catalog.links.objects
+
+    def _decode_link(self, node: Node) -> Any:
+        linked = self._catalog.links.objects[node["link"]]
+        return create_view(linked, *node["view"]) if "view" in node else linked
 
     def _remember(self, node: Node, value: Any) -> Any:
         if "id" in node:

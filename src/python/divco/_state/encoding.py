@@ -3,6 +3,7 @@
 None, numbers and strings stand for themselves. Any other value is a node with some of these keys:
 
     link              the name of an object in the catalog, whose content isn't stored
+    view              with the link of a weight or a buffer: the shape, strides and offset of a tensor in its memory
     same, index       the `id` of an earlier node, and the position in it if that node has packed items
     origin            the name of an object that a new step has too, and that is restored in place
     tensor            the name of the tensor with the values of a tensor or an array
@@ -32,6 +33,7 @@ from divco._state import objects
 from divco._state.catalog import Catalog, Names
 from divco._state.object_graph import is_opaque
 from divco._state.values import CONVERTERS, NUMBERS
+from divco._state.views import Views
 
 Node = dict[str, Any]
 
@@ -60,9 +62,18 @@ class Encoder:
     Args:
         originals: The objects to restore in place.
         stacks: True to pack tensors of any size, which copies them. Otherwise, only single numbers are packed.
+        views: Finds the tensors that stay views. None to store the values of all.
     """
 
-    def __init__(self, catalog: Catalog, originals: Names, found: dict[str, Tensor], stacks: bool = True):
+    def __init__(
+        self,
+        catalog: Catalog,
+        originals: Names,
+        found: dict[str, Tensor],
+        stacks: bool = True,
+        views: Views | None = None,
+    ):
+        self._views = views or Views(Names())
         self._catalog = catalog
         self._originals = originals
         self._tensors = found
@@ -127,6 +138,8 @@ class Encoder:
         for items, node in self._packs:
             if key in items:
                 return {"same": self._identify(node), "index": list(items).index(key)}
+        if type(value) is Tensor and key not in self._originals.by_id:
+            return self._views.describe(value)
         return None
 
     def _identify(self, node: Node) -> int:
@@ -194,7 +207,7 @@ class Encoder:
         first = items[0]
         if first.layout != torch.strided or first.numel() == 0 or not (self._stacks or first.numel() == 1):
             return False
-        if any(item.requires_grad and item.is_leaf for item in items):
+        if any(item.requires_grad and item.is_leaf for item in items) or self._views.describe(first):
             return False
         return len(set(map(_read_form, items))) == 1 and all(map(Tensor.is_contiguous, items))
 

@@ -15,7 +15,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from divco._core import tensors
+from divco._core import split, tensors
 from divco._core.compiled import join, strip_key
 from divco._core.errors import ChangedError, StepError
 from divco._state import objects
@@ -26,6 +26,7 @@ from divco._state.decoding import Decoder
 from divco._state.encoding import PREFIX, Encoder, UnstorableError
 from divco._state.object_graph import Change, Snapshot
 from divco._state.places import ABSENT
+from divco._state.views import Views
 
 ROOT = "self"
 """The name of the user's module in all paths."""
@@ -95,6 +96,10 @@ class FoundValues:
     def __init__(self, module: nn.Module, first: Snapshot, device: str, is_training: bool, inside: str | None = None):
         self._first = first
         self._catalog = create_catalog(module, device, () if is_training else None, inside or "", has_state=True)
+        self._weights = Names()
+        for link, value in self._catalog.links.objects.items():
+            if isinstance(value, Tensor) and not split.is_flat(value):
+                self._weights.add(link, value)
         self._writable: set[int] = set()
         scope = "" if inside is None else join(ROOT, inside) + "."
         for path, value in first.reached:
@@ -184,7 +189,7 @@ class FoundValues:
                 originals.add(links[id(change.holder)], change.holder)
 
         saved = Saved({}, {}, [], {})
-        encoder = Encoder(self._catalog, originals, saved.tensors)
+        encoder = Encoder(self._catalog, originals, saved.tensors, views=Views(self._weights))
         for name, change in places.items():
             try:
                 node = ABSENT_NODE if change.new is ABSENT else encoder.encode(change.new, name)

@@ -25,6 +25,7 @@ from divco._child.data import data_loader, epochs, rank_samplers, unforked
 from divco._child.data.batch_parts import copy_row, take_rows
 from divco._child.data.batch_sampler import EpochPlan, Page, PageRequest, Pages, SampledBatches
 from divco._child.data.host_copies import HostCopies
+from divco._child.data.loader_inputs import LoaderInputs
 from divco._child.data.loaders import Loaders, note_row
 from divco._child.process import forks
 from divco._child.process.device import Device
@@ -123,7 +124,10 @@ class Rows:
             self._epochs.advance(0)
             self.count = _count(data.train)
 
+        watched = None if is_replay else data.batch_sampler
+        self.sampler_inputs = LoaderInputs.for_sampler(watched, epochs.list_parts(data.train))
         self.first_batches = self._list_first_batches() if self.has_sampler and not is_replay else []
+        self.sampler_inputs.learn_own_changes()
         rank_samplers.refuse_equal_ranks(data.batch_sampler, self.first_batches)
         first_rows = len(self.first_batches[0]) if self.first_batches else batch_rows
         self._batch_rows = (self.loader and self.loader.batch_size) or first_rows
@@ -385,6 +389,8 @@ class Rows:
 
         found = self.run_apart(read_beside_sampler, PageRequest(0))
         if list(found.values()) != self._read_apart(list(found)):
+            if self._draws_all:  # PyTorch's own samplers change nothing
+                raise self._refuse_state(list(found))
             raise StepError(
                 "batch_sampler: it changes the examples of the Dataset, but loaders read them in other processes; "
                 "yield what an example needs as its index, as in (number, size), "

@@ -21,7 +21,7 @@ from torch.utils.data._utils import worker
 
 from divco._child.data import epochs, hugging_face, rank_samplers, web_datasets
 from divco._child.data.batch_parts import copy_row
-from divco._child.data.stream_inputs import StreamInputs
+from divco._child.data.loader_inputs import LoaderInputs
 from divco._child.process import forks
 from divco._child.training.seeds import Generators
 from divco._core import torchrun
@@ -84,7 +84,7 @@ class Stream:
             self.loader = DataLoader(source, batch_size=None, collate_fn=_keep)
         self.name = type(self.loader.dataset).__name__
         self.workers = max(loader.num_workers for loader in _list_loaders(self.loader))
-        self.inputs = StreamInputs(self.loader)
+        self.inputs = LoaderInputs.for_stream(self.loader)
         self.generators = Generators({"stream": self.loader})
         self.first_states = self.generators.get_states()
         self.is_copied = self._can_copy()

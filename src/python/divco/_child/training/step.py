@@ -2,12 +2,14 @@
 
 import contextlib
 import dataclasses
+import functools
 import json
 from collections.abc import Mapping
 
 import torch
 from torch import Tensor, nn
 
+from divco._bundle.pickling import list_hooks
 from divco._child.patches.fsdp import Units
 from divco._child.training.exchange import process_group
 from divco._child.training.split_weights import SplitWeights
@@ -164,6 +166,7 @@ class Step:
         self.steppers = optimizers
         self.declared = DeclaredState(self.module, self.device, optimizers)
         self.declared.move_to_device()
+        self._first_hooks = self._count_hooks()
 
     def reset_gradients(self) -> None:
         """Removes all gradients, and gives the weights their first `requires_grad`. Both are part of the state."""
@@ -173,13 +176,22 @@ class Step:
                 weight.requires_grad_(flag)
 
     def check_parameters(self) -> None:
-        """Raises StepError if the training has added or replaced a parameter."""
+        """Raises StepError if the training has added or replaced a parameter, or changed the hooks of one."""
         known = set(map(id, self.parameters.values()))
         if new := [join(name) for name, parameter in self.module.named_parameters() if id(parameter) not in known]:
             raise StepError(
                 f"{self.body} creates the parameter {new[0]}, which nothing would train or save; create it before "
                 "the training, and renew it with .data.copy_(values), or a whole network with load_state_dict"
             )
+        if hooked := [name for name, count in self._count_hooks().items() if count != self._first_hooks[name]]:
+            raise StepError(
+                f"{self.body} adds or removes a hook of {format_names(hooked)}, which no checkpoint holds; register it "
+                "before the training, and let it read a variable that says what to do"
+            )
+
+    def _count_hooks(self) -> dict[str, int]:
+        """Leaves out those of PyTorch itself, which FSDP registers in its first passes."""
+        return {name: sum(map(_is_users, list_hooks(weight))) for name, weight in self.parameters.items()}
 
     def _refuse_lazy_tensors(self) -> None:
         for name, tensor in (name_parameters(self.module) | name_buffers(self.module)).items():
@@ -260,6 +272,11 @@ def group_by_network(names: list[str], optimized: list[list[str]]) -> dict[str, 
 
 def is_inside(name: str, network: str) -> bool:
     return name == network or name.startswith(f"{network}.")
+
+
+def _is_users(hook: object) -> bool:
+    function = hook.func if isinstance(hook, functools.partial) else hook
+    return not str(getattr(function, "__module__", "")).startswith("torch.")
 
 
 def _drop_aliases(named: Mapping[str, Tensor]) -> dict[str, Tensor]:

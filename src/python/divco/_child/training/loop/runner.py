@@ -1,7 +1,7 @@
 """Runs a loop's body on this process's shard, as it's written."""
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import torch
@@ -34,6 +34,7 @@ class Runner:
     Attributes:
         common: The result of `take_first_weights`.
         fixed_data: Watches the sampler. A change of the Dataset fails the next audit instead.
+        check_sampler: Raises StepError if a value that the sampler reads has changed since the first call.
     """
 
     step: Step
@@ -45,9 +46,11 @@ class Runner:
     collectives: Collectives
     common: list[str]
     fixed_data: FixedData
+    check_sampler: Callable[[], None]
     validation: Validation
 
     def __post_init__(self) -> None:
+        self.check_sampler()
         self._calls = StepCalls(self.step, self.optimizers)
         for entry in self.optimizers.entries:
             if entry.is_schedule_free and not self.step.split.pieces.keys().isdisjoint(entry.weights):
@@ -72,10 +75,11 @@ class Runner:
         return record
 
     def check(self) -> None:
-        """Raises StepError if the steps so far have changed a switch, the parameters, or those of an optimizer."""
+        """Raises StepError if the steps so far have changed a switch, the parameters, or the sampler's inputs."""
         self.switches.check(self.step.body)
         self.step.check_parameters()
         self._calls.check_groups()
+        self.check_sampler()
 
     def draw_for(self, step: int, shard: int) -> None:
         """Gives the next call the random numbers of a step and a shard."""

@@ -1,4 +1,4 @@
-"""Refuses a stream that reads what the training changes. Its batches come from a copy, which would stay behind.
+"""Refuses a stream or a sampler that reads what the training changes. divco runs a copy, which would stay behind.
 
 A stream often reaches the whole training, for example through a method as its `collate_fn`. So the walk only enters
 those attributes and variables whose names the stream's code has.
@@ -11,11 +11,12 @@ import inspect
 import itertools
 import math
 import types
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import numpy
 from torch import Tensor, nn
+from torch.utils.data import BatchSampler
 
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE
@@ -28,34 +29,48 @@ _ENTERED_ITEMS = 100
 _MOST_COMPARED_VALUES = 1 << 20
 
 
-class StreamInputs:
-    """The values that a DataLoader reads. Create it before the first example is read."""
+class LoaderInputs:
+    """The values that a stream or a sampler reads. Create it before that runs.
 
-    def __init__(self, loader: Any):
-        self._name = type(loader.dataset).__name__
-        self._roots = {
-            self._name: loader.dataset,
-            "collate_fn": loader.collate_fn,
-            "worker_init_fn": loader.worker_init_fn,
-        }
+    Args:
+        reader: The name of the stream or the sampler.
+        besides: The objects that it doesn't enter.
+    """
+
+    def __init__(self, reader: str, roots: dict[str, object], besides: Sequence[object] = ()):
+        self._reader = reader
+        self._read = functools.partial(_ReadValues, roots, besides)
         self._own: list[str] = []
-        self._first: _ReadValues | None = _ReadValues(self._roots)
+        self._first: _ReadValues | None = self._read()
+
+    @staticmethod
+    def for_stream(loader: Any) -> "LoaderInputs":
+        name = type(loader.dataset).__name__
+        roots = {name: loader.dataset, "collate_fn": loader.collate_fn, "worker_init_fn": loader.worker_init_fn}
+        return LoaderInputs(name, roots)
+
+    @staticmethod
+    def for_sampler(batch_sampler: object, datasets: Sequence[object]) -> "LoaderInputs":
+        """Leaves out the Datasets, because reading an example may fill their caches."""
+        sampler = batch_sampler.sampler if type(batch_sampler) is BatchSampler else batch_sampler
+        name = type(sampler).__name__
+        return LoaderInputs(name, {name: sampler}, besides=datasets)
 
     def learn_own_changes(self) -> None:
-        """Leaves out what the stream has changed by itself so far, such as a global cache."""
+        """Leaves out what the reader has changed by itself so far, such as a global cache."""
         self._own = self._first.list_changed() if self._first else []
         self._first = None
 
     def check(self) -> None:
         """Raises StepError if a value has changed since the first call."""
         if self._first is None:
-            self._first = _ReadValues(self._roots)
+            self._first = self._read()
         for path in self._first.list_changed():
             if not any(f"{path}.".startswith(f"{own}.") for own in self._own):
                 raise StepError(
-                    f"train: {self._name} reads {path}, which the training changes. divco reads a stream ahead, and "
-                    "again after a failure, so it can't follow the training. Create such examples in your step, or "
-                    f"give the stream a copy; {SET_EPOCH_ADVICE}"
+                    f"train: {self._reader} reads {path}, which the training changes. divco runs it ahead, and "
+                    "again after a failure, so it can't follow the training. Create or choose such examples in your "
+                    f"step, or give {self._reader} a copy; {SET_EPOCH_ADVICE}"
                 )
 
 
@@ -66,7 +81,8 @@ class _ReadValues:
     `_globals` has the id of each table of global variables, with those that the code reads.
     """
 
-    def __init__(self, roots: dict[str, object]):
+    def __init__(self, roots: dict[str, object], besides: Sequence[object]):
+        self._besides = set(map(id, besides))
         self._names = set(_CALLED)
         self._method_owners: set[int] = set()
         self._tables: dict[int, tuple[str, ...]] = {}
@@ -123,7 +139,7 @@ class _ReadValues:
                 if name == path or id(part) in self._tables or self._is_named(value, name.rpartition(".")[2])
             ]
             parts += _list_passed_on(path, value)
-        return [(name, _thin_out(part)) for name, part in parts]
+        return [(name, _thin_out(part)) for name, part in parts if id(part) not in self._besides]
 
     def _learn(self, value: Any) -> None:
         """Notes an object's tables, and the names in its code."""
