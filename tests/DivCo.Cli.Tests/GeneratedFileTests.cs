@@ -106,29 +106,21 @@ public sealed class GeneratedFileTests
         return proto.ToString();
     }
 
-    /// <summary>Fields that the compiled message has keep their places and numbers. New fields come last, with the next numbers. Removed ones are reserved.</summary>
+    /// <summary>Fields that the compiled message has keep their places and numbers. New fields come last, with the next numbers.</summary>
     private static void AppendMessage(StringBuilder proto, string name, List<ProtoField> fields)
     {
         var message = TrialReflection.Descriptor.FindTypeByName<MessageDescriptor>(name);
         var compiled = message?.Fields.InDeclarationOrder() ?? [];
-        var declared = message?.ToProto() ?? new();
-        var removed = compiled.ExceptBy(fields.Select(field => field.Name), old => old.Name).ToList();
-        List<int> numbers =
-        [
-            .. declared.ReservedRange.SelectMany(range => Enumerable.Range(range.Start, range.End - range.Start)),
-            .. removed.Select(old => old.FieldNumber),
-        ];
-        List<string> names = [.. declared.ReservedName, .. removed.Select(old => old.Name)];
-        var last = compiled.Select(field => field.FieldNumber).Concat(numbers).DefaultIfEmpty().Max();
+        var removed = compiled.Select(old => old.Name).Except(fields.Select(field => field.Name)).ToList();
+        Assert.True(removed is [], $"the API only grows, but {name} would lose {string.Join(", ", removed)}");
+        var last = compiled.Select(field => field.FieldNumber).DefaultIfEmpty().Max();
         proto.Append($"\nmessage {name} {{\n");
         foreach (var field in fields.OrderBy(field => Find(field)?.Index ?? int.MaxValue))
         {
             proto.Append($"{field.Comment}  {field.Type} {field.Name} = {Find(field)?.FieldNumber ?? ++last};\n");
         }
 
-        string[] lists = [string.Join(", ", numbers), string.Join(", ", names.Select(one => $"\"{one}\""))];
-        var reserved = string.Concat(lists.Where(list => list != "").Select(list => $"  reserved {list};\n"));
-        proto.Append(reserved == "" ? "}\n" : $"\n{reserved}}}\n");
+        proto.Append("}\n");
 
         FieldDescriptor? Find(ProtoField field) => compiled.FirstOrDefault(old => old.Name == field.Name);
     }

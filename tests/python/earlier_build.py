@@ -1,7 +1,8 @@
-"""A cluster that an earlier build has left with unfinished trials. tests/earlier-build/renew runs this file."""
+"""A cluster that an earlier build has left with unfinished trials. tests/earlier-build/add runs this file."""
 
 import contextlib
 import hashlib
+import importlib.metadata
 import json
 import os
 import pathlib
@@ -19,7 +20,7 @@ import workspace
 from divco._program import find_program
 
 FOLDER = pathlib.Path(__file__).resolve().parents[1] / "earlier-build"
-ARCHIVE = FOLDER / "cluster.tar.xz"
+CHECKSUMS = FOLDER / "SHA256SUMS"
 
 INTERRUPTED_AT = 7
 COMMON = {"steps": 10, "batch_size": 6, "checkpoint": {"every": 4}}
@@ -33,6 +34,11 @@ TRIALS = {
     "loop": {"module": "train.py:main", "shards": {"data": 1}},
     "shards": {"module": "train.py:main", "shards": {"data": 2}},
 }
+
+
+def list_archives():
+    """Returns the SHA-256 of each archive that was ever added, by its name."""
+    return {name: sha256 for sha256, name in map(str.split, CHECKSUMS.read_text().splitlines())}
 
 
 @contextlib.contextmanager
@@ -84,10 +90,11 @@ def wait_for_trial(sweep, accepts_decision=False):
     return status["trials"][0]
 
 
-def identify_pytorch():
-    """Returns a digest that also separates two builds of one version of PyTorch."""
+def identify_libraries():
+    """Returns a digest of Python and the loop's libraries. It also separates two builds of one version of PyTorch."""
     lines = [line for line in torch.__config__.show().splitlines() if "CPU capability" not in line]
-    return hashlib.sha256(repr([torch.__version__, platform.libc_ver(), lines]).encode()).hexdigest()
+    versions = [importlib.metadata.version(name) for name in ("cloudpickle", "numpy", "safetensors", "torch")]
+    return hashlib.sha256(repr([sys.version, versions, platform.libc_ver(), lines]).encode()).hexdigest()
 
 
 def submit_all(suffix):
@@ -99,7 +106,7 @@ def submit_all(suffix):
     return {name: wait_for_trial(name + suffix) for name in TRIALS}
 
 
-def renew():
+def add_archive():
     os.environ["DIVCO_CPU_INSTRUCTIONS"] = "avx2"  # as in the tests
     os.environ.pop("PYTHONPATH", None)  # the bundles would keep this path
     with workspace.enter():
@@ -119,11 +126,14 @@ def renew():
                     call("resume", name)
 
         hashes = {name: trial["checkpoint"]["weights_sha256"] for name, trial in whole.items()}
-        pathlib.Path("expected.json").write_text(json.dumps({"weights": hashes, "pytorch": identify_pytorch()}))
-        with tarfile.open(ARCHIVE, "w:xz") as archive:
+        pathlib.Path("expected.json").write_text(json.dumps({"weights": hashes, "libraries": identify_libraries()}))
+        path = FOLDER / f"{len(list_archives()) + 1:03}.tar.xz"
+        with tarfile.open(path, "x:xz") as archive:
             for name in ("results", "steps", "dump.rdb", "expected.json"):
                 archive.add(name, filter=_forget_owner)
-    print(f"wrote {ARCHIVE}: {ARCHIVE.stat().st_size // 1000} kB")
+    with CHECKSUMS.open("a") as checksums:
+        print(f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}", file=checksums)
+    print(f"wrote {path}: {path.stat().st_size // 1000} kB")
 
 
 def _forget_owner(entry):
@@ -133,4 +143,4 @@ def _forget_owner(entry):
 
 
 if __name__ == "__main__":
-    renew()
+    add_archive()
