@@ -81,7 +81,10 @@ class FoundState:
     def take_snapshot(self, ignored: list[Tensor]) -> Snapshot:
         """Returns a snapshot that can also undo `renew`. It has all of the found state, however large that is."""
         skipped = [*ignored, *self._list_saved().values()]
-        roots = {ROOT: self._step.module}
+        roots: dict[str, object] = {ROOT: self._step.module}
+        for path, container in self._list_long(self.first.list_changes()) if self._sampled else ():
+            items = container.items() if isinstance(container, dict) else enumerate(container)
+            roots |= {f"{path}.{key}": item for key, item in items}
         return Snapshot(roots, skipped, self._seeded, lambda: [*self.first.list_arrays(), *self.capture().live])
 
     def is_as_constructed(self) -> bool:
@@ -120,8 +123,7 @@ class FoundState:
     def _list_changes(self) -> list[Change]:
         """Returns the changes that no other part of the state has."""
         changes = [change for change in self.first.list_changes() if not self._is_held(change)]
-        wholes = [(path, one) for path, one in self._sampled if any(is_inside(own.name, path) for own in changes)]
-        wholes += [*self._averages, *self.first.list_irreversible()]
+        wholes = [*self._list_long(changes), *self._averages, *self.first.list_irreversible()]
         changes += [Change(path, one, undo=lambda: None) for path, one in wholes]
         if changes and self._step.declared:
             declared = self._step.declared
@@ -131,6 +133,10 @@ class FoundState:
             changes = [one for one in changes if not any(is_inside(one.name, path) for path in paths)]
         has_tensors = any(isinstance(change.holder, Tensor) for change in changes)
         return _leave_out(changes, self._list_saved().values()) if has_tensors else changes
+
+    def _list_long(self, changes: list[Change]) -> list[tuple[str, Any]]:
+        """Returns the long containers that count as a whole, because one of their first items has changed."""
+        return [(path, one) for path, one in self._sampled if any(is_inside(own.name, path) for own in changes)]
 
     def _is_held(self, change: Change) -> bool:
         keys = self._held.get(id(change.holder), ())
