@@ -40,6 +40,10 @@ def test_a_random_program_equals_its_plain_script(seed, request):
         pytest.fail("\n\n".join(lines), pytrace=False)
 
 
+def test_a_pass_of_another_optimizer_leaves_accumulated_gradients_alone():
+    assert histories.find_failure(Program(shards=2, accumulation=2, extras=("multiplier",)), []) is None
+
+
 def test_lost_state_is_noticed_and_shrunk(monkeypatch):
     monkeypatch.setattr("divco._state.live.found_state.FoundState.install", lambda *_: None)
     rarely_read = Variable("variable", "int", reads="rarely")

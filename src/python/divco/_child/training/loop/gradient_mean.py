@@ -11,7 +11,7 @@ import contextlib
 import dataclasses
 import functools
 import zlib
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import torch
@@ -29,6 +29,7 @@ _BUCKET_BYTES = 25 << 20  # as in DDP
 _REACHED = 1
 _UNSENT = 2
 _SPARSE = 4
+_CHANGED = 8  # by this pass, and not only by an earlier one under no_sync
 
 
 class _Stamps:
@@ -142,9 +143,21 @@ class _EarlySender:
 
 
 class GradientMean:
-    """The mean for some weights, which all shards list in the same order."""
+    """The mean for some weights, which all shards list in the same order.
 
-    def __init__(self, weights: Mapping[str, Tensor], collectives: Collectives, leftovers: Leftovers):
+    Args:
+        optimized: The names of each optimizer's weights. Gradients from a pass under `no_sync` wait for a pass that
+            reaches a weight of the same optimizer, as they would wait for the next pass of their own DDP wrapper.
+    """
+
+    def __init__(
+        self,
+        weights: Mapping[str, Tensor],
+        optimized: Sequence[Collection[str]],
+        collectives: Collectives,
+        leftovers: Leftovers,
+    ):
+        self._optimized = optimized
         self._names = list(weights)
         self._weights = list(weights.values())
         self._collectives = collectives
@@ -213,23 +226,35 @@ class GradientMean:
 
     def _end_pass(self, stamps: _Stamps, sent: list[_Bucket]) -> list[int]:
         """Returns the positions of the weights that have got a mean."""
-        changes = zip(self._names, stamps.list_changes())
-        reached = self._leftovers.unsynced | {name for name, has_changed in changes if has_changed}
-        self._leftovers.unsynced = set() if gradient_sync.is_on else reached
+        changed = {name for name, has_changed in zip(self._names, stamps.list_changes()) if has_changed}
+        reached = self._leftovers.unsynced | changed
         if not gradient_sync.is_on:
+            self._leftovers.unsynced = reached
             return []
         with untraced():
-            flags = self._gather_flags(reached, sent)
+            flags = self._gather_flags(reached, changed, sent)
+            waiting = self._list_waiting(flags)
+            self._leftovers.unsynced = reached & waiting
+            flags = [0 if name in waiting else own & ~_CHANGED for name, own in zip(self._names, flags)]
             with self._collectives.agreed():
                 self._finish(flags, sent)
         return [place for place, own in enumerate(flags) if own]
 
-    def _gather_flags(self, reached: set[str], sent: list[_Bucket]) -> list[int]:
+    def _list_waiting(self, flags: list[int]) -> set[str]:
+        """Returns the weights with gradients from `no_sync` whose optimizers this pass has reached in no shard."""
+        earlier = {name for name, own in zip(self._names, flags) if 0 < own < _CHANGED}
+        if not earlier:
+            return earlier
+        changed = {name for name, own in zip(self._names, flags) if own & _CHANGED}
+        return earlier.difference(*(names for names in self._optimized if not changed.isdisjoint(names)))
+
+    def _gather_flags(self, reached: set[str], changed: set[str], sent: list[_Bucket]) -> list[int]:
         """Returns the flags that any shard has for each weight."""
         own = bytearray(len(self._weights))
         for place, (name, weight) in enumerate(zip(self._names, self._weights)):
             if name in reached and weight.grad is not None:
                 own[place] = _SPARSE if weight.grad.is_sparse else _REACHED | _UNSENT
+                own[place] |= _CHANGED if name in changed else 0
         for bucket in sent:
             for place, has_changed in zip(bucket.places, bucket.stamps.list_changes()):
                 if not has_changed:

@@ -58,7 +58,8 @@ class Runner:
         leftovers = self.step.leftovers
         weights = {name: self.step.parameters[name] for name in self.common if name in self.step.parameters}
         buffers = [self.step.buffers[name] for name in self.common if name in self.step.buffers]
-        self._mean = GradientMean(weights, self.collectives, leftovers)
+        optimized = [entry.weights for entry in self.optimizers.entries]
+        self._mean = GradientMean(weights, optimized, self.collectives, leftovers)
         self._broadcast = BufferBroadcast(self.step, buffers, self.collectives, leftovers)
 
     def run(self, step: int, rows: Mapping[str, Any]) -> Record:
