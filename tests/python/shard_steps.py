@@ -325,7 +325,7 @@ class SharesBuckets(Accumulates):
 
 class Forgetful(Killed):
     def move_average(self):
-        self.calls = getattr(self, "calls", collections.UserList()) + [1]  # no checkpoint can create this object
+        vars(self).setdefault("calls", collections.UserList()).append(1)  # no checkpoint can create this object
 
 
 class Braked(Gan):
