@@ -102,6 +102,7 @@ KINDS = {
     "defaultdict": (lambda s: collections.defaultdict(lambda: [1]), count_signs),
     "set": (lambda s: set(), lambda s, x: max(assign(s, s.kept | {x}))),
     "dataclass": (lambda s: Total(0), lambda s, x: s.kept.add(x)),
+    "new objects": (lambda s: [], lambda s, x: append(s, Point(Total(x), 1))[0].x.add(x)),
     "namedtuple": (lambda s: Point(Total(0), torch.zeros(())), lambda s, x: s.kept.y.add_(s.kept.x.add(x))),
     "tuple": (lambda s: (0, Phase.early), lambda s, x: assign(s, (s.kept[0] + x, Phase.late))[0]),
     "owner": (Owner, lambda s, x: s.kept.add(x)),
@@ -163,9 +164,9 @@ def test_extra_state_can_stand_for_what_is_no_data():
     assert_as_in_pytorch(create_kind(lambda s: LazyTotal(), lambda s, x: s.kept(x)))
 
 
-@pytest.mark.parametrize("create", [lambda: Total(1), lambda: Point(1, 2), nn.Tanh, random.Random])
+@pytest.mark.parametrize("create", [nn.Tanh, random.Random])
 def test_an_object_that_the_training_creates_is_refused_by_name(create):
-    with pytest.raises(StepError, match="self.kept.*create its objects"):
+    with pytest.raises(StepError, match="self.kept.*Create such objects before"):
         Trial(create_kind(lambda s: [], lambda s, x: len(append(s, create()))).main).train(2)
 
 

@@ -106,6 +106,8 @@ def list_parts(path: str, value: Any) -> Parts:
         if dict.__contains__(value, "__builtins__"):
             return []  # its function or its module has chosen among these variables
         own = [] if kind in objects.DATA_CLASSES else [(path, get_attributes(value)), (path, kind)]
+        if issubclass(kind, collections.defaultdict):
+            own.append((f"{path}.default_factory", value.default_factory))
         return _name_parts(path, dict.items(value)) + own if dict.__len__(value) else own
     if issubclass(kind, (list, tuple, collections.deque)):
         return _name_parts(path, enumerate(value))
