@@ -125,8 +125,8 @@ def test_each_check_gives_it_the_number_of_the_steps_that_its_weights_have_had(c
 
     trial = Trial(Counting.main).train(3, audits=[0, 1, 2])
     trial.prove()
-    fields = {"shard": 0, "redraw": 0, "seconds": None}
-    send(trial.worker.checks.examine, step=1, next_step=3, batch=trial.find_batch(0), **fields)
+    fields = {"shard": 0, "redraw": 0, "seconds": None, "checks_gradients": False}
+    send(trial.worker.checks.examine, step=3, batch=trial.find_batch(0), **fields)
     assert set(capfd.readouterr().out.split()) == {"0"}
 
 
