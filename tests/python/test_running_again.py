@@ -137,6 +137,19 @@ class TestHere:
         monkeypatch.delenv("SLURM_RESTART_COUNT")
         assert run(resume=True)[0].best.weights_sha256 != requeued.best.weights_sha256
 
+    def test_an_edit_after_an_interruption_trains_anew_and_one_line_offers_the_old_sweep(self, monkeypatch):
+        write_step()
+        with monkeypatch.context() as patch, contextlib.suppress(RuntimeError):
+            patch.setenv("DIVCO_SERVER_STOP_AFTER_STEP", "4")
+            run()
+        old = find_id("model")
+
+        write_step(OTHER_LOSS)
+        edited, shown = run()
+        assert (edited.id, edited.best.step, edited.best.changed_at) == (f"{old}-2", 8, [])
+        [notice] = [line for line in shown.splitlines() if "resume" in line]
+        assert_mentions(notice, f"anew as {edited.id}", "model.py", f"divco resume {old}.", f'resume="{old}"')
+
     def test_a_finished_result_only_returns_on_request(self):
         """Nothing observes a file that only `validate` opens."""
         write_step(("1 * (", "float(open('factor.txt').read()) * ("))

@@ -9,7 +9,9 @@ import re
 import divco
 import pytest
 from assertions import assert_mentions
+from divco._bundle import bundle
 from divco._client import slips
+from divco._core.errors import format_traceback
 
 RANGE = divco.log_uniform(1e-4, 0.1)
 
@@ -46,6 +48,10 @@ SLIPS = [
     ({"validate": main}, ["divco.Loop", "validate="]),
     ({"metrics": ["accuracy"]}, ["validate=", "goal="]),
     ({"shards": 4}, ['{"data": 4}']),
+    ({"shards": {"gpus": 2}}, ["'gpus'", 'shards={"data": 2}', "devices="]),
+    ({"lr": 0.1, "parameters": {"lr": RANGE}}, ["lr: ", "by lr= and by parameters="]),
+    ({"arguments": {"lr": 0.1}, "parameters": {"lr": RANGE}}, ["lr: ", "by arguments= and by parameters="]),
+    ({"lr": 0.1, "arguments": {"lr": 0.2}}, ["lr: ", "by lr= and by arguments="]),
     ({"parameters": ["lr"]}, ["dictionary", "['lr']"]),
     ({"parameters": {"learning_rate": [1, 2]}}, ["parameters.learning_rate: ", "main", "lr, width"]),
     ({"parameters": {"optimizer.lr": [1, 2]}}, ["main", "did you mean lr?"]),
@@ -82,6 +88,18 @@ def test_a_slip_gets_advice_about_the_call(keywords, words):
     assert not re.search(r"built-in|sweep file|trial\.|arguments\.|divco explain", str(refusal.value))
 
 
+def test_the_result_of_main_is_refused():
+    loop = divco.Loop(lambda batch: None, [1, 2])
+    with pytest.raises(divco.InputError, match=r"write divco.run\(main\), without calling it$"):
+        divco.run(loop, lr=0.1)
+
+
+def test_an_exception_of_main_names_its_arguments():
+    with pytest.raises(AssertionError) as failure:
+        bundle.construct(main, {"width": 14.5}, "main")
+    assert format_traceback(failure.value).endswith("divco called main with width=14.5")
+
+
 def test_a_built_in_task_gets_the_hints_too():
     with pytest.raises(divco.InputError, match="use trials="):
         divco.run(data=".", n_trials=3, tau=1)
@@ -90,7 +108,14 @@ def test_a_built_in_task_gets_the_hints_too():
 @pytest.mark.parametrize(
     "keywords",
     [
-        {"lr": 0.5, "epochs": 2, "shards": {"data": 2}, "evaluation": None, "checkpoint.every": 2},
+        {
+            "lr": 0.5,
+            "arguments": {"width": 2},
+            "epochs": 2,
+            "shards": {"data": 2},
+            "evaluation": None,
+            "checkpoint.every": 2,
+        },
         {"parameters": {"lr": RANGE, "width": range(1, 3), "seed": {"values": [1, 2]}, "tau": None}},
         {"goal": ["recent_loss", {"error": "maximize"}]},
     ],
@@ -103,6 +128,11 @@ def test_a_right_call_reaches_the_program(keywords):
 def test_an_argument_of_main_wins_over_the_keyword_of_another_tool():
     with pytest.raises(Started):
         divco.run(lambda num_samples=1: None, num_samples=3)
+
+
+def test_a_setting_and_an_argument_of_main_may_have_one_name():
+    with pytest.raises(Started):
+        divco.run(lambda epochs=1: None, epochs=3, arguments={"epochs": 3})
 
 
 @pytest.mark.parametrize(
@@ -128,3 +158,16 @@ def test_the_program_s_errors_name_the_keywords_unless_a_file_has_the_field():
     advice = divco.Message("notice", "remove trial.steps, or set trial.threads: 2 or trial.shards.data: 4")
     assert str(advice) == 'remove steps, or set threads=2 or shards={"data": 4}'
     assert str(divco.Message("error", "wrong", "trial.epochs", "s.yaml", 1, 2)) == "s.yaml:1:2: trial.epochs: wrong"
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("--devices cuda:0,1: no driver; use --devices cpu", 'devices="cuda:0,1": no driver; use devices="cpu"'),
+        ("not using --devices cpu:2, because", 'not using devices="cpu:2", because'),
+        ("choose GPUs with --devices", "choose GPUs with devices="),
+        ("start a server with --devices cpu:4", "start a server with --devices cpu:4"),
+    ],
+)
+def test_the_program_s_advice_names_the_keyword_devices_unless_it_means_a_server(text, shown):
+    assert str(divco.Message("error", text)) == shown

@@ -165,7 +165,7 @@ internal sealed class ForegroundSweep(
                 ? $"once the cause is fixed, {DescribeContinuation()}"
                 : $"to try again: {DescribeContinuation()}",
             { State: State.Failed } =>
-                $"to continue from the last checkpoints: {DescribeContinuation()}; after a fix of the code or the data, pass {SameCall.FormatNaming(chosen.Id)}",
+                $"if the failure was temporary, {DescribeContinuation()}; to continue from the last checkpoints after a fix, pass {SameCall.FormatNaming(chosen.Id)}",
             _ => $"to continue from the last checkpoints: {DescribeContinuation()}",
         };
 

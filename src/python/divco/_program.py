@@ -49,7 +49,9 @@ class Message:
 
 
 def _name_keywords_in(text: str) -> str:
-    """Returns the program's advice with the keywords of `divco.run` instead of the fields of a sweep file."""
+    """Returns the program's advice with the keywords of `divco.run` instead of its fields and options."""
+    text = re.sub(r"(^|\buse |\bor with |\bnot using )--devices (\w+(?::\w+(?:,\d+)*)?)", r'\1devices="\2"', text)
+    text = text.replace("GPUs with --devices", "GPUs with devices=")
     text = re.sub(r"\btrial\.shards\.data: (\d+)", r'shards={"data": \1}', text)
     text = re.sub(r"\btrial\.(batch_size|epochs|steps|threads): (\d+)", r"\1=\2", text)
     return re.sub(r"\btrial\.(?=(batch_size|epochs|steps|threads|shards\.data)\b)", "", text)

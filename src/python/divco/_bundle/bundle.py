@@ -34,7 +34,7 @@ from divco._bundle.reads import Reads
 from divco._bundle.sources import BundledSources, is_own, list_owners, remember_lines
 from divco._core import messages, switches, torchrun
 from divco._core.arguments import decode_all
-from divco._core.errors import MissingError, StepError
+from divco._core.errors import MissingError, StepError, add_note
 from divco._lightning.fit import Fit, find_package
 
 __all__ = ["Bundle", "is_own", "load"]
@@ -308,7 +308,13 @@ def construct(target: Any, arguments: Mapping[str, Any], name: str) -> nn.Module
 
     keywords = decode_all(arguments)
     _check_arguments(target, keywords, name)
-    step = target(**keywords)
+    try:
+        step = target(**keywords)
+    except Exception as error:
+        if keywords:  # in a search, the user hasn't chosen these values
+            given = ", ".join(f"{key}={value!r:.60}" for key, value in keywords.items())
+            add_note(error, f"divco called {name} with {given}")
+        raise
     if not isinstance(step, nn.Module):
         raise StepError(
             f"{name} returns a {type(step).__name__}; end a script with return divco.Loop(train_step, loader). "

@@ -161,6 +161,7 @@ def run(
     has_config = arguments is not None and type(arguments) is not dict
     main = None if module is None else Main(module, has_config)
     keywords = settings | {"parameters": parameters, "goal": goal, "devices": devices, "metrics": metrics or None}
+    keywords["arguments"] = None if has_config else arguments
     check_call(main, _drop_none(keywords), inspect.signature(run).parameters.keys() - {"settings"})
     if has_config:
         module = bind_arguments(module, arguments, parameters or {})

@@ -99,12 +99,14 @@ class Main:
 
     Attributes:
         arguments: The names in its signature. None if only a worker knows them: for a name in a file, or with a config.
+        is_loop: True if the user has called `main`, and given its result.
     """
 
     def __init__(self, module: Any, has_config: bool):
         self.name: str = getattr(module, "__name__", "main")
         self.arguments: list[str] | None = None
         self.takes_any = False
+        self.is_loop = False
         self.trainer_keywords: Collection[str] = ()
         if isinstance(module, str) or has_config:
             return
@@ -113,7 +115,9 @@ class Main:
 
         from divco._bundle.bundle import list_arguments
         from divco._lightning.fit import PASSED_ON, find_package
+        from divco._script.loop import Loop
 
+        self.is_loop = isinstance(module, Loop)
         self.arguments = list_arguments(module)
         if self.arguments or inspect.isfunction(module):
             parameters = inspect.signature(module).parameters.values()
@@ -139,6 +143,10 @@ def check_call(main: Main | None, keywords: Mapping[str, Any], own_keywords: Col
         keywords: Those that the call has given.
         own_keywords: Those in the signature of `run`.
     """
+    if main is not None and main.is_loop:
+        _refuse(
+            [("module", "expected your function main, found its result; write divco.run(main), without calling it")]
+        )
     slips = [
         (name, slip)
         for name, value in keywords.items()
@@ -146,13 +154,32 @@ def check_call(main: Main | None, keywords: Mapping[str, Any], own_keywords: Col
     ]
     if isinstance(keywords.get("parameters"), Mapping):
         slips += _check_parameters(keywords["parameters"], main, is_grid=keywords.get("method") == "grid")
-    if messages := [Message("error", text, field) for field, text in slips]:
-        raise InputError("\n".join(map(str, messages)), messages)
+    if main is not None:
+        slips += _check_repeats(keywords, main, own_keywords)
+    _refuse(slips)
 
 
 def is_loop_setting(name: str) -> bool:
     """Returns True if a keyword, or a key of `parameters`, is a field of divco or a complete path."""
     return name.partition(".")[0] in (*LOOP_SETTINGS, "module") or name.startswith(_PATH_STARTS)
+
+
+def _refuse(slips: list[tuple[str, str]]) -> None:
+    if messages := [Message("error", text, field) for field, text in slips]:
+        raise InputError("\n".join(map(str, messages)), messages)
+
+
+def _check_repeats(keywords: Mapping[str, Any], main: Main, own_keywords: Collection[str]) -> Iterator[tuple[str, str]]:
+    """Yields the arguments of `main` that the call gives in several ways."""
+    for name in main.arguments or ():
+        if name in own_keywords or is_loop_setting(name):
+            continue
+        ways = [f"{name}="] if name in keywords else []
+        for group in ("arguments", "parameters"):
+            if isinstance(keywords.get(group), Mapping) and keywords[group].get(name) is not None:
+                ways.append(f"{group}=")
+        if len(ways) > 1:
+            yield name, f"is given by {' and by '.join(ways)}; keep only one of them"
 
 
 def _find_unknown(name: str, main: Main | None, own_keywords: Collection[str]) -> str | None:
@@ -183,6 +210,11 @@ def _find_wrong_value(name: str, value: Any, main: Main | None) -> str | None:
         return None
     if name in _GROUPS and not isinstance(value, Mapping):
         return f"expected a dictionary, such as {json.dumps(_GROUPS[name])}, {found}"
+    if name == "shards" and value.keys() - {"data"}:
+        return (
+            f'expected only the key "data", {found}; to train each trial on 2 GPUs, use shards={{"data": 2}}, '
+            'and to choose the GPUs, devices="cuda:0,1"'
+        )
     if name == "metrics":
         return f"doesn't apply to {main.name}; {_look_up(name, _LOOP_ADVICE)}. goal= chooses the one that ranks trials"
     if name == "precision" and "16" in str(value):

@@ -60,7 +60,7 @@ def _list_wanted(step: Step) -> list[str]:
     named = [one for one in parameters if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
     if unknown := [one.name for one in named if one.name not in POSITIONS and one.default is one.empty]:
         raise StepError(
-            f"{step.body} has the parameter {unknown[0]}, for which divco has no value; after the batch, "
-            f"use any of {', '.join(POSITIONS)}, or give it a default"
+            f"{step.body} has the parameter {unknown[0]}, for which divco has no value. Its first parameter gets the "
+            f"whole batch, so unpack that inside, as in x, y = batch. The others may be {', '.join(POSITIONS)}"
         )
     return [one.name for one in named if one.name in POSITIONS]
