@@ -18,7 +18,6 @@ LOOP_SETTINGS = (
     "epochs",
     "exact",
     "limits",
-    "loader",
     "method",
     "note",
     "on_collapse",
@@ -77,7 +76,7 @@ _ADVICE = {
 
 _LOOP_ADVICE = {
     "config args kwargs hparams": "use arguments= for fixed values, and parameters= for searched ones",
-    "train_dataloaders train_dataloader train_loader dataloader dataset datamodule": (
+    "train_dataloaders train_dataloader train_loader loader dataloader dataset datamodule": (
         "give your DataLoader to divco.Loop in main, or use data="
     ),
     "val_dataloaders val_loader validation validation_data validate evaluation metrics": (
