@@ -145,6 +145,7 @@ def preserve_process(device: str) -> Iterator[None]:
         stack.callback(torch.set_grad_enabled, torch.is_grad_enabled())
         stack.callback(torch.backends.nnpack.set_flags, torch._C._get_nnpack_enabled())
         stack.callback(torch._C._set_multithreading_enabled, torch._C._is_multithreading_enabled())
+        stack.callback(torch._C._set_graph_executor_optimize, torch._C._get_graph_executor_optimize())
         stack.callback(torch.set_anomaly_enabled, torch.is_anomaly_enabled(), torch.is_anomaly_check_nan_enabled())
         stack.callback(logging.root.setLevel, logging.root.level)
         stack.callback(_refill, logging.root.handlers, list(logging.root.handlers))

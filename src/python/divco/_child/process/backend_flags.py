@@ -82,6 +82,9 @@ def _require_equal_bits() -> None:
     torch.backends.nnpack.set_flags(False)  # only some processors have it
     torch.utils.deterministic.fill_uninitialized_memory = False  # type: ignore[attr-defined]
 
+    # TorchScript optimizes a function after its first calls in a process, and then rounds differently.
+    torch._C._set_graph_executor_optimize(False)
+
     # By default, the kernels of compiled code depend on the shapes that its process has seen before.
     torch._dynamo.config.automatic_dynamic_shapes = False
     torch.fx.experimental._config.use_duck_shape = False  # two axes may be equal only in the first batch
