@@ -76,7 +76,7 @@ def name_values(batch: Any) -> dict[str, Any]:
     elif type(batch) in (list, tuple):
         kind = "list" if type(batch) is list else "tuple"
         named = dict(zip(_choose_names(batch), batch))
-    elif _is_findable(type(batch)) and (named := _list_attributes(batch)):
+    elif (named := _list_attributes(batch)) and _is_findable(type(batch)):
         kind = "object"
         shell = _replace_attributes(batch, dict.fromkeys(named))
     else:

@@ -145,7 +145,7 @@ def read_generator(generator: Any) -> object:
 
 def write_generator(generator: Any, state: Any) -> None:
     if isinstance(generator, torch.Generator):
-        generator.set_state(torch.tensor(state, dtype=torch.uint8, device="cpu"))
+        generator.set_state(torch.frombuffer(bytearray(state), dtype=torch.uint8))
     elif isinstance(generator, random.Random):
         generator.setstate(state)
     elif isinstance(generator, numpy.random.RandomState):

@@ -228,7 +228,7 @@ class Collectives:
             gathered = self._gather_bytes(name, tensor, source)
             if tensor.numel() == 0:
                 return [torch.empty_like(tensor) for _ in gathered]
-            return [data.view(tensor.dtype).view(tensor.shape) for data in gathered]
+            return list(gathered.view(tensor.dtype).view(-1, *tensor.shape).unbind())
 
     def gather_uneven(self, name: str, tensor: Tensor) -> list[Tensor]:
         """Like `gather`, for tensors whose numbers of rows differ."""

@@ -73,8 +73,11 @@ class Link:
     def gather(self, name: str, data: Tensor, source: int | None) -> Tensor:
         """Returns the bytes [shards, length] of all shards, or [1, length] of `source`. Their lengths must be equal."""
         self.before_collective()
-        result = data.new_empty(self._shards if source is None else 1, len(data))
         width = len(self._window) // self._shards
+        if len(data) <= width:
+            return self._gather_piece(name, data, source).to(data.device, copy=True)
+
+        result = data.new_empty(self._shards if source is None else 1, len(data))
         for piece, target in zip(data.split(width), result.split(width, dim=1)):
             target.copy_(self._gather_piece(name, piece, source))
         return result
@@ -87,7 +90,7 @@ class Link:
         if self.route and piece.is_cuda and len(piece):
             with self._going_direct(self.route, name):
                 gathered = self.route.queue_gather(piece)
-            return gathered if source is None else gathered[source]
+            return gathered if source is None else gathered[source : source + 1]
 
         window = self._get_window(piece)
         is_sent = source in (None, self.shard)

@@ -51,22 +51,19 @@ class _Bucket:
 
     Attributes:
         places: The positions of their weights among all.
+        vector: This shard's share of the mean. Replace it with the sum of all shards before `assign`.
     """
 
     def __init__(self, places: list[int], weights: Sequence[Tensor], collectives: Collectives):
         self.places = places
         self._weights = [weights[place] for place in places]
-        self.stamps = _Stamps(self._weights)
-        with untraced():
-            gradients = _read_dense(self._weights)
-            share = 1 / collectives.shards
-            joined = torch._utils._flatten_dense_tensors(gradients)
-            vector = joined.mul_(share) if len(gradients) > 1 else joined * share  # a single one isn't copied
-            self._means = torch._utils._unflatten_dense_tensors(vector, gradients)
-            self._sum = collectives.start_sum(_NAME, [vector])
+        gradients = _read_dense(self._weights)
+        share = 1 / collectives.shards
+        joined = torch._utils._flatten_dense_tensors(gradients)
+        self.vector = joined.mul_(share) if len(gradients) > 1 else joined * share  # a single one isn't copied
+        self._means = torch._utils._unflatten_dense_tensors(self.vector, gradients)
 
     def assign(self, wanted: set[int]) -> None:
-        self._sum.wait()
         taken = [at for at, place in enumerate(self.places) if place in wanted]
         weights = [self._weights[at] for at in taken]
         gradients = _read_dense(weights)
@@ -75,6 +72,16 @@ class _Bucket:
                 weight.grad = gradient
         if taken:
             torch._foreach_copy_([gradient.data for gradient in gradients], [self._means[at] for at in taken])
+
+
+class _SentBucket(_Bucket):
+    """A bucket whose sum travels while the pass goes on."""
+
+    def __init__(self, places: list[int], weights: Sequence[Tensor], collectives: Collectives):
+        with untraced():
+            super().__init__(places, weights, collectives)
+            self.stamps = _Stamps(self._weights)
+            self.sum = collectives.start_sum(_NAME, [self.vector])
 
 
 @dataclasses.dataclass(frozen=True)
@@ -101,7 +108,7 @@ class _EarlySender:
     """
 
     def __init__(self, buckets: list[_EarlyBucket], weights: Sequence[Tensor], collectives: Collectives):
-        self.sent: list[_Bucket] = []
+        self.sent: list[_SentBucket] = []
         self.has_met_others = False
         self._buckets = buckets
         self._weights = weights
@@ -137,7 +144,7 @@ class _EarlySender:
         """Sends those of the first `count` buckets that haven't left yet."""
         self._is_sending = True
         for bucket in self._buckets[len(self.sent) : count]:
-            self.sent.append(_Bucket(bucket.places, self._weights, self._collectives))
+            self.sent.append(_SentBucket(bucket.places, self._weights, self._collectives))
         self._is_sending = False
 
 
@@ -211,7 +218,7 @@ class GradientMean:
         checksums = self._collectives.gather(_NAME, torch.tensor(checksum, device="cpu"))
         return buckets if all(other == checksum for other in checksums) else []
 
-    def _end_pass(self, stamps: _Stamps, sent: list[_Bucket]) -> list[int]:
+    def _end_pass(self, stamps: _Stamps, sent: list[_SentBucket]) -> list[int]:
         """Returns the positions of the weights that have got a mean."""
         changes = zip(self._names, stamps.list_changes())
         reached = self._leftovers.unsynced | {name for name, has_changed in changes if has_changed}
@@ -224,7 +231,7 @@ class GradientMean:
                 self._finish(flags, sent)
         return [place for place, own in enumerate(flags) if own]
 
-    def _gather_flags(self, reached: set[str], sent: list[_Bucket]) -> list[int]:
+    def _gather_flags(self, reached: set[str], sent: list[_SentBucket]) -> list[int]:
         """Returns the flags that any shard has for each weight."""
         own = bytearray(len(self._weights))
         for place, (name, weight) in enumerate(zip(self._names, self._weights)):
@@ -238,20 +245,27 @@ class GradientMean:
         self._collectives.reduce(_NAME, flags, torch.bitwise_or)
         return flags.tolist()
 
-    def _finish(self, flags: list[int], sent: list[_Bucket]) -> None:
+    def _finish(self, flags: list[int], sent: list[_SentBucket]) -> None:
         arrived = {place for place, own in enumerate(flags) if own == _REACHED}
         for bucket in sent:
+            bucket.sum.wait()
             bucket.assign(arrived)
         sent.clear()
 
         unsent = [place for place, own in enumerate(flags) if own & _REACHED and place not in arrived]
         for places in _split(unsent, self._weights):
-            _Bucket(places, self._weights, self._collectives).assign(set(places))
+            self._average(places)
 
         for weight in [weight for weight, own in zip(self._weights, flags) if own == _SPARSE]:
             gradient = torch.zeros_like(weight) if weight.grad is None else weight.grad
             weight.grad = mean = (gradient if gradient.is_sparse else gradient.to_sparse(1)) / self._collectives.shards
             self._collectives.reduce(_NAME, mean, torch.add)
+
+    def _average(self, places: list[int]) -> None:
+        """Nothing could run beside this sum, so it needs no stream of its own."""
+        bucket = _Bucket(places, self._weights, self._collectives)
+        self._collectives.reduce(_NAME, bucket.vector, torch.add)
+        bucket.assign(set(places))
 
 
 def _predict_order(roots: Iterable[object]) -> dict[Tensor, int]:

@@ -106,15 +106,16 @@ class StepCalls:
             self._on_step = on_step
 
     def _note(self, optimizer: Optimizer, *_: object) -> None:
-        if torch.compiler.is_compiling() or is_container(optimizer):
+        if torch.compiler.is_compiling() or id(optimizer) in self._entries:
             return
-        if id(optimizer) not in self._entries:
+        if not is_container(optimizer):
             self._unknown.add(optimizer)
 
     def _check_unknown(self) -> None:
         """An optimizer that ends with the step, such as that of an inner loop, has nothing to save."""
-        if self._unknown:
-            gc.collect()
+        if not self._unknown:
+            return
+        gc.collect()
         for optimizer in self._unknown:
             own = set(map(id, list_weights(optimizer)))
             names = [name for name, weight in self._step.parameters.items() if id(weight) in own]
