@@ -159,9 +159,6 @@ internal sealed class PythonState : IDisposable
     /// <remarks>Other threads may call it once this thread has.</remarks>
     public StateFiles FetchFiles() => _files ?? EnsureSaved().Files;
 
-    /// <summary>Returns the checksums of the tensors that the training hasn't changed. The files may lack them.</summary>
-    public IReadOnlyDictionary<string, string> ListFrozen() => EnsureSaved().Listed.Frozen;
-
     /// <summary>Returns those of a loaded checkpoint's frozen tensors that have replaced other values from the step's code.</summary>
     public List<string> ListOverwritten(PythonStepOutline loaded)
     {

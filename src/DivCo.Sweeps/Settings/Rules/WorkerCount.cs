@@ -28,9 +28,6 @@ public static class WorkerCount
     /// <summary>Returns the most workers that the user has asked for. A trial needs a shard for each.</summary>
     public static int FindAsked(Resources resources) => IsOpen(resources) ? 1 : Read(resources).Max;
 
-    /// <summary>Returns the maximum as it's written.</summary>
-    public static int FindUpperEnd(Resources resources) => Read(resources).Max;
-
     public static int CountShards(TrialSpec trial) =>
         Math.Max(1, trial.Shards?.Data ?? 1) * Math.Max(1, trial.Shards?.Negatives ?? 1);
 
