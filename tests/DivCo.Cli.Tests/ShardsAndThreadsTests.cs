@@ -48,6 +48,7 @@ public sealed class ShardsAndThreadsTests
     [InlineData("optimizers.G.max_grad_norm=1", "optimizers.G.max_grad_norm", "clip_grad_norm_")]
     [InlineData("optimizer.ema_decay=0.9", "optimizer.ema_decay", "AveragedModel")]
     [InlineData("parameters.lambda_contra=[0,1]", "lambda_contra", "argument", "lambda_contra")]
+    [InlineData("on_collapse=stop", "on_collapse", "early_terminate")]
     [InlineData("precision=bf16", "precision", "autocast")]
     [InlineData("parameters.precision=[float32,bf16]", "precision", "autocast")]
     [InlineData("start_from=first/0", "start_from", "load_state_dict")]

@@ -219,7 +219,7 @@ class TestSearches:
     def test_a_loop_without_a_validation_is_ranked_by_a_loss_that_is_no_sign_of_collapse(self):
         with pytest.raises(ValueError, match="image_distance.*loss_contra.*built-in"):
             run(Drawing, goal={"image_distance": "minimize"})
-        best = run(Drawing, steps=250, checkpoint={"every": 50}, on_collapse="stop").best
+        best = run(Drawing, steps=250, checkpoint={"every": 50}).best
         assert (best.state, best.step, best.value) == ("succeeded", 250, best.metrics["recent_loss"])
         assert not _program.call("get", best.id).get("collapse")
 

@@ -206,7 +206,7 @@ public static class SweepFields
         new(
             "on_collapse",
             new FieldRule.Names(SweepSpecRules.ReportCollapse, SweepSpecRules.StopOnCollapse),
-            "Response to a trial whose images have become nearly identical: report it, or stop the trial."
+            "Response to a built-in task whose images have become nearly identical: report it, or stop the trial."
         )
         {
             Default = SweepSpecRules.ReportCollapse,

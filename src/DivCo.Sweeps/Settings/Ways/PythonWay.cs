@@ -80,6 +80,15 @@ internal sealed class PythonWay : TrainingWay
             yield return new("trial.evaluation", PythonStepFields.DescribeUnused("evaluation"));
         }
 
+        if (complete.OnCollapse == SweepSpecRules.StopOnCollapse)
+        {
+            yield return new(
+                "on_collapse",
+                "stop belongs to the built-in tasks, because divco doesn't judge the images of your own loop. Remove it; "
+                    + "to stop bad trials, return a metric from validate, and set early_terminate"
+            );
+        }
+
         if (space.Corners.Any(trial => trial.Precision == "bf16"))
         {
             yield return new(
