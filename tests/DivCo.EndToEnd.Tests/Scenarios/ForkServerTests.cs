@@ -17,7 +17,7 @@ public sealed class ForkServerTests
                 if step == 3:
                     with open("children", "a") as file:
                         print(os.getpid(), os.getppid(), file=file)
-                if step == 3 and os.path.exists("fault"):
+                if step == 3 and os.path.exists("fault") and not os.path.exists("done"):
                     exec(pathlib.Path("fault").read_text())
                 loss = G(batch["image"]).square().mean()
                 loss.backward()
@@ -45,10 +45,12 @@ public sealed class ForkServerTests
     public async Task A_child_outlives_its_fork_server_and_the_next_child_gets_another()
     {
         await using var scenario = CreateScenario(trials: 2);
-        scenario.Write("fault", "os.remove('fault'); os.kill(os.getppid(), signal.SIGKILL)");
+        scenario.Write("fault", "open('done', 'w').close(); os.kill(os.getppid(), signal.SIGKILL)");
         (await scenario.Run("run", "sweep.yaml", "--devices", "cpu:1")).MustSucceed();
 
-        Assert.Equal([1, 1], ReadChildren(scenario).CountBy(child => child.Parent).Select(parent => parent.Value));
+        // The proof of the last checkpoint calls the last step again.
+        var children = ReadChildren(scenario).DistinctBy(child => child.Id);
+        Assert.Equal([1, 1], children.CountBy(child => child.Parent).Select(parent => parent.Value));
     }
 
     [Fact]

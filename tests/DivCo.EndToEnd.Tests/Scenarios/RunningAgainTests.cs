@@ -75,7 +75,7 @@ public sealed class RunningAgainTests
         scenario.Environment["DIVCO_SERVER_STOP_AFTER_STEP"] = "4";
         var id = GetId(await scenario.Run(run));
         scenario.Environment.Clear();
-        var edited = await scenario.Run([.. run, "--set", "batch_size=2", "--set", "steps=2"]);
+        var edited = await scenario.Run([.. run, "--set", "batch_size=4", "--set", "steps=2"]);
         Assert.NotEqual(id, GetId(edited));
         Assert.Mentions(edited.Errors, "training anew", $"resume {id}");
 

@@ -20,6 +20,7 @@ public sealed class StartFromTests
             batch_size: 2
             negatives: 2
             steps: 2
+            checkpoint: {every: 2}
         """;
 
     [Fact]
