@@ -209,8 +209,8 @@ def run_on_noise(example, width, has_labels=True):
     """Calls the `main` of an example, with noise instead of Fashion-MNIST."""
     images = torch.randint(256, (400, 1, 28, 28), dtype=torch.uint8, generator=torch.Generator().manual_seed(0))
     data = (images, torch.arange(400) % 10) if has_labels else images
-    with mock.patch.object(example, "read_fashion_mnist", return_value=data):
-        return example.main(batch_size=4, width=width)
+    main = mock.patch.object(example, "read_fashion_mnist", lambda *_, **__: data)(example.main)
+    return main(batch_size=4, width=width)
 
 
 def create_classes():
@@ -276,8 +276,7 @@ def main(case):
 
         return Loop(train_step, data, validate=validate_with_trace, **options | {"validate_every": EVERY})
 
-    with mock.patch.object(divco, "Loop", create_traced_loop):
-        return CASES[case]()
+    return mock.patch.object(divco, "Loop", create_traced_loop)(CASES[case])()
 
 
 def measure(loop):

@@ -55,7 +55,7 @@ class TestForks:
         own, other = map(self.cleanup.enter_context, socket.socketpair())
         socket.send_fds(connection, [b"{}"], [lifeline[0], sys.stderr.fileno(), other.fileno()])
         own.settimeout(PATIENCE_SECONDS)
-        own.sendall(b'{"name": "read_records", "fields": {}, "files": []}\n')
+        own.sendall(b'{"name": "read_pictures", "fields": {}, "files": []}\n')
         assert "configure" in json.loads(own.recv(4096))["error"]["message"]  # only a worker knows the order
         return connection, int(connection.recv(64))
 

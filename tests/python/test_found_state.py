@@ -448,3 +448,23 @@ class TestProgram:
         assert trial.warning.count("carries ") == 1
         with pytest.warns(UserWarning, match="self.ema"):
             trial.load(at_step=6)
+
+
+def test_a_kept_slice_with_gaps_gives_the_same_checkpoint_after_a_resume():
+    def main():
+        net = nn.Linear(2, 2)
+        optimizer = torch.optim.SGD(net.parameters(), 0.1)
+        scores = []
+
+        def train_step(batch):
+            logits = net(batch)
+            logits.sum().backward()
+            optimizer.step()
+            scores.append(logits.detach()[:, 1])
+            return logits.sum()
+
+        return divco.Loop(train_step, torch.utils.data.DataLoader(torch.ones(8, 2), batch_size=4))
+
+    whole = Trial(main).train(2)
+    resumed = Trial(main).load(2, whole.save())
+    assert resumed.train(3).hash() == whole.train(3).hash()

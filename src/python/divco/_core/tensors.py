@@ -133,9 +133,14 @@ def is_expanded(tensor: Tensor) -> bool:
 
 
 def read_order(tensor: Tensor) -> list[int] | None:
-    """Returns the strides of a tensor's order in memory, on which kernels depend. None for row-major order."""
-    has_order = tensor.layout == torch.strided and not tensor.is_contiguous() and not is_expanded(tensor)
-    return list(torch.empty_like(tensor, device="meta").stride()) if has_order else None
+    """Returns the strides of a tensor's order in memory, on which kernels depend. None for row-major order.
+
+    Gaps don't count, so a slice such as `scores[:, 1]` has the order of its loaded copy.
+    """
+    if tensor.layout != torch.strided or tensor.is_contiguous() or is_expanded(tensor):
+        return None
+    dense = torch.empty_like(tensor, device="meta")
+    return None if dense.is_contiguous() else list(dense.stride())
 
 
 def arrange(tensor: Tensor, device: str, strides: list[int] | None) -> Tensor:

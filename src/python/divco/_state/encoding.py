@@ -209,7 +209,7 @@ class Encoder:
             return False
         if any(item.requires_grad and item.is_leaf for item in items) or self._views.describe(first):
             return False
-        return len(set(map(_read_form, items))) == 1 and all(map(Tensor.is_contiguous, items))
+        return len(set(map(_read_form, items))) == 1 and not any(map(tensors.read_order, items))
 
     def _encode_tensor(self, tensor: Tensor, path: str) -> Node:
         like = self._catalog.splits.get(split.describe_split(tensor)) if split.is_split(tensor) else None

@@ -25,6 +25,7 @@ from divco._state import object_graph, objects
 from divco._state.catalog import HOOKS
 from divco._state.found import ROOT, FoundValues, Saved, StoredValues
 from divco._state.object_graph import Change, Snapshot
+from divco._state.places import ABSENT
 
 _OPTIMIZER_INTERNALS = ("state", "param_groups", "defaults", "_opt_called", "_warned_capturable_if_run_uncaptured")
 _PROCESS_MODULES = ("torch.nn.parallel.", "torch.distributed.", DataLoader.__module__)
@@ -140,7 +141,7 @@ class FoundState:
 
     def _is_held(self, change: Change) -> bool:
         keys = self._held.get(id(change.holder), ())
-        return keys is None or change.key in keys or object_graph.is_memo(change.holder)
+        return keys is None or change.key in keys or object_graph.is_memo(change.holder) or _restores_method(change)
 
 
 class _ProcessAttributes(Container[object]):
@@ -153,6 +154,15 @@ class _ProcessAttributes(Container[object]):
 
     def __contains__(self, key: object) -> bool:
         return key in self._names or str(key).startswith("_")
+
+
+def _restores_method(change: Change) -> bool:
+    """Returns True if an object has got its own method as an attribute. Lightning's DDP ends a patch like that."""
+    method = change.new
+    if change.old is not ABSENT or type(method) is not types.MethodType:
+        return False
+    is_own = object_graph.get_attributes(method.__self__) is change.holder
+    return is_own and objects.find_member(type(method.__self__), str(change.key)) is method.__func__
 
 
 def _unwrap_method(member: object) -> object:
