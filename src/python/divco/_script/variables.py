@@ -51,7 +51,7 @@ def find_variables(functions: Iterable[Callable[..., Any]]) -> Variables:
     reached = search.run()
 
     layers = [(name, value) for name, value in reached if issubclass(type(value), nn.Module)]
-    inner = {id(part) for _, layer in layers for part in layer.children()}
+    inner = {id(unwrap(part)) for _, layer in layers for part in layer.children()}
     named = [(name, objects.read_cell(cell)) for name, cell in search.cells.values()]
     networks = [(name, value) for name, value in named if issubclass(type(value), nn.Module)]
     inner.update(id(unwrap(network)) for _, network in networks)
