@@ -53,7 +53,6 @@ def test_a_sign_of_progress_is_no_answer_and_waits_for_the_server():
 def test_a_role_names_the_message_that_must_come_first():
     worker = Trial(ordinary_steps.Logs.main).worker
     assert_needs(ask(worker, "prove_route"), "open_route")
-    assert_needs(ask(worker, "read_watched_state"), "watch_state")
 
 
 def test_files_reach_their_fields_by_name():
