@@ -209,7 +209,7 @@ def run_on_noise(example, width, has_labels=True):
     """Calls the `main` of an example, with noise instead of Fashion-MNIST."""
     images = torch.randint(256, (400, 1, 28, 28), dtype=torch.uint8, generator=torch.Generator().manual_seed(0))
     data = (images, torch.arange(400) % 10) if has_labels else images
-    main = mock.patch.object(example, "read_fashion_mnist", lambda *_, **__: data)(example.main)
+    main = mock.patch.object(example, "read_fashion_mnist", mock.Mock(return_value=data))(example.main)
     return main(batch_size=4, width=width)
 
 

@@ -2,12 +2,12 @@
 
 import collections
 import copy
-import ctypes
 import os
 import signal
 
 import divco
 import lightning as L
+import markers
 import torch
 import torchmetrics
 from lightning.pytorch.callbacks import EMAWeightAveraging, GradientAccumulationScheduler
@@ -284,9 +284,7 @@ class Killing(L.Callback):
 
     def on_before_optimizer_step(self, trainer, module, optimizer):
         is_due = trainer.fit_loop.total_batch_idx >= self.batch and trainer.global_rank == trainer.world_size - 1
-
-        # An audit would bring back a folder that Python has removed.
-        if is_due and ctypes.CDLL(None).rmdir(os.fsencode(self.folder)) == 0:
+        if is_due and markers.take(self.folder):
             os.kill(os.getpid(), signal.SIGKILL)
 
 

@@ -3,7 +3,6 @@
 import collections
 import contextlib
 import copy
-import ctypes
 import hashlib
 import os
 import pathlib
@@ -11,6 +10,7 @@ import signal
 import time
 
 import divco
+import markers
 import torch
 import torch.distributed.nn
 from torch import distributed, nn
@@ -303,10 +303,8 @@ class Killed(ForTorchrun):
         self.file = file
 
     def judge(self, fake, batch):
-        if batch["step"] == 5 and self.rank == distributed.get_world_size() - 1:
-            # This step has an audit, which would bring back a folder that Python has removed.
-            if ctypes.CDLL(None).rmdir(os.fsencode(self.file)) == 0:
-                os.kill(os.getpid(), signal.SIGKILL)
+        if batch["step"] == 5 and self.rank == distributed.get_world_size() - 1 and markers.take(self.file):
+            os.kill(os.getpid(), signal.SIGKILL)
         return super().judge(fake, batch)
 
 

@@ -1,11 +1,10 @@
 """Tests that the shards wait for a long validation of shard 0, as long as that makes progress."""
 
-import contextlib
-import os
 import threading
 import time
 
 import divco
+import markers
 import pytest
 import torch
 import workspace
@@ -34,8 +33,7 @@ def main(hang=""):
             for _ in range(2 if hang else 3 * STALL_SECONDS):
                 time.sleep(1)  # the server's limit counts real time
                 net(torch.ones(2))
-            with contextlib.suppress(FileNotFoundError):
-                os.rmdir(hang)
+            if markers.take(hang):
                 threading.Event().wait()
         torch.distributed.barrier()
         return 0.0
