@@ -43,7 +43,7 @@ class Products(nn.Module):
 
 
 def attend(y):
-    scores = (y @ y.mT / WIDTH).softmax(-1)
+    scores = (y @ y.mT / WIDTH).float().softmax(-1)
     return (scores.to(y.dtype) @ y).float().square().mean()
 
 

@@ -501,14 +501,15 @@ class LazyLimit(Quiet):
 @pytest.mark.long
 def test_one_shard_keeps_the_steps_before_a_failed_audit(folder):
     with pytest.raises(RuntimeError, match="step 16.*self.calls"):
-        divco.run(LateObject.main, steps=20, batch_size=8)
+        divco.run(LateObject.main, steps=20, batch_size=8, checkpoint={"every": 20})
     assert [path.name[:11] for path in folder.glob("results/*/trials/0/checkpoints/step-*")] == ["step-000016"]
 
 
 @pytest.mark.long
 def test_a_trial_that_fails_its_last_audit_keeps_its_weights(folder):
+    layout = {"shards": {"data": 2}, "resources": {"workers": 2}}
     with pytest.raises(RuntimeError) as raised:
-        divco.run(LazyLimit.main, steps=20, batch_size=8, shards={"data": 2}, resources={"workers": 2})
+        divco.run(LazyLimit.main, steps=20, batch_size=8, checkpoint={"every": 20}, **layout)
     assert_mentions(raised.value, "step 19", "self.limit")
     [results] = folder.glob("results/*/trials")
     trial = divco.Sweep(results.parent)[0]

@@ -8,6 +8,7 @@ import signal
 from unittest import mock
 
 import divco
+import markers
 import pytest
 import torch
 from torch import nn
@@ -45,7 +46,7 @@ def denoise():
 def kill_everything():
     """Kills all processes that the test has started, and this child last. The file `kill` has the test's id."""
     started = list_descendants(int(pathlib.Path("kill").read_text()))
-    os.remove("kill")
+    markers.take("kill")
     for process in [other for other in started if other != os.getpid()]:
         with contextlib.suppress(ProcessLookupError):
             os.kill(process, signal.SIGKILL)

@@ -10,6 +10,7 @@ import types
 import weakref
 
 import divco
+import markers
 import pytest
 import torch
 from assertions import assert_mentions
@@ -407,8 +408,7 @@ class Whole(LateAverage):
     def finish(self, step):
         super().finish(step)
         TOTALS["steps"] = TOTALS.get("steps", 0) + 1
-        if step == 4 and os.path.exists("kill"):
-            os.remove("kill")
+        if step == 4 and markers.take("kill"):
             os._exit(1)
 
     def train(self, mode=True):

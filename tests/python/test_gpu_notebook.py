@@ -53,7 +53,7 @@ def test_the_cells_end_with_a_table_although_a_part_fails():
     table = end.stdout[end.stdout.rindex("| part |") :]
     print(table)
     outcomes = dict(re.findall(r"\| (\w+) \| outcome \| (\w+)", table))
-    passed = dict.fromkeys(["ready", "hashes", "step", "pace", "ddp"], "passed")
+    passed = dict.fromkeys(["ready", "hashes", "step", "cublas", "pace", "ddp"], "passed")
     assert outcomes == passed | {"route": "failed"}, end.stdout
     assert_mentions(table, "killed", "NCCL", "the direct route failed", "pytorch-eager", "exact: false")
 

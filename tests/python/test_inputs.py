@@ -354,6 +354,7 @@ class StartingPoints(Inputs):
 
         # A call would find an earlier test's damaged sweep, although its images are elsewhere.
         source.changes["seed"] = len(list(pathlib.Path().glob("results/*")))
+        source.changes["checkpoint.every"] = LOOP["steps"]
         id = self.train(source)
         return (
             write_project(self.create_folder(), MODES | {"steps": 4, "start_from": id}),

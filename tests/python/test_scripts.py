@@ -1,7 +1,6 @@
 """A script keeps its main(). The reference is that script with its own two loops, which no checkpoint interrupts."""
 
 import argparse
-import contextlib
 import copy
 import dataclasses
 import functools
@@ -13,6 +12,7 @@ import types
 
 import divco
 import forked_shards
+import markers
 import plain_loop
 import pytest
 import torch
@@ -58,8 +58,7 @@ class Solver(nn.Module):
 
 
 def die_if_asked():
-    with contextlib.suppress(FileNotFoundError):
-        os.remove("kill")
+    if markers.take("kill"):
         os.kill(os.getpid(), signal.SIGKILL)
 
 

@@ -28,15 +28,14 @@ ANSWERS = {
     "multi-node": "cluster",
     "data parallel": "multi-gpu",
     "fault tolerance": "unattended",
-    "diffusion": "pretrained",
+    "diffusion": "examples",
     "inference": "generate",
-    "audio": "validation",
     "num_workers": "datasets",
-    "EMA": "optimizers",
+    "EMA": "validation",
     "DDP": "from-a-loop",
     "resume": "reuse",
     "early stopping": "sweeps",
-    "LoRA": "pretrained",
+    "LoRA": "examples",
     "OOM": "memory",
 }
 

@@ -222,11 +222,8 @@ public sealed class TransferTests
             HashFiles(Path.Combine(scenario.Results, "mine")),
             HashFiles(Path.Combine(laptop.Folder, "results", "mine"))
         );
-
-        // The cluster's trust stays behind.
         Assert.Equal(
-            HashFiles(Path.Combine(scenario.Results, ".uploads"))
-                .Where(file => !file.StartsWith("trusted/", StringComparison.Ordinal)),
+            HashFiles(Path.Combine(scenario.Results, ".uploads")),
             HashFiles(Path.Combine(laptop.Folder, "results", ".uploads"))
         );
 

@@ -72,7 +72,14 @@ public sealed record Trust
     }
 
     /// <summary>Like <see cref="Add"/>, but only for the cluster's servers.</summary>
-    public void Admit(IEnumerable<CodeInput> inputs) => ClusterMarks?.Add(inputs.Append(_foldersOfServers));
+    public void Admit(IEnumerable<CodeInput> inputs)
+    {
+        // A sweep without code must leave no marks.
+        if (inputs.ToList() is [_, ..] listed)
+        {
+            ClusterMarks?.Add([.. listed, _foldersOfServers]);
+        }
+    }
 
     /// <summary>Signs a state that this process has trained. From now on, its user and its cluster trust all that it signs.</summary>
     public Seal Sign(CodeInput state)
