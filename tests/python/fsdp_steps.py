@@ -1,12 +1,12 @@
 """Loops with both versions of FSDP. `train_with_gloo` trains one without divco."""
 
-import contextlib
 import copy
 import functools
 import os
 import signal
 
 import divco
+import markers
 import torch
 from shard_steps import ROWS, seed_torch, train_rank
 from torch import distributed, nn
@@ -92,11 +92,9 @@ class Second(Numbering):
         return nn.utils.clip_grad_norm_(self.student.parameters(), 0.1)
 
     def kill_once(self, batch):
-        """Ends shard 1 in a step without an audit, if the test has left a folder."""
-        if self.kill and int(batch["step"]) == 5 and distributed.get_rank() == 1:
-            with contextlib.suppress(OSError):
-                os.rmdir(self.kill)
-                os.kill(os.getpid(), signal.SIGKILL)
+        """Ends shard 1 if the test has left a folder."""
+        if self.kill and int(batch["step"]) == 5 and distributed.get_rank() == 1 and markers.take(self.kill):
+            os.kill(os.getpid(), signal.SIGKILL)
 
     def train_critic(self, batch, fake, real):
         self.for_critic.zero_grad()

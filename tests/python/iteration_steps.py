@@ -6,9 +6,9 @@ import random
 import signal
 
 import divco
+import markers
 import numpy
 import torch
-from promised_steps import is_first
 from torch import nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler, swa_utils
@@ -248,9 +248,9 @@ class WithTrainer(Data):
 
     def train_step(self, batch):
         self.model.optimize_parameters(batch["x"], batch["y"])
-        if batch["step"] == 6 and is_first("kill"):
+        if batch["step"] == 6 and markers.take("kill"):
             os.kill(os.getpid(), signal.SIGKILL)
-        if batch["step"] == 9 and is_first("raise"):
+        if batch["step"] == 9 and markers.take("raise"):
             raise TimeoutError("the logger doesn't answer")
         if batch["step"] % 3 == 2:
             for scheduler in self.model.schedulers:

@@ -10,9 +10,9 @@ from unittest import mock
 
 import divco
 import iteration_steps
+import markers
 import torch
 from divco import Loop
-from promised_steps import is_first
 from torch import nn
 from torch.nn import functional as F
 from torch.utils.data import DataLoader, StackDataset
@@ -37,7 +37,7 @@ class Fit(Trainer):
         return DataLoader(StackDataset(x=torch.randn(24, 4), y=torch.randn(24, 4)), batch_size=4, shuffle=True)
 
     def train_step(self, batch, step):
-        if step == KILLED_IN and is_first(f"kill-{type(self).__name__}"):
+        if step == KILLED_IN and markers.take(f"kill-{type(self).__name__}"):
             os.kill(os.getpid(), signal.SIGKILL)
         loss = self.loss(batch["x"], batch["y"])
         self.optimizer.zero_grad()

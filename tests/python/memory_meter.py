@@ -16,6 +16,7 @@ import sys
 import threading
 
 import divco
+import markers
 import torch
 from divco._child.process import forks
 from divco._child.training.exchange.direct_route import Route
@@ -129,10 +130,8 @@ def create_split_loop(has_frozen_base):
     @torch.no_grad()
     def validate(step):
         size = net(torch.ones(2, SPLIT_WIDTH, device="cuda")).abs().mean()
-        if step == 4 and torch.distributed.get_rank() == 7:
-            with contextlib.suppress(FileNotFoundError):
-                os.rmdir("kill")
-                os.kill(os.getpid(), signal.SIGKILL)
+        if step == 4 and torch.distributed.get_rank() == 7 and markers.take("kill"):
+            os.kill(os.getpid(), signal.SIGKILL)
         return {"size": size, "validated_step": step}
 
     return LoopWithoutValues(train_step, list(torch.ones(256, SPLIT_WIDTH)), validate=validate, validate_every=2)

@@ -6,18 +6,10 @@ import os
 import threading
 
 import divco
+import markers
 import torch
 from torch import nn
 from trainers import Trainer
-
-
-def is_first(name):
-    """Returns True once for each file of this name that a test creates."""
-    try:
-        os.remove(name)
-    except FileNotFoundError:
-        return False
-    return True
 
 
 class Waves(torch.utils.data.Dataset):
@@ -64,9 +56,9 @@ class Fit(Trainer):
         print(f"RANK={os.environ['RANK']}")
         if os.path.exists("raise"):
             raise OSError("the disk is gone")
-        if is_first("crash"):
+        if markers.take("crash"):
             ctypes.string_at(0)
-        if is_first("hang"):
+        if markers.take("hang"):
             threading.Event().wait()
 
 

@@ -4,9 +4,9 @@ import functools
 import os
 import signal
 
+import markers
 import torch
 from iteration_steps import Data
-from promised_steps import is_first
 from torch import nn
 from torch.nn import functional as F
 
@@ -163,7 +163,7 @@ class Lora(Data):
         return kind(self.G.parameters(), lr=lr)
 
     def compute_loss(self, batch):
-        if batch["step"] == 5 and is_first("kill"):
+        if batch["step"] == 5 and markers.take("kill"):
             os.kill(os.getpid(), signal.SIGKILL)
         return F.mse_loss(self.G(batch["x"]), batch["y"])
 

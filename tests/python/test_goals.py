@@ -93,7 +93,10 @@ class TestSearches:
     def test_asha_compares_trials_that_validate_at_different_steps(self):
         search = {"parameters": {"every": [7, 11, 13]}, "method": "grid", "limits": {"max_concurrent": 1}}
         sweep = run(**search, steps=2000, early_terminate={"type": "asha", "min_steps": 12})
-        assert [sweep[index].state for index in range(3)] == ["stopped", "stopped", "succeeded"]
+
+        # The error grows with the step. The first trial has no rival, and the last one falls behind it at step 108.
+        assert [sweep[index].state for index in range(3)] == ["succeeded", "stopped", "stopped"]
+        assert sweep[2].step >= 108
 
     def test_a_server_ranks_by_the_recent_loss_and_names_the_validation(self, server, capsys):
         trial = run(server=server, devices=None, goal=None).best

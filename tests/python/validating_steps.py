@@ -7,8 +7,8 @@ import signal
 import time
 
 import divco
+import markers
 import torch
-from promised_steps import is_first
 from torch import distributed, nn
 from torch.nn import functional as F
 from torch.nn.parallel import DistributedDataParallel
@@ -80,7 +80,7 @@ class Points(torch.utils.data.Dataset):
 
 def die_if_asked(place):
     """A file such as "kill in step 14" makes the last rank kill its process once."""
-    if distributed.get_rank() == SHARDS - 1 and is_first(f"kill in {place}"):
+    if distributed.get_rank() == SHARDS - 1 and markers.take(f"kill in {place}"):
         os.kill(os.getpid(), signal.SIGKILL)
 
 
