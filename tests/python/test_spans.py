@@ -239,7 +239,8 @@ class TestWithServer:
     @pytest.mark.parametrize(("shards", "workers"), [(1, 1), (2, 1), (2, 2)])
     def test_a_stop_ends_a_span_in_the_same_step_of_all_shards_and_loses_none(self, shards, workers, server):
         def start(name):
-            layout = {"shards": {"data": shards}, "resources": {"workers": workers}, "steps": 70, "report_every": 100}
+            layout = {"shards": {"data": shards}, "resources": {"workers": workers}}
+            layout |= {"steps": 70, "report_every": 100, "checkpoint": {"every": 70}}
             arguments = {"folder": os.path.abspath(name)}
             return divco.run(create_braked_loop, name=name, arguments=arguments, server=server, wait=False, **layout)
 
