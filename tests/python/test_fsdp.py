@@ -12,6 +12,7 @@ import torch
 from assertions import assert_equal, assert_mentions
 from divco._child.patches.without_fsdp import keeping_whole
 from divco._core.errors import ChangedError, StepError
+from divco._state.found import StoredValues, load_found
 from forked_shards import Shard, run_shards, run_with_gloo
 from shard_steps import ROWS, STEPS
 from stand_in import send
@@ -85,6 +86,13 @@ class TestVariants:
 
         resumed = run_shards(shards, lambda seat: save(Shard(seat, kind.main).load(4, middle).train(STEPS)))[0]
         assert_equal(resumed, last)
+
+    def test_a_loop_without_fsdp_gets_the_whole_tensors_of_a_list(self):
+        weights, optimizer = train_to(2, steps.Shadows)
+        with keeping_whole("cpu"):
+            loop = steps.Shadows.main()
+        assert load_found(loop, StoredValues.parse(optimizer, optimizer.get), "cpu") == []
+        assert_equal(loop.self.shadows, [weights[f"average.{name}"] for name, _ in loop.average.named_parameters()])
 
     @pytest.mark.slow
     @pytest.mark.parametrize("is_first", [False, True])

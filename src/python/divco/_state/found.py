@@ -107,9 +107,16 @@ class FoundValues:
                 self._catalog.links.add(f"class {objects.name_class(value)}", value)
                 self._writable.update([] if scope else [id(value)])
             elif f"{path}.".startswith(scope):
-                self._catalog.links.add(f"{_strip(path)} {objects.name_class(type(value))}", value)
+                kind = Tensor if split.is_split(value) else type(value)  # `load` creates it without FSDP
+                self._catalog.links.add(f"{_strip(path)} {objects.name_class(kind)}", value)
                 self._catalog.add_members(value)
                 self._writable.add(id(value))
+
+        # The walk notices a change in a DTensor's part, but a checkpoint needs the whole tensor.
+        dtensors = [value for _, value in first.reached if split.is_split(value)]
+        self._by_part = {
+            id(split.get_part(one)): one for one in dtensors if split.describe_split(one) in self._catalog.splits
+        }
 
         # The keys of hooks count up in each process.
         layers = [value for _, value in first.reached if issubclass(type(value), nn.Module)]
@@ -167,7 +174,8 @@ class FoundValues:
         """Returns a change for each variable and attribute, and one without a key for each other changed holder."""
         by_holder = collections.defaultdict(list)
         for change in changes:
-            by_holder[id(change.holder)].append(change)
+            whole = self._by_part.get(id(change.holder), change.holder)
+            by_holder[id(whole)].append(dataclasses.replace(change, holder=whole))
         paths = {id(value): path for path, value in self._first.reached}
 
         places: dict[str, Change] = {}
