@@ -188,7 +188,7 @@ class TestFirstHour(Guide):
         self.follow("docs/loops.md", since="A trainer class", until="Common mistakes")
 
     def test_validation(self):
-        self.follow("docs/validation.md")
+        self.follow("docs/validation.md", until="Your own EMA")
         self.assert_written("denoised.png")
 
     def test_streams(self):
