@@ -1,12 +1,12 @@
 """Trains with the real program on buckets of two image sizes, which come from an open file."""
 
-import contextlib
 import os
 import pathlib
 import random
 import signal
 
 import divco
+import markers
 import pytest
 import torch
 from assertions import assert_mentions
@@ -61,10 +61,8 @@ def main():
     train = torch.utils.data.Subset(images, range(COUNT))
 
     def train_step(batch, step, is_last_batch):
-        if step == 9:
-            with contextlib.suppress(FileNotFoundError):
-                os.remove("kill")
-                os.kill(os.getpid(), signal.SIGKILL)
+        if step == 9 and markers.take("kill"):
+            os.kill(os.getpid(), signal.SIGKILL)
         loss = (G(batch["input"]) - batch["target"]).square().mean()
         loss.backward()
         optimizer.step()

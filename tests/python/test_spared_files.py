@@ -5,6 +5,8 @@ import os
 import pathlib
 import shutil
 import signal
+import subprocess
+import tempfile
 from os import remove
 
 import divco
@@ -12,6 +14,7 @@ import numpy as np
 import pytest
 import torch
 from divco._child.checks.spared_files import sparing_files
+from divco._child.process import scratch
 
 MODEL = pathlib.Path("output/model.npy")
 
@@ -93,6 +96,17 @@ def test_a_file_that_an_earlier_block_of_a_recomputation_has_created_does_not_re
     with sparing_files(created):
         os.remove("output/1.pt")
     assert read_tree() == saved
+
+
+def test_no_file_returns_to_a_scratch_folder_that_the_server_has_deleted(saved, monkeypatch):
+    monkeypatch.setattr(scratch, "_folder", None)
+    monkeypatch.setattr(tempfile, "tempdir", None)
+    monkeypatch.setattr(os, "environ", os.environ.copy())
+    scratch.enter("output")
+    with sparing_files():
+        MODEL.write_text("new")
+        subprocess.run(["rm", "-r", "output"], check=True)
+    assert not os.path.exists("output")
 
 
 def test_the_write_of_another_thread_stays(saved):

@@ -6,6 +6,7 @@ import pathlib
 import signal
 
 import divco
+import markers
 import plain_loop
 import pytest
 import torch
@@ -26,8 +27,7 @@ def wide():
     optimizer = torch.optim.Adam(model.parameters())
 
     def train_step(images, step):
-        if step == 5 and os.path.exists("kill"):
-            os.remove("kill")
+        if step == 5 and markers.take("kill"):
             os.kill(os.getpid(), signal.SIGKILL)
         loss = model(images).square().mean()
         optimizer.zero_grad()

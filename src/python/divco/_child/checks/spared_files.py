@@ -19,12 +19,11 @@ from typing import Any
 from unittest import mock
 
 from divco._bundle.sources import is_own
-from divco._child.process import user_warnings
+from divco._child.process import scratch, user_warnings
 
 _FOLDER = ".divco-spared"
 _EVENTS = ("open", "os.mkdir", "os.remove", "os.rename", "os.rmdir", "os.truncate")
 _OTHER_FILES = re.compile(rf"^/(dev|proc|sys)/|/(__pycache__|{re.escape(_FOLDER)})(/|$)|\.lock$")
-_SCRATCH_FOLDER = re.compile(r"/divco-[a-z]+-\w{6}$")
 _WORKING_FOLDER = -1
 
 _NATIVE_WRITERS = (
@@ -143,13 +142,7 @@ def _pausing() -> Iterator[None]:
 
 def _is_spared(path: str) -> bool:
     is_special = not (os.path.isfile(path) or os.path.isdir(path) or os.path.islink(path))
-    return not (is_special or _OTHER_FILES.search(path) or _is_scratch(path)) and is_own(os.path.dirname(path))
-
-
-def _is_scratch(path: str) -> bool:
-    """The server deletes a trial's temporary folder, so no file may return there: see ScratchFolder.cs."""
-    folder = os.path.realpath(os.environ.get("TMPDIR") or "/")
-    return bool(_SCRATCH_FOLDER.search(folder)) and path.startswith(f"{folder}/")
+    return not (is_special or _OTHER_FILES.search(path) or scratch.holds(path)) and is_own(os.path.dirname(path))
 
 
 def _locate(file: Any, folder: int) -> str:

@@ -24,10 +24,9 @@ import selectors
 import signal
 import socket
 import sys
-import tempfile
 import time
 
-from divco._child.process import shared_memory
+from divco._child.process import scratch, shared_memory
 
 _IDLE_SECONDS = 300
 _KEPT_SECONDS = 120
@@ -166,8 +165,8 @@ class ForkServer:
         for connection in (self._listener, *(client.connection for client in self._clients)):
             connection.close()
         self._close_kept()
-        if scratch := variables.get("TMPDIR"):
-            _enter_scratch(scratch)
+        if folder := variables.get("TMPDIR"):
+            scratch.enter(folder)
         os.environ.update(variables)
         return channel
 
@@ -187,15 +186,6 @@ class ForkServer:
     def _remove(self, client: _Client) -> None:
         self._clients.remove(client)
         client.connection.close()
-
-
-def _enter_scratch(folder: str) -> None:
-    """Makes a folder the temporary one. It also replaces a read-only home, where libraries keep downloads."""
-    compiled = os.path.join(tempfile.gettempdir(), f"torchinductor_{os.getuid()}")
-    os.environ.setdefault("TORCHINDUCTOR_CACHE_DIR", compiled)  # otherwise, each trial would compile again
-    tempfile.tempdir = folder
-    if not os.access(os.path.expanduser("~"), os.W_OK):
-        os.environ["HOME"] = folder
 
 
 def _send(client: _Client, number: int) -> None:
