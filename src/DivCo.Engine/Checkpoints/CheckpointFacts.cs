@@ -43,6 +43,9 @@ public sealed record CheckpointFacts(
     /// <inheritdoc cref="CheckpointManifest.RecentLoss"/>
     public RecentLoss? RecentLoss { get; init; }
 
+    /// <inheritdoc cref="CheckpointManifest.Summaries"/>
+    public IReadOnlyDictionary<string, CurveSummary>? Summaries { get; init; }
+
     /// <inheritdoc cref="CheckpointManifest.Plateau"/>
     public Plateau? Plateau { get; init; }
 

@@ -466,6 +466,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             Skips = facts.Skips,
             Timeline = facts.Timeline,
             RecentLoss = facts.RecentLoss,
+            Summaries = facts.Summaries,
             Plateau = facts.Plateau,
             Validation = facts.Validation,
             EarlierPicture = facts.EarlierPicture,

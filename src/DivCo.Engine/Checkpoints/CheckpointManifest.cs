@@ -95,6 +95,10 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public RecentLoss? RecentLoss { get; init; }
 
+    /// <summary>The curves since the last report, from which a resumed trial continues their means and maxima. Absent at a report.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyDictionary<string, CurveSummary>? Summaries { get; init; }
+
     /// <summary>The count of <c>early_terminate.patience</c> when this state was saved, and so before its own metrics. Absent if there is none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Plateau? Plateau { get; init; }

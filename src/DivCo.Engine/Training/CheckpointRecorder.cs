@@ -52,6 +52,7 @@ internal sealed class CheckpointRecorder : IDisposable
             Skips = history.Skips.Total > 0 ? history.Skips : null,
             Timeline = history.Timeline,
             RecentLoss = history.RecentLoss,
+            Summaries = history.Summaries.Count > 0 ? history.Summaries : null,
             Plateau = history.Plateau,
             Validation = history.Validation,
             EarlierPicture = run.Replica.IsValidated ? run.FindEarlierPicture(run.Replica.Step) : null,

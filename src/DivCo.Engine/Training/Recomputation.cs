@@ -106,7 +106,7 @@ public sealed class Recomputation(
                     run,
                     copy,
                     replica.ReadHistory().ListMetrics(),
-                    replica.ReadHistory()
+                    replica.ReadHistory().AfterReport()
                 );
             });
             replica.ThrowIfUnreliable();

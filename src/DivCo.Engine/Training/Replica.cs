@@ -135,6 +135,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         {
             Losses = manifest.Metrics.Where(metric => !MetricNames.IsAuxiliary(metric.Key)).ToDictionary(),
             RecentLoss = manifest.RecentLoss,
+            Summaries = manifest.Summaries ?? TrainingHistory.Empty.Summaries,
             Plateau = manifest.Plateau,
             Validation = manifest.Validation,
             Skips = manifest.Skips ?? SkipHistory.None,

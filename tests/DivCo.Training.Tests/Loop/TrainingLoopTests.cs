@@ -75,6 +75,21 @@ public sealed class TrainingLoopTests
     }
 
     [Fact]
+    public void Resumed_between_two_reports_it_has_the_same_means_and_maxima()
+    {
+        var config = TestTrials.Config() with { Steps = 4, ReportEvery = 4, CheckpointEvery = 3 };
+        using var folder = new TrainingFolder();
+        folder.Run(config, 1);
+        folder.Run(config, 1, resumeFrom: folder.Written[0].Path);
+
+        var diagnostics = folder.Reports.Select(report =>
+            report.Metrics.Where(one => MetricNames.IsDiagnostic(one.Key))
+        );
+        Assert.Equal([4, 4], folder.Reports.Select(report => report.Step));
+        Assert.Equal(diagnostics.First(), diagnostics.Last());
+    }
+
+    [Fact]
     public void A_requested_stop_ends_all_ranks_after_the_same_step_with_a_checkpoint_to_go_on_from()
     {
         var config = TestTrials.Config(4) with { Steps = 6, CheckpointEvery = 100 };
