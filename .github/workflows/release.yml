@@ -60,7 +60,7 @@ jobs:
       matrix:
         include:
           - {torch: cpu, name: divco-cluster}
-          - {torch: cuda, name: divco-cluster-cuda}
+          - {torch: cuda-conda, name: divco-cluster-cuda}
     env:
       TORCH: ${{ matrix.torch }}
       IMAGE: ${{ matrix.name }}:${{ needs.version.outputs.number }}
@@ -69,7 +69,7 @@ jobs:
         with:
           persist-credentials: false
       - name: Make room for CUDA's libraries
-        if: matrix.torch == 'cuda'
+        if: matrix.torch != 'cpu'
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/hostedtoolcache
       - run: docker build -f deploy/docker/Dockerfile --build-arg "COMMIT=$GITHUB_SHA" --build-arg "TORCH_BACKEND=$TORCH" -t "$IMAGE" .
       - run: docker run --rm --entrypoint divco "$IMAGE" devices --here

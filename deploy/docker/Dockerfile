@@ -2,10 +2,11 @@
 # Image with divco, for the manifests in deploy/kubernetes. From the root of the repository:
 #
 #   docker build -f deploy/docker/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) --build-arg TORCH_BACKEND=cpu -t divco-cluster:0.3.1 .
-#   docker build -f deploy/docker/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) --build-arg TORCH_BACKEND=cuda -t divco-cluster-cuda:0.3.1 .
+#   docker build -f deploy/docker/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) --build-arg TORCH_BACKEND=cuda-conda -t divco-cluster-cuda:0.3.1 .
 #
 # It has the precompiled program of the release archive, .NET and libtorch, which includes CUDA's libraries. The node provides the GPU driver.
 # TORCH_BACKEND says where libtorch comes from: cpu and cuda from NuGet, cuda-pip from PyPI, and cuda-conda from conda-forge.
+# NuGet's package for CUDA lacks libtorch_nvshmem.so in TorchSharp 0.107, so cuda may fail the last check of this file.
 # It has no Python, because the built-in tasks need none. For your own modules, derive an image with add-packages: see docs/kubernetes.md.
 # Always pass TORCH_BACKEND: Buildah 1.28 ignores the default when it chooses the stages.
 ARG TORCH_BACKEND=cpu
@@ -59,6 +60,8 @@ COPY --from=build /layers/app /app/
 COPY deploy/docker/add-packages /usr/local/bin/
 # Show a container only the GPUs that it requests.
 ENV NVIDIA_VISIBLE_DEVICES=void NVIDIA_DRIVER_CAPABILITIES=compute,utility PATH=/app:/opt/python/bin:${PATH}
+# GKE mounts the driver here, and leaves it to the image to name this folder.
+ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64
 # The servers have their own ports. They would warn that they ignore the one of the base image.
 ENV ASPNETCORE_HTTP_PORTS=
 WORKDIR /

@@ -12,12 +12,11 @@ spec:
     diversity_loss: {values: [divco, none]}
     seed: {values: [1, 2, 3]}
   trial:
-    dataset: {name: cifar-10}         # or a folder with train/CLASS and test/CLASS: {name: image-folder, path: cifar-10}
+    dataset: {name: cifar-10}         # or a folder with train/CLASS and test/CLASS: {name: image-folder, path: cifar-10, validation: 0}
     model: {image_size: 32, width: 128, latent_dim: 100, feature_dim: 128, norm: batch}
     batch_size: 32
     steps: 312400                     # 200 epochs
     shards: {data: 1}                 # batch norm sees the whole batch
-    precision: float32                # the paper's arithmetic; the default is faster on GPUs since Ampere
     checkpoint: {every: 15620}
     evaluation: {every: 62480, samples: 10000}
     adversarial: bce

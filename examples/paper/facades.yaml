@@ -13,12 +13,11 @@ spec:
     seed: {values: [1, 2, 3]}
   trial:
     task: paired
-    dataset: {name: image-folder, path: facades, input_half: right, load_size: 286, flip: true}   # the labels are the right half
+    dataset: {name: image-folder, path: facades, input_half: right, load_size: 286, flip: true, validation: 0}   # the labels are the right half
     model: {image_size: 256, width: 64, latent_dim: 8, architecture: bicycle_gan}
     batch_size: 1                     # one condition; a step takes two pairs
     steps: 80000                      # 400 epochs
     optimizer: {lr: 2e-4, weight_decay: 0, schedule: linear, decay_from: 40000}
-    precision: float32                # the paper's arithmetic; the default is faster on GPUs since Ampere
     checkpoint: {every: 4000}
     evaluation: {every: 20000, samples: 1000}
     adversarial: lsgan

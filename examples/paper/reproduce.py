@@ -177,6 +177,7 @@ def list_sweeps(experiment: Experiment, options: Options) -> dict[str, Settings]
     settings: dict[str, object] = {"parameters.seed": list(range(1, options.seeds + 1))}
     if experiment.name in options.images:
         settings |= {"dataset.name": "image-folder", "dataset.path": str(options.images[experiment.name])}
+        settings["dataset.validation"] = 0  # the paper trains on the whole training set
     if options.shrink:
         settings |= {**SHRUNK, **experiment.shrunk}
     return {

@@ -13,14 +13,13 @@ spec:
     seed: {values: [1, 2, 3]}
   trial:
     task: unpaired
-    dataset: {name: image-folder, path: summer2winter_yosemite, load_size: 256, flip: true}
+    dataset: {name: image-folder, path: summer2winter_yosemite, load_size: 256, flip: true, validation: 0}
     model: {image_size: 216, width: 64, latent_dim: 8}
     batch_size: 1                     # one condition; a batch has two images of each domain
     steps: 248000                     # 1,200 epochs, in which one batch in three trains all networks
     content_updates: 3
     optimizer: {lr: 1e-4, weight_decay: 1e-4, schedule: linear, decay_from: 124000}
     optimizers: {D_content: {lr: 4e-5, max_grad_norm: 5}}
-    precision: float32                # the paper's arithmetic; the default is faster on GPUs since Ampere
     checkpoint: {every: 8000}
     evaluation: {every: 80000, samples: 1000}
     adversarial: bce

@@ -1,4 +1,5 @@
 using DivCo.Api.V1;
+using DivCo.Board.Pages;
 using DivCo.Formats;
 using Grpc.Core;
 
@@ -37,18 +38,14 @@ internal sealed class Api(HttpContext call) : ClusterApi(() => GetInvoker(call),
     /// <param name="best">The sweep's best trials.</param>
     public async Task<IReadOnlyList<Trial>> FindProblemTrials(Sweep sweep, IReadOnlyList<Trial> best)
     {
-        var request = new ListTrialsRequest { SweepId = sweep.Id, PageSize = PageSize };
-        if (sweep.Status.State == State.Failed)
-        {
-            request.States.Add(State.Failed);
-        }
-        else if (best.Count > 0)
+        var hasFailed = sweep.Status.State == State.Failed;
+        if (!hasFailed && best.Count > 0)
         {
             return [];
         }
 
-        var answer = await Sweeps.ListTrialsAsync(request, Deadline);
-        return [.. answer.Trials.Where(trial => trial.State == State.Failed || trial.Collapse is not null)];
+        var trials = await ListFirstTrials(sweep.Id, hasFailed ? [State.Failed] : []);
+        return [.. trials.Where(trial => trial.State == State.Failed || trial.Collapse is not null)];
     }
 
     /// <summary>
@@ -92,13 +89,29 @@ internal sealed class Api(HttpContext call) : ClusterApi(() => GetInvoker(call),
     public async Task<IReadOnlyList<Sample>> ListSamples(string trial) =>
         (await Checkpoints.ListSamplesAsync(new ListSamplesRequest { TrialId = trial }, Deadline)).Samples;
 
-    /// <param name="id">Id of a sweep or a trial.</param>
-    public async Task Resume(string id) => await Sweeps.ResumeAsync(new ResumeRequest { Id = id }, Deadline);
+    /// <summary>Returns the steps that have a picture.</summary>
+    public async Task<IReadOnlyList<int>> ListPictureSteps(string trial) =>
+        [.. (await ListSamples(trial)).Select(sample => DisplayText.FindStep(sample.Name)).OfType<int>()];
+
+    /// <summary>Returns the first trials in some states, by index.</summary>
+    /// <param name="states">Empty for all states.</param>
+    public async Task<IReadOnlyList<Trial>> ListFirstTrials(string sweep, State[] states, int count = PageSize)
+    {
+        var request = new ListTrialsRequest
+        {
+            SweepId = sweep,
+            PageSize = count,
+            States = { states },
+        };
+        return (await Sweeps.ListTrialsAsync(request, Deadline)).Trials;
+    }
+
+    public async Task<Access> ReadAccess() => await Cluster.GetAccessAsync(new GetAccessRequest(), Deadline);
 
     /// <summary>Returns whether the user may change a sweep. If not, the pages hide the buttons that change it.</summary>
     public async Task<bool> MayChange(Sweep sweep)
     {
-        var access = await Cluster.GetAccessAsync(new GetAccessRequest(), Deadline);
+        var access = await ReadAccess();
         return access.Role == "operator" || (access.Role == "submitter" && access.Name == sweep.Status.SubmittedBy);
     }
 

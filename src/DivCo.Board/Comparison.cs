@@ -1,6 +1,7 @@
 using DivCo.Board.Pages;
 using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
+using Grpc.Core;
 
 namespace DivCo.Board;
 
@@ -12,25 +13,37 @@ internal static class Comparison
     private const int MostTrials = 8;
 
     /// <param name="trials">Comma-separated trial ids.</param>
-    public static async Task<IResult> Page(HttpContext call, Api cluster, string trials = "")
+    public static Task<IResult> Page(
+        HttpContext call,
+        Api cluster,
+        [AsParameters] CurveChoice choice,
+        string trials = ""
+    )
     {
-        var chosen = await Find(cluster, trials);
-        return await Html.Page<ComparePage>(call, new { Trials = chosen, Settings = Differences(chosen) });
-    }
-
-    private static async Task<IReadOnlyList<ComparedTrial>> Find(Api cluster, string trials) =>
-        await Task.WhenAll(
-            Ids(trials)
-                .Select(async id => new ComparedTrial(
-                    await cluster.GetSweepAsync(TrialId.Parse(id).Sweep),
-                    await cluster.GetTrialAsync(id),
-                    await TrialEndpoints.Steps(cluster, id)
-                ))
+        var ids = ParseIds(trials);
+        var curves = new CurveUpdates(cluster, choice);
+        ShownTrial[] chosen = [];
+        return Live.Serve<ComparePage>(
+            call,
+            async () =>
+            {
+                chosen = await Task.WhenAll(ids.Select(Read));
+                return new { Trials = chosen, Settings = Differences(chosen) };
+            },
+            () => curves.Next(chosen.Select(one => (one.Sweep, one.Trial)))
         );
+
+        async Task<ShownTrial> Read(TrialId id) =>
+            new(
+                await cluster.GetSweepAsync(id.Sweep),
+                await cluster.GetTrialAsync($"{id}"),
+                await cluster.ListPictureSteps($"{id}")
+            );
+    }
 
     /// <summary>Returns the settings that differ between the trials. Each setting has a list with its value in every trial.</summary>
     internal static IReadOnlyList<(string Name, IReadOnlyList<string> Values)> Differences(
-        IReadOnlyList<ComparedTrial> trials
+        IReadOnlyList<ShownTrial> trials
     )
     {
         var settings = trials.Select(Settings).ToList();
@@ -39,14 +52,14 @@ internal static class Comparison
         return
         [
             .. from path in paths
-            let values = settings.ConvertAll(one => one.GetValueOrDefault(path, "–"))
+            let values = settings.ConvertAll(one => one.GetValueOrDefault(path))
             where values.Distinct().Count() > 1
-            select (names[path], (IReadOnlyList<string>)values),
+            select (names[path], (IReadOnlyList<string>)FormatApart(values)),
         ];
     }
 
     /// <summary>Returns all settings of a trial by field path, such as <c>optimizer.lr</c>: its own parameters, and those of the whole sweep.</summary>
-    private static Dictionary<string, string> Settings(ComparedTrial trial)
+    private static Dictionary<string, Value?> Settings(ShownTrial trial)
     {
         var shared = trial.Sweep.Spec.Trial;
         return ParameterPath
@@ -54,19 +67,43 @@ internal static class Comparison
             .Union(trial.Trial.Parameters.Keys)
             .ToDictionary(
                 path => path,
-                path => Format(trial.Trial.Parameters.GetValueOrDefault(path) ?? ParameterPath.Get(shared, path))
+                path => ToValue(trial.Trial.Parameters.GetValueOrDefault(path) ?? ParameterPath.Get(shared, path))
             );
     }
 
-    private static string Format(object? setting) =>
+    private static Value? ToValue(object? setting) =>
         setting switch
         {
-            null or Value => DisplayText.Setting((Value?)setting),
-            double number => DisplayText.Number(number),
-            bool truth => truth ? "true" : "false",
-            _ => $"{setting}",
+            null or Value => (Value?)setting,
+            double or int or long or uint or ulong => Value.ForNumber(Convert.ToDouble(setting)),
+            bool truth => Value.ForBool(truth),
+            _ => Value.ForString($"{setting}"),
         };
 
-    private static IEnumerable<string> Ids(string trials) =>
-        trials.Split(',').Where(id => TrialId.TryParse(id, out _)).Distinct().Take(MostTrials);
+    /// <summary>Formats the values of a setting. If different ones would look alike, they're written out in full.</summary>
+    private static List<string> FormatApart(List<Value?> values)
+    {
+        var texts = values.ConvertAll(DisplayText.Setting);
+        return texts.Distinct().Count() == values.Distinct().Count()
+            ? texts
+            : values.ConvertAll(value => value is null ? DisplayText.Setting(null) : ArgumentValue.Format(value));
+    }
+
+    private static List<TrialId> ParseIds(string trials)
+    {
+        try
+        {
+            List<TrialId> ids =
+            [
+                .. trials.Split([',', ' '], StringSplitOptions.RemoveEmptyEntries).Select(TrialId.Parse).Distinct(),
+            ];
+            return ids.Count <= MostTrials
+                ? ids
+                : throw new FormatException($"expected at most {MostTrials} trials, found {ids.Count}");
+        }
+        catch (FormatException e)
+        {
+            throw new RpcException(new(StatusCode.InvalidArgument, $"trials: {e.Message}"));
+        }
+    }
 }

@@ -10,6 +10,7 @@ internal sealed class Curve(int mostBuckets)
     private int _reportsPerBucket = 1;
     private Point? _first,
         _last;
+    private Curve? _gaps;
 
     /// <summary>The value of the latest report, even if it isn't finite.</summary>
     public Point Latest { get; private set; } = new(-1, double.NaN);
@@ -25,6 +26,12 @@ internal sealed class Curve(int mostBuckets)
         HasMeans |= mean is not null;
         var isNewest = point.Step > Latest.Step;
         Latest = isNewest ? point : Latest;
+        if (!double.IsFinite(point.Value) || !double.IsFinite(mean ?? 0))
+        {
+            _gaps ??= new(mostBuckets);
+            _gaps.Add(point with { Value = 0 });
+        }
+
         if (!double.IsFinite(point.Value))
         {
             return;
@@ -54,9 +61,12 @@ internal sealed class Curve(int mostBuckets)
             .Distinct()
             .OrderBy(point => point.Step);
 
-    /// <summary>Returns the mean of each bucket, in its middle.</summary>
+    /// <summary>Returns steps whose value or mean is NaN or infinite. Of very many, returns the first, the last, and some between them.</summary>
+    public IEnumerable<int> ListGaps() => _gaps?.ListPoints().Select(point => point.Step) ?? [];
+
+    /// <summary>Returns the mean of each bucket at its last step, so that no value appears before it was reported.</summary>
     public IEnumerable<Point> ListMeans() =>
-        _buckets.Select(bucket => new Point((int)(bucket.StepSum / bucket.Count), bucket.MeanSum / bucket.Count));
+        _buckets.Select(bucket => new Point(bucket.LastStep, bucket.MeanSum / bucket.Count));
 
     /// <summary>Returns the largest value of each bucket, including the steps between its reports.</summary>
     public IEnumerable<Point> ListPeaks() => _buckets.Select(bucket => bucket.Peak);
@@ -84,7 +94,7 @@ internal sealed class Curve(int mostBuckets)
         Point Lowest,
         Point Highest,
         Point Peak,
-        long StepSum,
+        int LastStep,
         double MeanSum,
         int Count
     )
@@ -94,7 +104,7 @@ internal sealed class Curve(int mostBuckets)
                 next.Lowest.Value < Lowest.Value ? next.Lowest : Lowest,
                 next.Highest.Value > Highest.Value ? next.Highest : Highest,
                 next.Peak.Value > Peak.Value ? next.Peak : Peak,
-                StepSum + next.StepSum,
+                next.LastStep,
                 MeanSum + next.MeanSum,
                 Count + next.Count
             );

@@ -11,26 +11,40 @@ namespace DivCo.Board;
 internal sealed class CurveUpdates(Api cluster, CurveChoice choice)
 {
     /// <summary>The most trials in a chart. <c>sweep.js</c> has the same number.</summary>
-    public const int MostTrials = 200;
+    private const int MostTrials = 200;
 
     /// <summary>Long histories take a while to read. So the pause before the next reading is this many times as long as the last one took.</summary>
     private const int PauseFactor = 10;
 
-    private readonly Dictionary<string, Trial> _changed = [];
+    private readonly Dictionary<string, ulong> _revisions = [];
+    private readonly Dictionary<string, (Sweep Sweep, Trial Trial)> _changed = [];
     private DateTimeOffset _dueAt;
 
     /// <summary>Returns an event with the curves that are due, or none. Those of a trial that no longer runs are due at once.</summary>
-    public async Task<IEnumerable<SseItem<string>>> Next(Sweep sweep, IEnumerable<Trial> changed)
+    /// <param name="trials">Trials that may have changed.</param>
+    public async Task<IEnumerable<SseItem<string>>> Next(IEnumerable<(Sweep Sweep, Trial Trial)> trials)
     {
-        foreach (var trial in changed.Where(trial => trial.State != State.Queued))
+        foreach (var (sweep, trial) in trials.Where(one => one.Trial.State != State.Queued))
         {
-            _changed[trial.Id] = trial;
+            if (!_revisions.TryGetValue(trial.Id, out var known) || known != trial.Revision)
+            {
+                _revisions[trial.Id] = trial.Revision;
+                _changed[trial.Id] = (sweep, trial);
+            }
+        }
+
+        var ended = _changed.Values.Where(one => one.Trial.State != State.Running).Select(one => one.Trial.Id).ToList();
+        if (ended.Count > MostTrials)
+        {
+            // The page was hidden for long. It loads only those of these curves that it shows.
+            ended.ForEach(id => _changed.Remove(id));
+            return [Live.Data("outdated", ended)];
         }
 
         var start = Routes.Now;
-        var due = _changed.Values.Where(trial => trial.State != State.Running || start >= _dueAt).ToList();
+        var due = _changed.Values.Where(one => one.Trial.State != State.Running || start >= _dueAt).ToList();
         List<object> curves = [];
-        foreach (var trial in due)
+        foreach (var (sweep, trial) in due)
         {
             try
             {

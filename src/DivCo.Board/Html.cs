@@ -5,14 +5,15 @@ using Microsoft.AspNetCore.Components.Web;
 
 namespace DivCo.Board;
 
-/// <summary>Renders Razor components as HTML: whole pages, or the parts of an open page that have changed.</summary>
+/// <summary>Renders Razor components as HTML.</summary>
 internal static class Html
 {
     public static async Task<IResult> Page<T>(HttpContext call, object parameters, int status = StatusCodes.Status200OK)
         where T : IComponent
     {
-        call.Response.Headers.CacheControl = "no-store";
-        return Results.Content(await Render<T>(call, parameters), "text/html; charset=utf-8", Encoding.UTF8, status);
+        var html = Encoding.UTF8.GetBytes(await Render<T>(call, parameters));
+        call.Response.StatusCode = status;
+        return Compressed.Send(call, "text/html", body => body.WriteAsync(html, call.RequestAborted).AsTask());
     }
 
     /// <param name="parameters">An object whose properties are the component's parameters.</param>
@@ -30,14 +31,15 @@ internal static class Html
             builder.AddMultipleAttributes(1, new RouteValueDictionary(parameters)!);
             builder.CloseComponent();
         };
-        var folder = call.GetEndpoint()?.Metadata.GetMetadata<ShownFolder>()?.Path ?? "";
+        var settings = BoardSettings.Of(call);
         var cascade = ParameterView.FromDictionary(
             new Dictionary<string, object?>
             {
                 [nameof(CascadingValue<>.Value)] = new PageContext(
                     Root(call.Request.Path),
                     Login.HasSession(call),
-                    folder
+                    settings.Folder,
+                    settings.HasTokens
                 ),
                 [nameof(CascadingValue<>.IsFixed)] = true,
                 [nameof(CascadingValue<>.ChildContent)] = content,

@@ -7,41 +7,55 @@ using Microsoft.AspNetCore.Components;
 namespace DivCo.Board;
 
 /// <summary>
-/// Keeps an open page up to date with server-sent events. The event <c>html</c> contains a part of the page that has changed. Pages with charts also
-/// get events with the charts' data. The other events are <c>trouble</c> (updates fail, with the reason), <c>alive</c> (nothing new), <c>left</c>
-/// (reload the page) and <c>ended</c> (the server shuts down).
+/// Serves a page, and keeps it up to date. An open page asks its own address for server-sent events. The server then renders the whole page once a
+/// second, and sends it as the event <c>page</c> if it has changed. Events with the data of charts follow.
 /// </summary>
+/// <remarks>
+/// Each round ends with <c>alive</c>, or with <c>trouble</c> and a reason. <c>gone</c> means that the page's sweep was deleted, and <c>ended</c> that
+/// the server shuts down.
+/// </remarks>
 internal static class Live
 {
+    private const string EventStream = "text/event-stream";
+
     /// <summary>Interval between queries to the cluster.</summary>
     private static readonly TimeSpan _period = TimeSpan.FromSeconds(1);
-
-    /// <summary>
-    /// After this time without changes, the server sends the event <c>alive</c>. Without any event, the page would reconnect after 30 s, and many
-    /// proxies would close the connection after a minute.
-    /// </summary>
-    private static readonly TimeSpan _silence = TimeSpan.FromSeconds(10);
 
     /// <summary>
     /// Time limit for the last update of an open page when the server shuts down. The update can take long, because the machine may still be training.
     /// </summary>
     private static readonly TimeSpan _shutdownPollTimeout = TimeSpan.FromSeconds(3);
 
-    /// <summary>Event that makes the browser reload the page, because the user was logged out or the page's table needs a new column.</summary>
-    public static SseItem<string> Reload { get; } = new("", "left");
+    private static readonly SseItem<string> _alive = Data("alive", "");
 
-    /// <summary>Queries the cluster once a second and sends what has changed.</summary>
-    public static IResult Stream(HttpContext call, Func<Task<IEnumerable<SseItem<string>>>> poll)
+    /// <param name="read">Returns the page's current parameters.</param>
+    /// <param name="listData">Returns the events for the page's charts. It runs after each call of <paramref name="read"/> for an open page.</param>
+    public static async Task<IResult> Serve<T>(
+        HttpContext call,
+        Func<Task<object>> read,
+        Func<Task<IEnumerable<SseItem<string>>>>? listData = null
+    )
+        where T : IComponent
     {
+        if (call.Request.Headers.Accept != EventStream)
+        {
+            return await Html.Page<T>(call, await read());
+        }
+
+        // This call refuses a browser whose session has ended, before the stream begins.
+        await new Api(call).ReadAccess();
         call.Response.Headers["X-Accel-Buffering"] = "no"; // Tells nginx not to buffer the events.
-        return TypedResults.ServerSentEvents(StreamUpdates(call, poll, call.RequestAborted));
+        return TypedResults.ServerSentEvents(StreamUpdates(call, ListUpdates, call.RequestAborted));
+
+        async Task<IEnumerable<SseItem<string>>> ListUpdates()
+        {
+            var page = Data("page", await Html.Render<T>(call, await read()));
+            return [page, .. listData is null ? [] : await listData()];
+        }
     }
 
-    public static async Task<SseItem<string>> RenderPart<T>(HttpContext call, string place, object parameters)
-        where T : IComponent => Data("html", new { place, html = await Html.Render<T>(call, parameters) });
-
     public static SseItem<string> Data(string name, object data) =>
-        new(JsonSerializer.Serialize(data, JsonSerializerOptions.Web), name);
+        new(JsonSerializer.Serialize(data, ChartJson.Options), name);
 
     private static async IAsyncEnumerable<SseItem<string>> StreamUpdates(
         HttpContext call,
@@ -52,26 +66,21 @@ internal static class Live
         // End the stream when the server shuts down. Otherwise, the shutdown would wait until the user closes the page.
         var stopping = call.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
         using var either = CancellationTokenSource.CreateLinkedTokenSource(aborted, stopping);
-        var time = TimeProvider.System;
-        var last = time.GetTimestamp();
-        for (IReadOnlyList<SseItem<string>>? before = null; !either.IsCancellationRequested; )
+        for (IReadOnlyList<SseItem<string>> before = []; !either.IsCancellationRequested; )
         {
-            var updates = await Poll(call, poll);
-            foreach (var item in updates.Where(item => before?.Contains(item) != true))
+            if (await Poll(call, poll) is not [.., var status] updates)
             {
-                last = time.GetTimestamp();
+                yield break;
+            }
+
+            foreach (var item in updates.SkipLast(1).Except(before).Append(status))
+            {
                 yield return item;
             }
 
-            // Always send 'alive' after the first update. Pages that take turns (see live.js) then know that they are up to date, and disconnect.
-            if (before is null || time.GetElapsedTime(last) > _silence)
-            {
-                last = time.GetTimestamp();
-                yield return new("", "alive");
-            }
-
             before = updates;
-            await Task.Delay(_period, time, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(_period, TimeProvider.System, either.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         if (!aborted.IsCancellationRequested)
@@ -82,7 +91,7 @@ internal static class Live
                 yield return item;
             }
 
-            yield return new("", "ended");
+            yield return Data("ended", "");
         }
     }
 
@@ -94,7 +103,7 @@ internal static class Live
     {
         try
         {
-            return (await Poll(call, poll).WaitAsync(_shutdownPollTimeout)).Where(item => item.EventType != "trouble");
+            return (await Poll(call, poll).WaitAsync(_shutdownPollTimeout)).SkipLast(1);
         }
         catch (TimeoutException)
         {
@@ -102,6 +111,7 @@ internal static class Live
         }
     }
 
+    /// <summary>Returns the events of one round. Empty if the session has ended, or the browser has left.</summary>
     private static async Task<IReadOnlyList<SseItem<string>>> Poll(
         HttpContext call,
         Func<Task<IEnumerable<SseItem<string>>>> poll
@@ -110,15 +120,11 @@ internal static class Live
         try
         {
             await Login.Identify(call);
-            return [.. await poll()];
+            return [.. await poll(), _alive];
         }
-        catch (RpcException e) when (e.StatusCode == StatusCode.Unauthenticated)
+        catch (RpcException e) when (e.StatusCode is not (StatusCode.Cancelled or StatusCode.Unauthenticated))
         {
-            return [Reload];
-        }
-        catch (RpcException e) when (e.StatusCode != StatusCode.Cancelled)
-        {
-            return [Data("trouble", e.Status.Detail)];
+            return [Data(e.StatusCode == StatusCode.NotFound ? "gone" : "trouble", e.Status.Detail)];
         }
         catch (Exception e) when (e is OperationCanceledException or RpcException)
         {

@@ -41,15 +41,9 @@ public static class LocalBoard
                     Encoding.UTF8.GetBytes(secret)
                 )
                     ? api
-                    : throw new RpcException(
-                        new Status(
-                            StatusCode.Unauthenticated,
-                            "Open the address that divco board printed; it is valid for 10 minutes. To get a new one, start divco board again."
-                        )
-                    ),
+                    : throw new RpcException(new Status(StatusCode.Unauthenticated, "not logged in")),
             sessions,
-            results,
-            allowedHosts
+            new() { Folder = results, AllowedHosts = allowedHosts }
         );
         await app.StartAsync(cancel);
         started($"{app.Urls.Single()}/{await sessions.AddressFor(secret)}");

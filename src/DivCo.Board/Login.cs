@@ -1,13 +1,16 @@
-using System.Text.Encodings.Web;
 using DivCo.Board.Pages;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
 
 namespace DivCo.Board;
 
-/// <summary>Finds out which user makes a request. Programs send the user's token, and browsers send the cookie of a session.</summary>
+/// <summary>Finds out which user makes a request. Programs send the user's token, and the pages' scripts send the secret of a session.</summary>
+/// <remarks>The secret is no cookie, because browsers send cookies to every port of a host, where other users' servers may listen.</remarks>
 public static class Login
 {
+    /// <summary>The header with a session's secret. <c>session.js</c> sends it with every request, also without a session.</summary>
+    internal const string SessionHeader = "Divco-Session";
+
     private const int MaxToken = 256;
 
     private static readonly object _token = new();
@@ -43,119 +46,105 @@ public static class Login
     /// that they end when the session ends.
     /// </summary>
     internal static async Task Identify(HttpContext call) =>
-        call.Items[_token] = HeaderOf(call.Request)
-            ?? await SessionsOf(call).Find(call.Request.Cookies[CookieOf(call)]);
+        call.Items[_token] = FindBearer(call.Request) ?? await SessionsOf(call).Find(FindSecret(call.Request));
 
-    /// <summary>Returns whether the browser has a session cookie. The page then shows a logout button.</summary>
-    internal static bool HasSession(HttpContext call) => call.Request.Cookies.ContainsKey(CookieOf(call));
+    /// <summary>Returns whether the browser has a valid session. The page then shows a logout button.</summary>
+    internal static bool HasSession(HttpContext call) => TokenOf(call) is not null && FindBearer(call.Request) is null;
+
+    /// <summary>Returns whether a request comes from a program or from a script of this board. Other websites can't add these headers.</summary>
+    internal static bool IsFromHere(HttpRequest request) =>
+        FindBearer(request) is not null || FindSecret(request) is not null;
+
+    /// <summary>Returns whether a browser opens an address that needs a session. It can't add the session's header to that request.</summary>
+    internal static bool IsNavigation(HttpRequest request) =>
+        !IsFromHere(request)
+        && request.Path != "/login"
+        && request.Headers.Accept.ToString().Contains("text/html", StringComparison.Ordinal);
 
     internal static void MapLogin(this IEndpointRouteBuilder board)
     {
-        board.MapGet("login", async (HttpContext call, string? key, string to = "") =>
-            key is not null && IsFromElsewhere(call.Request)
-                ? await Html.Page<LoginPage>(call, new { Key = key, To = to })
-                : await Redeem(call, key, to)
-        );
-        board.MapPost("login", async (HttpContext call) =>
-        {
-            var form = await Routes.ReadForm(call);
-            var token = form["token"].ToString().Trim();
-            var to = form["to"].ToString();
-            if (form["key"].ToString() is { Length: > 0 } key)
-            {
-                return await Redeem(call, key, to);
-            }
+        board.MapGet("login", (HttpContext call, string? key, string to = "") => Html.Page<LoginPage>(
+                call,
+                new
+                {
+                    Key = key,
+                    To = to,
+                    NeedsClick = IsFromElsewhere(call.Request),
+                }
+            ));
+        board.MapPost("login", LogIn);
 
-            call.Items[_token] = token;
-            try
-            {
-                await (await Api.BindAsync(call))!.ListDevicesAsync();
-                return await StartSession(call, token, to);
-            }
-            catch (RpcException e) when (e.StatusCode == StatusCode.Unauthenticated)
-            {
-                return await ShowLoginPage(call, e.Status.Detail, to);
-            }
-        });
         // Programs such as divco call this to get a login address, which they can print without revealing the token.
         board.MapPost("login/address", async (HttpContext call, Api cluster) =>
         {
             await cluster.ListDevicesAsync();
-            return HeaderOf(call.Request) is { } token
+            return FindBearer(call.Request) is { } token
                 ? Results.Text(await SessionsOf(call).AddressFor(token))
                 : Results.Unauthorized();
         });
         board.MapPost("logout", async (HttpContext call) =>
         {
-            await SessionsOf(call).End(call.Request.Cookies[CookieOf(call)]);
-            call.Response.Cookies.Delete(CookieOf(call), CookieFor(call));
-            return Results.Redirect("./");
+            await SessionsOf(call).End(FindSecret(call.Request));
+            call.Response.StatusCode = StatusCodes.Status204NoContent;
         });
     }
 
-    /// <summary>
-    /// Shows the login page. After a click on another site, browsers don't send the session's cookie, so the user may already be logged in. Then
-    /// reloads the page instead.
-    /// </summary>
-    /// <param name="to">The page to open after the login, relative to the board's root.</param>
-    internal static async Task<IResult> ShowLoginPage(HttpContext call, string reason, string to) =>
-        IsFollowedLink(call.Request)
-            ? ReloadPage(call.Request)
-            : await Html.Page<LoginPage>(call, new { Reason = reason, To = to }, StatusCodes.Status401Unauthorized);
-
-    /// <summary>Returns whether the user clicked a link on another site, such as a chat. Browsers then don't send the session's cookie.</summary>
-    private static bool IsFollowedLink(HttpRequest request) =>
-        HttpMethods.IsGet(request.Method)
-        && IsFromElsewhere(request)
-        && request.Headers["Sec-Fetch-Mode"] == "navigate";
-
-    /// <summary>Makes the browser open the same address again. This time, the request comes from the board itself, so the browser sends the cookie.</summary>
-    private static IResult ReloadPage(HttpRequest request)
+    /// <summary>Starts a session for a token or a login key. Answers with its secret, and with the page to open.</summary>
+    private static async Task<IResult> LogIn(HttpContext call, Api cluster)
     {
-        var path = request.Path.ToUriComponent();
-        var address = $".{path[path.LastIndexOf('/')..]}{request.QueryString}";
-        request.HttpContext.Response.Headers.CacheControl = "no-store";
-        return Results.Content(
-            $"""<!DOCTYPE html><title>DivCo</title><meta http-equiv="refresh" content="0; url={HtmlEncoder.Default.Encode(address)}">""",
-            "text/html; charset=utf-8"
-        );
+        var form = await Routes.ReadForm(call);
+        var next = IsWithinBoard(form["to"].ToString()) ? $"./{form["to"]}" : "./";
+        if (form["key"].ToString() is { Length: > 0 } key)
+        {
+            if (await SessionsOf(call).Redeem(key) is { } redeemed)
+            {
+                return await StartSession(call, redeemed, next);
+            }
+
+            // Users click a printed address again to get back to their sweep.
+            return HasSession(call)
+                ? Results.Json(new { session = FindSecret(call.Request), next })
+                : await Refuse(
+                    call,
+                    $"This login address was already used, or is older than {Ticket.KeyAge.TotalMinutes:0} minutes."
+                );
+        }
+
+        var token = form["token"].ToString().Trim();
+        call.Items[_token] = token;
+        try
+        {
+            await cluster.ListDevicesAsync();
+            return await StartSession(call, token, next);
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.Unauthenticated)
+        {
+            return await Refuse(
+                call,
+                "This token is wrong, or has expired. Check it, or ask the operator for a new one."
+            );
+        }
     }
 
-    /// <summary>
-    /// Returns whether a request comes from a page of this board or from a program, and not from another website. Browsers name the site that a form
-    /// was sent from. A request with an authorization header comes from a program, because browsers don't add this header.
-    /// </summary>
-    internal static bool IsFromHere(HttpRequest request) =>
-        HeaderOf(request) is not null
-        || Uri.TryCreate(request.Headers.Origin, UriKind.Absolute, out var origin)
-            && Uri.TryCreate($"{origin.Scheme}://{request.Host}", UriKind.Absolute, out var here)
-            && origin.Authority == here.Authority;
+    private static Task<IResult> Refuse(HttpContext call, string reason) =>
+        Html.Page<MessagePage>(call, new { Title = "Not logged in", Text = reason }, StatusCodes.Status401Unauthorized);
 
     /// <summary>Returns whether a page of another site, or of another port on this machine, caused the request.</summary>
     private static bool IsFromElsewhere(HttpRequest request) =>
         request.Headers["Sec-Fetch-Site"].ToString() is "cross-site" or "same-site";
 
-    private static string? HeaderOf(HttpRequest request) =>
+    private static string? FindBearer(HttpRequest request) =>
         request.Headers.Authorization.ToString() is var header
         && header.StartsWith("Bearer ", StringComparison.OrdinalIgnoreCase)
             ? header["Bearer ".Length..].Trim()
             : null;
 
-    private static async Task<IResult> Redeem(HttpContext call, string? key, string to) =>
-        await SessionsOf(call).Redeem(key) is { } token
-            ? await StartSession(call, token, to)
-            : await ShowLoginPage(
-                call,
-                $"This login address was already used, or is older than {Ticket.KeyAge.TotalMinutes:0} minutes. To get a new one, run: divco board",
-                to
-            );
+    private static string? FindSecret(HttpRequest request) => request.Headers[SessionHeader];
 
-    private static async Task<IResult> StartSession(HttpContext call, string token, string to)
+    private static async Task<IResult> StartSession(HttpContext call, string token, string next)
     {
-        // Never reuse the old session, because an attacker may have put its cookie into the browser.
-        await SessionsOf(call).End(call.Request.Cookies[CookieOf(call)]);
-        call.Response.Cookies.Append(CookieOf(call), await SessionsOf(call).Begin(token), CookieFor(call));
-        return Results.Redirect(IsWithinBoard(to) ? "./" + to : "./");
+        await SessionsOf(call).End(FindSecret(call.Request));
+        return Results.Json(new { session = await SessionsOf(call).Begin(token), next });
     }
 
     /// <summary>
@@ -169,21 +158,4 @@ public static class Login
 
     private static Sessions SessionsOf(HttpContext call) =>
         call.GetEndpoint()!.Metadata.GetRequiredMetadata<Sessions>();
-
-    private static CookieOptions CookieFor(HttpContext call) =>
-        new()
-        {
-            HttpOnly = true,
-            Secure = call.Request.IsHttps,
-            SameSite = SameSiteMode.Strict,
-            MaxAge = Ticket.SessionAge,
-            Path = "/",
-        };
-
-    /// <summary>
-    /// Returns the name of the session's cookie. It contains the port, because several boards on one host need different cookies, and browsers send each
-    /// cookie to all ports. With TLS, the prefix __Host- makes browsers accept this cookie only from this host.
-    /// </summary>
-    private static string CookieOf(HttpContext call) =>
-        $"{(call.Request.IsHttps ? "__Host-" : "")}divco-{call.Request.Host.Port ?? 0}";
 }

@@ -1,4 +1,3 @@
-using DivCo.Api.V1;
 using DivCo.Board.Pages;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http.Extensions;
@@ -11,7 +10,7 @@ public static class Routes
 {
     /// <summary>Content security policy: pages can only load the board's own files, can't run inline scripts, and can't be embedded in other pages.</summary>
     private const string Policy =
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; media-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'self'; frame-ancestors 'none'";
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; connect-src 'self'; form-action 'self'; base-uri 'self'; frame-ancestors 'none'";
 
     /// <summary>Maximum size of a form, in bytes.</summary>
     private const int MaxForm = 64 << 10;
@@ -19,89 +18,61 @@ public static class Routes
     /// <summary>Adds the board's pages to a server.</summary>
     /// <param name="api">Returns an API client with the permissions of the user who makes the request.</param>
     /// <param name="sessions">Browser sessions, shared by all gateways of a cluster.</param>
-    /// <param name="folder">The results folder to show. Empty to show a cluster.</param>
-    /// <param name="allowedHosts">See <see cref="AllowedHosts.Names"/>.</param>
     public static void MapBoard(
         this IEndpointRouteBuilder routes,
         Func<HttpContext, CallInvoker> api,
         Sessions sessions,
-        string folder = "",
-        string? allowedHosts = null
+        BoardSettings settings
     )
     {
         routes.MapGet("files/{hash}/{name}", PageFiles.Send);
 
-        var board = routes
-            .MapGroup("")
-            .WithMetadata(api, sessions, new ShownFolder(folder), new AllowedHosts(allowedHosts))
-            .AddEndpointFilter(Guard);
+        var board = routes.MapGroup("").WithMetadata(api, sessions, settings).AddEndpointFilter(Guard);
         board.MapLogin();
-        board.MapGet("", async (HttpContext call, Api cluster, [AsParameters] SweepFilter filter) =>
-            await Html.Page<SweepsPage>(
-                call,
-                new
-                {
-                    Sweeps = await ListSweeps(cluster),
-                    Filter = filter,
-                    Now,
-                }
-            )
+        board.MapGet(
+            "",
+            (HttpContext call, Api cluster, [AsParameters] SweepFilter filter) =>
+                // The page filters the sweeps itself, because it offers all owners and states as choices.
+                Live.Serve<SweepsPage>(call, async () => new
+                    {
+                        Sweeps = await cluster.ListSweepsAsync(withSizes: true),
+                        Filter = filter,
+                        Now,
+                    })
         );
-        board.MapGet("live", (HttpContext call, Api cluster, [AsParameters] SweepFilter filter) =>
-            Live.Stream(call, async () => [
-                    await Live.RenderPart<SweepList>(
-                        call,
-                        "sweeps",
-                        new
-                        {
-                            Sweeps = await ListSweeps(cluster),
-                            Filter = filter,
-                            Now,
-                        }
-                    ),
-                ])
-        );
-        board.MapGet("devices", async (HttpContext call, Api cluster) =>
-            await Html.Page<DevicesPage>(call, new { Pool = await cluster.ListDevicesAsync() })
-        );
-        board.MapGet("devices/live", (HttpContext call, Api cluster) =>
-            Live.Stream(call, async () =>
-                [await Live.RenderPart<DeviceList>(call, "devices", new { Pool = await cluster.ListDevicesAsync() })]
-            )
+        board.MapGet("devices", (HttpContext call, Api cluster) =>
+            Live.Serve<DevicesPage>(call, async () => new { Pool = await cluster.ListDevicesAsync() })
         );
         board.MapGet("compare", Comparison.Page);
         board.MapGet("curves", TrialCurves.Send);
+        board.MapGet("{*path}", IResult (string path) =>
+            throw new RpcException(new Status(StatusCode.NotFound, $"The dashboard has no page '{path}'."))
+        );
 
         var sweep = board.MapGroup("sweeps/{id}");
         sweep.MapGet("", SweepEndpoints.Page);
-        sweep.MapGet("live", SweepEndpoints.Updates);
         sweep.MapGet("trials", SweepEndpoints.Trials);
-        sweep.MapGet("trials.csv", SweepEndpoints.Csv);
-        sweep.MapPost("extend", SweepEndpoints.Extend);
-        sweep.MapPost("stop", (Api cluster, string id) => Act(id, cluster.StopAsync(id)));
-        sweep.MapPost("resume", (Api cluster, string id) => Act(id, cluster.Resume(id)));
+        sweep.MapMethods("trials.csv", [HttpMethods.Get, HttpMethods.Post], SweepEndpoints.Csv);
+        sweep.MapPost("extend", SweepActions.Extend);
+        sweep.MapPost("stop", SweepActions.Stop);
+        sweep.MapPost("resume", SweepActions.Resume);
 
         var trial = sweep.MapGroup("{trial:int}");
         trial.MapGet("", TrialEndpoints.Page);
-        trial.MapGet("live", TrialEndpoints.Updates);
-        trial.MapGet("samples", TrialEndpoints.PictureSteps);
+        trial.MapGet("values", TrialEndpoints.Values);
         trial.MapGet("samples/{step}", TrialEndpoints.Picture);
         trial.MapGet("samples/{step}/thumbnail", TrialEndpoints.Thumbnail);
         trial.MapGet("samples/{step}/rows", TrialEndpoints.Rows);
         trial.MapGet("log", TrialEndpoints.Log);
-        trial.MapPost("stop", (Api cluster, string id, int trial) => Act(trial, cluster.StopAsync($"{id}/{trial}")));
-        trial.MapPost("resume", (Api cluster, string id, int trial) => Act(trial, cluster.Resume($"{id}/{trial}")));
+        trial.MapPost("stop", (HttpContext call, Api cluster, string id, int trial) =>
+            SweepActions.Stop(call, cluster, $"{id}/{trial}")
+        );
+        trial.MapPost("resume", (HttpContext call, Api cluster, string id, int trial) =>
+            SweepActions.Resume(call, cluster, $"{id}/{trial}")
+        );
     }
 
     internal static DateTimeOffset Now => TimeProvider.System.GetUtcNow();
-
-    /// <summary>Waits until a sweep or trial is changed, then sends the browser back to its page.</summary>
-    /// <param name="page">The sweep's id or the trial's index.</param>
-    internal static async Task<IResult> Act(object page, Task change)
-    {
-        await change;
-        return Results.Redirect($"../{page}");
-    }
 
     /// <exception cref="RpcException">The request has no valid form.</exception>
     internal static async Task<IFormCollection> ReadForm(HttpContext call)
@@ -123,9 +94,6 @@ public static class Routes
         }
     }
 
-    /// <summary>Returns all sweeps. The page filters them itself, because it offers all owners and states as choices.</summary>
-    private static Task<IReadOnlyList<Sweep>> ListSweeps(Api cluster) => cluster.ListSweepsAsync(withSizes: true);
-
     /// <summary>
     /// Runs before and after the method that handles a request. Sets the security headers, identifies the user, rejects changes that other websites
     /// request, and shows API errors as pages.
@@ -134,10 +102,11 @@ public static class Routes
     {
         var call = context.HttpContext;
         call.Response.Headers.ContentSecurityPolicy = Policy;
+        call.Response.Headers.CacheControl = "no-store"; // a logout must leave nothing behind, and a new sweep may reuse an id
         call.Response.Headers.XContentTypeOptions = "nosniff";
         call.Response.Headers["Referrer-Policy"] = "same-origin";
         call.Response.Headers["Cross-Origin-Resource-Policy"] = "same-origin";
-        if (!call.GetEndpoint()!.Metadata.GetRequiredMetadata<AllowedHosts>().Allows(call.Request))
+        if (!new AllowedHosts(BoardSettings.Of(call).AllowedHosts).Allows(call.Request))
         {
             return Results.Text(
                 $"can't use the host name '{call.Request.Host.Host}' without https, because it may belong to an attacker's website; open the board with its IP address, with localhost, or over https; if you trust the name, start divco with --allowed-hosts and this name",
@@ -153,6 +122,11 @@ public static class Routes
             );
         }
 
+        if (Login.IsNavigation(call.Request))
+        {
+            return await Html.Page<Document>(call, new { Title = "Loading", Place = "" });
+        }
+
         if (call.Features.Get<IHttpMaxRequestBodySizeFeature>() is { IsReadOnly: false } size)
         {
             size.MaxRequestBodySize = MaxForm;
@@ -165,10 +139,11 @@ public static class Routes
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.Unauthenticated)
         {
-            return await Login.ShowLoginPage(
+            var page = HttpMethods.IsGet(call.Request.Method) ? call.Request.GetEncodedPathAndQuery() : "";
+            return await Html.Page<LoginPage>(
                 call,
-                e.Status.Detail,
-                HttpMethods.IsGet(call.Request.Method) ? call.Request.GetEncodedPathAndQuery().TrimStart('/') : ""
+                new { To = page.TrimStart('/') },
+                StatusCodes.Status401Unauthorized
             );
         }
         catch (RpcException e) when (!call.Response.HasStarted)
@@ -186,7 +161,3 @@ public static class Routes
         }
     }
 }
-
-/// <summary>The results folder that the board shows.</summary>
-/// <param name="Path">Path of the folder. Empty if the board shows a cluster.</param>
-internal sealed record ShownFolder(string Path);

@@ -7,9 +7,8 @@ using DivCo.Formats;
 namespace DivCo.Board;
 
 /// <summary>
-/// Sessions of logged-in browsers. Each session has a cookie with a random secret, and an entry in the store with the user's token, encrypted with
-/// this secret. So nobody can get the token from the store or the cookie alone. When a session is removed from the store, its cookie is useless, even
-/// if somebody copied it.
+/// Sessions of logged-in browsers. The browser keeps a random secret, and the store keeps the user's token, encrypted with this secret. So nobody
+/// can get the token from the store or the secret alone. When a session is removed from the store, its secret is useless, even if somebody copied it.
 /// </summary>
 public sealed class Sessions(ITicketStore store)
 {
@@ -23,7 +22,7 @@ public sealed class Sessions(ITicketStore store)
     public async Task<string> AddressFor(string token) => $"login?key={await Issue(token, isKey: true)}";
 
     /// <summary>Starts a session.</summary>
-    /// <returns>The session's secret, for the browser's cookie.</returns>
+    /// <returns>The session's secret, for the browser.</returns>
     internal Task<string> Begin(string token) => Issue(token, isKey: false);
 
     /// <summary>Returns the token of a session. Null if the session doesn't exist or has ended.</summary>

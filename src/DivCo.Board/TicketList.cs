@@ -40,7 +40,7 @@ public sealed record TicketList
     /// Returns the encrypted token of a login key, and the list without this key. The token is null if the key was already used or has expired.
     /// </summary>
     public (TicketList Next, byte[]? Token) Redeem(string id, DateTimeOffset now) =>
-        // Only login keys may start sessions. If a session could start another one, somebody with a copied cookie could stay logged in forever.
+        // Only login keys may start sessions. If a session could start another one, somebody with a copied secret could stay logged in forever.
         Find(id, isKey: true, now) is { } key
             ? (Remove(id), key.Token)
             : (this, null);

@@ -13,6 +13,9 @@ internal static class TrialCurves
 
     private const int MostTrialsPerRequest = 16;
 
+    /// <summary>Only the goal is ever shown with more digits.</summary>
+    private const int PointDigits = 6;
+
     /// <summary>The groups in which the charts appear.</summary>
     private enum Group
     {
@@ -42,7 +45,7 @@ internal static class TrialCurves
             curves.AddRange(await Task.WhenAll(reading));
         }
 
-        return CompressedJson.Send(call, curves);
+        return ChartJson.Send(call, curves);
     }
 
     public static async Task<object> Read(Api cluster, Sweep sweep, Trial trial, CurveChoice choice)
@@ -59,6 +62,10 @@ internal static class TrialCurves
             trial = trial.Id,
             groups,
             distance = DisplayText.IsRankedByDistance(sweep.Spec) ? goal : null,
+            bestStep = DisplayText.FindBestStep(trial),
+            worseSides = sweep
+                .Spec.Goal.DistinctBy(metric => metric.Name)
+                .ToDictionary(metric => metric.Name, DisplayText.FindWorseSide),
             stepsPerEpoch = EpochFields.CountStepsPerPass(SweepDefaults.Resolve(sweep.Spec, trial.Parameters)),
             seconds = Pack(clock.ListPoints()),
             curves = names.Take(MostCharts).ToDictionary(name => name, Describe),
@@ -69,9 +76,10 @@ internal static class TrialCurves
             var curve = curves[name];
             return new
             {
-                // Tables show the goal's value at the last checkpoint.
-                latest = CompressedJson.Round(name == goal && trial.HasValue ? trial.Value : curve.Latest.Value),
-                points = Pack(curve.ListPoints()),
+                latest = ChartJson.Round(curve.Latest.Value),
+                value = name == goal && trial.HasValue ? ChartJson.Round(trial.Value) : null,
+                points = Pack(curve.ListPoints(), name == goal ? ValueDigits.Most : PointDigits),
+                gaps = curve.ListGaps(),
                 means = curve.HasMeans ? Pack(curve.ListMeans()) : [],
                 peaks = curve.HasMeans && choice.Among == 1 ? Pack(curve.ListPeaks()) : [],
             };
@@ -137,6 +145,6 @@ internal static class TrialCurves
         };
     }
 
-    private static double[][] Pack(IEnumerable<Curve.Point> points) =>
-        [.. points.Select(point => new[] { point.Step, CompressedJson.Round(point.Value, digits: 6) ?? 0 })];
+    private static double[][] Pack(IEnumerable<Curve.Point> points, int digits = PointDigits) =>
+        [.. points.Select(point => new[] { point.Step, ChartJson.Round(point.Value, digits) ?? 0 })];
 }

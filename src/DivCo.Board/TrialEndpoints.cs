@@ -1,4 +1,3 @@
-using System.Net.ServerSentEvents;
 using DivCo.Api.V1;
 using DivCo.Board.Pages;
 using DivCo.Formats;
@@ -6,29 +5,10 @@ using Grpc.Core;
 
 namespace DivCo.Board;
 
-/// <summary>Handles the requests of a trial's page: the page itself, its updates, pictures and log.</summary>
+/// <summary>Handles the requests of a trial's page: the page itself, its pictures and its log.</summary>
 internal static class TrialEndpoints
 {
-    public static async Task<IResult> Page(HttpContext call, Api cluster, string id, int trial)
-    {
-        var sweep = await cluster.GetSweepAsync(id);
-        return await Html.Page<TrialPage>(
-            call,
-            new
-            {
-                Sweep = sweep,
-                Trial = await cluster.GetTrialAsync($"{id}/{trial}"),
-                Steps = await Steps(cluster, $"{id}/{trial}"),
-                Checkpoints = await cluster.ListCheckpointsAsync($"{id}/{trial}"),
-                Digits = ValueDigits.Count(await SweepEndpoints.ChooseCards(cluster, sweep)),
-                Routes.Now,
-                MayAct = await cluster.MayChange(sweep),
-            }
-        );
-    }
-
-    /// <summary>Streams the parts of a trial's page that have changed.</summary>
-    public static IResult Updates(
+    public static Task<IResult> Page(
         HttpContext call,
         Api cluster,
         string id,
@@ -37,78 +17,62 @@ internal static class TrialEndpoints
     )
     {
         var curves = new CurveUpdates(cluster, choice);
+        ShownTrial? shown = null;
+        IReadOnlyList<Checkpoint> checkpoints = [];
         var digits = ValueDigits.Usual;
-        var name = $"{id}/{trial}";
-        var revision = ulong.MaxValue;
         bool? mayAct = null;
-        Sweep? sweep = null;
-        List<SseItem<string>> parts = [];
-        return Live.Stream(call, async () =>
+        return Live.Serve<TrialPage>(call, Read, () => curves.Next([(shown!.Sweep, shown.Trial)]));
+
+        async Task<object> Read()
         {
-            sweep ??= await cluster.GetSweepAsync(id);
+            var sweep = await cluster.GetSweepAsync(id);
+            var current = await cluster.GetTrialAsync($"{id}/{trial}");
             mayAct ??= await cluster.MayChange(sweep);
-            var now = await cluster.GetTrialAsync(name);
-            if (now.Revision != revision)
+            var steps = shown?.Steps ?? [];
+            if (current.Revision != shown?.Trial.Revision)
             {
-                digits = ValueDigits.Count(await SweepEndpoints.ChooseCards(cluster, sweep));
+                steps = await cluster.ListPictureSteps(current.Id);
+                checkpoints = await cluster.ListCheckpointsAsync(current.Id);
+                digits = ValueDigits.Count(await SweepFeed.ChooseBest(cluster, sweep));
             }
 
-            var facts = await Live.RenderPart<TrialFacts>(
-                call,
-                "facts",
-                new
-                {
-                    Sweep = sweep,
-                    Trial = now,
-                    Digits = digits,
-                    Routes.Now,
-                    MayAct = mayAct,
-                }
-            );
-            if (now.Revision == revision)
+            shown = new(sweep, current, steps);
+            return new
             {
-                return [facts, .. parts, .. await curves.Next(sweep, [])];
-            }
-
-            parts =
-            [
-                await Live.RenderPart<TrialEvents>(call, "events", new { Trial = now }),
-                await Live.RenderPart<TrialSkips>(call, "skips", new { Trial = now }),
-                await Live.RenderPart<TrialCheckpoints>(
-                    call,
-                    "checkpoints",
-                    new
-                    {
-                        Sweep = sweep,
-                        Digits = digits,
-                        Checkpoints = await cluster.ListCheckpointsAsync(name),
-                    }
-                ),
-                Live.Data("samples", await Steps(cluster, name)),
-                Live.Data("marks", ListMarks(now)),
-            ];
-            revision = now.Revision;
-            return [facts, .. parts, .. await curves.Next(sweep, [now])];
-        });
+                Shown = shown,
+                Checkpoints = checkpoints,
+                Digits = digits,
+                Routes.Now,
+                MayAct = mayAct,
+            };
+        }
     }
 
-    public static async Task<IResult> PictureSteps(HttpContext call, Api cluster, string id, int trial) =>
-        CompressedJson.Send(call, await Steps(cluster, $"{id}/{trial}"));
+    /// <summary>Returns the goal's value at each step that has a picture, for the slider below the cards.</summary>
+    public static async Task<IResult> Values(HttpContext call, Api cluster, string id, int trial)
+    {
+        var goal = (await cluster.GetSweepAsync(id)).Spec.Goal[0].Name;
+        var steps = (await cluster.ListPictureSteps($"{id}/{trial}")).ToHashSet();
+        Dictionary<int, double> values = [];
+        await foreach (var report in cluster.ReadHistory($"{id}/{trial}"))
+        {
+            if (steps.Contains(report.Step) && report.Metrics.TryGetValue(goal, out var value))
+            {
+                values[report.Step] = value;
+            }
+        }
 
-    public static Task<IResult> Picture(HttpContext call, Api cluster, string id, int trial, string step) =>
-        SendSample(call, cluster, new() { TrialId = $"{id}/{trial}" }, step, "image/png");
+        return ChartJson.Send(call, values);
+    }
 
-    public static Task<IResult> Thumbnail(HttpContext call, Api cluster, string id, int trial, string step) =>
-        SendSample(call, cluster, new() { TrialId = $"{id}/{trial}", Part = SamplePart.Thumbnail }, step, "image/webp");
+    public static Task<IResult> Picture(Api cluster, string id, int trial, string step) =>
+        SendSample(cluster, new() { TrialId = $"{id}/{trial}" }, step, "image/png");
 
-    public static Task<IResult> Rows(HttpContext call, Api cluster, string id, int trial, string step) =>
-        SendSample(
-            call,
-            cluster,
-            new() { TrialId = $"{id}/{trial}", Part = SamplePart.Rows },
-            step,
-            "application/json"
-        );
+    public static Task<IResult> Thumbnail(Api cluster, string id, int trial, string step) =>
+        SendSample(cluster, new() { TrialId = $"{id}/{trial}", Part = SamplePart.Thumbnail }, step, "image/webp");
+
+    public static Task<IResult> Rows(Api cluster, string id, int trial, string step) =>
+        SendSample(cluster, new() { TrialId = $"{id}/{trial}", Part = SamplePart.Rows }, step, "application/json");
 
     public static async Task Log(HttpContext call, Api cluster, string id, int trial)
     {
@@ -123,48 +87,22 @@ internal static class TrialEndpoints
         }
     }
 
-    /// <summary>Returns the steps that have a picture.</summary>
-    public static async Task<IReadOnlyList<int>> Steps(Api cluster, string trial) =>
-        [.. (await cluster.ListSamples(trial)).Select(StepOf)];
-
-    /// <param name="step">Step of the picture, or <c>last</c>. If this step has no picture, sends the previous picture.</param>
-    private static async Task<IResult> SendSample(
-        HttpContext call,
-        Api cluster,
-        DownloadSampleRequest request,
-        string step,
-        string type
-    )
+    /// <param name="step">Step of the picture, or <c>best</c> for the picture of the trial's value.</param>
+    private static async Task<IResult> SendSample(Api cluster, DownloadSampleRequest request, string step, string type)
     {
         var samples = await cluster.ListSamples(request.TrialId);
-        if (samples.Count == 0)
+        var wanted =
+            step == "best" ? $"{DisplayText.FindValueStep(await cluster.GetTrialAsync(request.TrialId))}" : step;
+        if (samples.FirstOrDefault(sample => $"{DisplayText.FindStep(sample.Name)}" == wanted) is not { } found)
         {
-            return Results.NoContent(); // The list of sweeps can't know which loops have pictures.
+            // The list of sweeps can't know which loops have pictures.
+            return step == "best"
+                ? Results.NoContent()
+                : throw new RpcException(new(StatusCode.NotFound, $"{request.TrialId} has no picture of step {step}"));
         }
 
-        if (int.TryParse(step, out var wanted))
-        {
-            request.Name = (samples.LastOrDefault(one => StepOf(one) <= wanted) ?? samples[0]).Name;
-        }
-
+        request.Name = found.Name;
         var part = await cluster.Checkpoints.DownloadSampleAsync(request, cluster.Deadline);
-
-        // The browser may keep the picture of a given step forever, but not the latest picture, which changes.
-        var isForEver = DisplayText.FindStep(request.Name) == wanted;
-        call.Response.Headers.CacheControl = isForEver ? "private, max-age=31536000, immutable" : "private, max-age=5";
         return Results.Bytes(part.Data.Memory, type);
     }
-
-    /// <summary>Returns the events that the charts mark: changes of the number of workers, and skipped updates.</summary>
-    private static object ListMarks(Trial trial) =>
-        new
-        {
-            step = trial.Step,
-            events = trial
-                .Events.Where(one => one.Kind != "checkpoint")
-                .Select(one => new { step = one.Step, workers = one.Workers }),
-            skips = trial.Skips.Select(skip => skip.Step).Distinct(),
-        };
-
-    private static int StepOf(Sample sample) => DisplayText.FindStep(sample.Name) ?? -1;
 }

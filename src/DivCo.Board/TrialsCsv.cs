@@ -37,30 +37,23 @@ public static class TrialsCsv
             new("rank", trial => trial.HasRank ? trial.Rank : null),
             new("changed_at", trial => string.Join(' ', trial.Changes.Select(change => change.Step))),
             new("inexact", trial => trial.Inexact ? "true" : "false"),
+            new("best_step", trial => trial.HasBestStep ? trial.BestStep : null),
         ];
-        yield return string.Join(',', columns.Select(column => Cell(column.Name))) + "\n";
-        foreach (var trial in trials)
-        {
-            yield return string.Join(',', columns.Select(column => Cell(column.Read(trial)))) + "\n";
-        }
+        return CsvText.WriteLines(
+            columns.Select(column => column.Name),
+            trials.Select(trial => columns.Select(column => ToCell(column.Read(trial))))
+        );
     }
 
-    /// <summary>Returns a text as one cell of a CSV file.</summary>
-    public static string Quote(string text) =>
-        text.AsSpan().ContainsAny(",\"\r\n") ? $"\"{text.Replace("\"", "\"\"", StringComparison.Ordinal)}\"" : text;
-
-    private static string Cell(object? value)
-    {
-        var text = value switch
+    private static object? ToCell(object? value) =>
+        value switch
         {
-            null or Value { KindCase: Value.KindOneofCase.None } => "",
-            double number when !double.IsFinite(number) => "",
-            Value setting => ArgumentValue.Show(setting),
+            Value { KindCase: Value.KindOneofCase.None } => null,
+            double number when !double.IsFinite(number) => null,
+            Value setting => ArgumentValue.ToText(setting),
             Timestamp at => at.ToDateTimeOffset().ToString("yyyy-MM-ddTHH:mm:ss.fffZ"),
-            _ => Convert.ToString(value)!,
+            _ => value,
         };
-        return Quote(text);
-    }
 
     private sealed record Column(string Name, Func<Trial, object?> Read);
 }

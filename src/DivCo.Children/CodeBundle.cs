@@ -10,7 +10,7 @@ namespace DivCo.Children;
 /// The description in the bundle of a step or a metric, a ZIP archive that <c>divco._bundle.packing</c> writes. All other entries are the user's code, which only a child
 /// process may read.
 /// </summary>
-/// <param name="Name">The name that the user knows, such as <c>train.py:Step</c>.</param>
+/// <param name="Name">The name that the user knows, such as <c>train.py:main</c>.</param>
 /// <param name="Identity">A digest of the code and the variables in it, without places. That of a metric covers its weights and libraries.</param>
 public sealed record CodeBundle(int Version, string Name, string Identity)
 {

@@ -418,6 +418,7 @@ internal static class CommandTree
                 "Print the JSON Schema of sweep files, for completion and checks in editors."
             ).WithAction(invoke, FieldCommands.SchemaAsync),
             MachineReport.CreateTestCommand(invoke),
+            GpuMemoryProbe.CreateCommand(invoke),
         };
 
     public static Task<ExitCode> RunAsync(string[] args, Terminal terminal, CancellationToken cancel) =>

@@ -10,6 +10,8 @@ using DivCo.Platform;
 using DivCo.Tasks.Torch;
 using Microsoft.Extensions.Configuration;
 
+ProcessSetup.DeleteDiagnosticFiles();
+
 var output = new LossyWriter(Console.Out);
 Console.SetOut(output);
 Console.SetError(new LossyWriter(Console.Error));

@@ -63,7 +63,6 @@ internal static class RootHelp
         ["gpu"] = "devices",
         ["drain"] = "cordon",
         ["uncordon"] = "cordon",
-        ["plan"] = "validate",
         ["test"] = "verify",
         ["fields"] = "explain",
         ["docs"] = "explain",

@@ -163,8 +163,8 @@ public sealed class ClusterClient : IDisposable
         }
     }
 
-    /// <summary>Downloads the results of a sweep, or the last checkpoint of a trial. A repeated call continues an interrupted one.</summary>
-    /// <param name="id">Id of a sweep or a trial.</param>
+    /// <summary>Downloads the results of a sweep, or a checkpoint. A repeated call continues an interrupted one.</summary>
+    /// <param name="id">Id of a sweep, or of a trial for its best checkpoint. Add <c>@last</c> or <c>@STEP</c> for another one that it has kept.</param>
     /// <param name="to">The folder in which a new one appears when all its files are complete.</param>
     /// <exception cref="ClientException">The new folder exists already, or the cluster lacks files that it should have.</exception>
     /// <exception cref="IOException">The folder can't be written, or has a link that leads out of it.</exception>
@@ -177,20 +177,21 @@ public sealed class ClusterClient : IDisposable
     private static async Task<Download> DownloadAllAsync(ClusterApi api, string id, string to, CancellationToken cancel)
     {
         var files = new ClusterFiles(api, cancel);
-        var download = TrialId.TryParse(id, out _)
-            ? await files.DownloadAsync(await GetLastCheckpointAsync(api, id), to)
-            : await files.DownloadAsync(id, folder: "", to);
+        var download =
+            !SweepId.IsValid(id) && CheckpointAddress.Parse(id) is { } address
+                ? await files.DownloadAsync(await ChooseCheckpointAsync(api, address), to)
+                : await files.DownloadAsync(id, folder: "", to);
         return download.LeftOut.FirstOrDefault(one => one.Lost) is { } lost
             ? throw new ClientException(StatusCode.DataLoss, $"the download in {download.Path} is incomplete: {lost}")
             : download;
     }
 
-    private static async Task<Checkpoint> GetLastCheckpointAsync(ClusterApi api, string trial) =>
-        (await api.ListCheckpointsAsync(trial)).LastOrDefault()
-        ?? throw new ClientException(
-            StatusCode.NotFound,
-            $"{trial} has no checkpoint: it hasn't saved one yet, or they were deleted"
-        );
+    private static async Task<Checkpoint> ChooseCheckpointAsync(ClusterApi api, CheckpointAddress address)
+    {
+        var sweep = await api.GetSweepAsync(address.Sweep);
+        var trial = $"{address.ChooseTrial(sweep)}";
+        return address.Choose(trial, await api.ListCheckpointsAsync(trial), sweep.Spec?.Goal.FirstOrDefault());
+    }
 
     /// <summary>Runs a call on the thread pool, so that it never needs the caller's synchronization context, such as a window's thread.</summary>
     private async Task<T> CallAsync<T>(Func<ClusterApi, Task<T>> call, CancellationToken cancel)

@@ -76,7 +76,7 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
     }
 
     /// <inheritdoc cref="DownloadAsync(string, string, string)"/>
-    public Task<Download> DownloadAsync(Checkpoint checkpoint, string to)
+    public async Task<Download> DownloadAsync(Checkpoint checkpoint, string to)
     {
         if (
             !TrialId.TryParse(checkpoint.TrialId, out var trial)
@@ -87,7 +87,7 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
         }
 
         var folder = new SweepFolder("").GetTrial(trial.Index).GetCheckpoint(checkpoint.Name);
-        return DownloadAsync(trial.Sweep, WithSlashes(folder), to);
+        return await DownloadAsync(trial.Sweep, WithSlashes(folder), to) with { Step = checkpoint.Step };
     }
 
     /// <summary>Downloads results into a new folder below <paramref name="to"/>, which appears when all files are complete.</summary>

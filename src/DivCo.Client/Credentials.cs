@@ -89,13 +89,7 @@ public sealed record Credentials(string? Authority, string? Token)
             );
         }
 
-        var policy = new X509ChainPolicy
-        {
-            TrustMode = X509ChainTrustMode.CustomRootTrust,
-            RevocationMode = X509RevocationMode.NoCheck,
-        };
-        policy.CustomTrustStore.AddRange(authorities);
-        return new SslClientAuthenticationOptions { CertificateChainPolicy = policy };
+        return new SslClientAuthenticationOptions { CertificateChainPolicy = ChainPolicy.TrustOnly(authorities) };
     }
 
     /// <summary>

@@ -5,7 +5,11 @@ namespace DivCo.Client;
 /// <summary>The result of a download.</summary>
 /// <param name="Path">The new folder or file.</param>
 /// <param name="Files">Number of files in it.</param>
-public sealed record Download(string Path, int Files, IReadOnlyList<LeftOutFile> LeftOut);
+public sealed record Download(string Path, int Files, IReadOnlyList<LeftOutFile> LeftOut)
+{
+    /// <summary>The step of a downloaded checkpoint. Null for a whole sweep.</summary>
+    public int? Step { get; init; }
+}
 
 /// <summary>A file or folder that a download lacks.</summary>
 /// <param name="Path">Its path in the cluster's results.</param>

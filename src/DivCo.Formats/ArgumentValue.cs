@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Numerics;
-using System.Text.Json;
 using System.Text.RegularExpressions;
 using Google.Protobuf.WellKnownTypes;
 
@@ -118,7 +117,7 @@ public static partial class ArgumentValue
     public static string Format(Value value) =>
         value switch
         {
-            { HasStringValue: true } => FormatString(value.StringValue),
+            { HasStringValue: true } => YamlText.Format(value.StringValue),
             { HasNumberValue: true } when IsSmallInteger(value.NumberValue) => $"{(long)value.NumberValue}",
             { HasNumberValue: true } => value.NumberValue.ToString("R", CultureInfo.InvariantCulture),
             { HasBoolValue: true } => value.BoolValue ? "true" : "false",
@@ -131,21 +130,16 @@ public static partial class ArgumentValue
             _ => value.ToString(),
         };
 
+    /// <summary>Like <see cref="ToText"/>, as a part of one line: a string also gets quotes if it has line breaks or control characters.</summary>
+    public static string Show(Value value) => value.StringValue.Any(char.IsControl) ? Format(value) : ToText(value);
+
     /// <summary>Formats a value for a table. A string only gets quotes if it looks like another value, and an upload loses its hash.</summary>
-    public static string Show(Value value)
+    public static string ToText(Value value)
     {
         var text = value.StringValue;
         var isClear = text is not ("" or "null" or "true" or "false" or ['[' or '{' or '!' or '"', ..]);
         return isClear && ParseNumber(text) is null ? UploadName.Split(text).Name : Format(value);
     }
-
-    /// <summary>Returns the text without quotes if YAML reads it as the same text. Otherwise returns it as JSON, which is valid YAML.</summary>
-    internal static string FormatString(string text) =>
-        PlainText().IsMatch(text) && !HasOtherMeaning(text) ? text : JsonSerializer.Serialize(text);
-
-    /// <summary>Returns true if a reader may take the word for a boolean, a number or null. YAML 1.1, which many tools use, has more such words.</summary>
-    private static bool HasOtherMeaning(string word) =>
-        word is "true" or "false" or "null" or "yes" or "no" or "on" or "off" or "y" or "n" or "inf" or "nan";
 
     private static bool IsValid(Value value, int depth)
     {
@@ -203,7 +197,4 @@ public static partial class ArgumentValue
 
     [GeneratedRegex(@"\A[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?\z")]
     private static partial Regex FloatPattern();
-
-    [GeneratedRegex(@"\A[a-z][a-z0-9_.-]*\z")]
-    private static partial Regex PlainText();
 }

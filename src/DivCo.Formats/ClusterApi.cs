@@ -34,7 +34,7 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
     /// <param name="states">Null for all states.</param>
     /// <param name="withSizes">True to add the space that each takes on disk.</param>
     /// <param name="cancellationToken">Ends only this call.</param>
-    public async Task<IReadOnlyList<Sweep>> ListSweepsAsync(
+    public Task<IReadOnlyList<Sweep>> ListSweepsAsync(
         List<string>? warnings = null,
         string? owner = null,
         IEnumerable<State>? states = null,
@@ -42,13 +42,24 @@ public class ClusterApi(Func<CallInvoker> calls, CancellationToken cancel)
         CancellationToken cancellationToken = default
     )
     {
-        List<Sweep> sweeps = [];
         var request = new ListSweepsRequest
         {
             SubmittedBy = owner ?? "",
             States = { states ?? [] },
             WithSizes = withSizes,
         };
+        return ListAllPagesAsync(request, warnings, cancellationToken);
+    }
+
+    /// <summary>Like <see cref="ListSweepsAsync"/>, for any request.</summary>
+    public async Task<IReadOnlyList<Sweep>> ListAllPagesAsync(
+        ListSweepsRequest first,
+        List<string>? warnings = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        List<Sweep> sweeps = [];
+        var request = first.Clone();
         var pages = 0;
         do
         {

@@ -1,5 +1,3 @@
-using DivCo.Api.V1;
-
 namespace DivCo.Formats;
 
 /// <summary>Names of a trial's metrics. They are part of the API. A loop may use any name for its own values, so ask the trial's way first.</summary>
@@ -59,7 +57,7 @@ public static class MetricNames
     /// <summary>Number of updates that the trial has skipped so far, because they weren't finite. Absent if there are none.</summary>
     public const string SkippedUpdates = "skipped_updates";
 
-    /// <summary>Mean loss of a Python step's first update in the last tenth of the steps so far. It ranks trials that have no other metric.</summary>
+    /// <summary>Mean loss of a loop in the last tenth of the steps so far. It ranks trials that have no other metric.</summary>
     public const string RecentLoss = "recent_loss";
 
     /// <summary>Conditions per second: batch_size divided by the time of a step.</summary>
@@ -186,15 +184,8 @@ public static class MetricNames
     public static string? FindByOtherName(string name) => _elsewhere.GetValueOrDefault(name.ToLowerInvariant());
 
     /// <summary>Returns true if the metrics of a checkpoint can't be compared with those that this build computes.</summary>
-    /// <param name="version">The <see cref="Version"/> with which their sweep began. 0 if it has noted none.</param>
-    /// <remarks>
-    /// Version 13 has only changed the metrics of pairs, which have a <see cref="SpreadRatio"/>. Version 14 measures patches instead of whole
-    /// images. A later one may have changed any.
-    /// </remarks>
-    public static bool AreOutdated(int version, IEnumerable<string> names, SweepSpec spec) =>
-        version > Version
-        || (version < 13 && names.Contains(SpreadRatio))
-        || (version < 14 && names.Contains(ImageDistance) && MayHavePatches(spec));
+    /// <param name="version">The <see cref="Version"/> with which their sweep began.</param>
+    public static bool AreOutdated(int version, IEnumerable<string> names) => version != Version && names.Any();
 
     /// <summary>Returns a warning if at least a quarter of a checkpoint's images copy training images. Otherwise null.</summary>
     public static string? WarnOfCopies(IReadOnlyDictionary<string, double> metrics) =>
@@ -207,7 +198,7 @@ public static class MetricNames
     {
         var norms = report.Where(one => one.Key.StartsWith(MaxPrefix + NormPrefix, StringComparison.Ordinal)).ToList();
         return norms.Count > 0 && norms.TrueForAll(norm => norm.Value == 0)
-            ? "has had no gradient in its last steps, so it may have learned nothing; return losses without item() or detach()"
+            ? "has had no gradient in its last steps, so it may have learned nothing; check that the loss depends on its weights, without item() or detach() on the way, and that backward() comes before optimizer.step()"
             : null;
     }
 
@@ -259,7 +250,4 @@ public static class MetricNames
 
     /// <summary>Returns true if a metric is the standard error of another one.</summary>
     public static bool IsError(string metric) => metric is ImageDistanceError or FrechetError or KernelError;
-
-    private static bool MayHavePatches(SweepSpec spec) =>
-        spec.Trial?.Dataset?.Crop == "random" || spec.Parameters.ContainsKey("dataset.crop");
 }

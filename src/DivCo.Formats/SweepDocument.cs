@@ -1,7 +1,6 @@
 using System.Collections;
 using System.Globalization;
 using System.Text;
-using System.Text.Json;
 using DivCo.Api.V1;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
@@ -17,16 +16,16 @@ public static class SweepDocument
     public static string Write(SweepSpec spec)
     {
         var yaml = new StringBuilder("apiVersion: divco/v1\nkind: Sweep\nmetadata: {name: ").Append(
-            ArgumentValue.FormatString(spec.Name)
+            YamlText.Format(spec.Name)
         );
         if (spec.Tags.Count > 0)
         {
-            yaml.Append(", tags: [").AppendJoin(", ", spec.Tags.Select(ArgumentValue.FormatString)).Append(']');
+            yaml.Append(", tags: [").AppendJoin(", ", spec.Tags.Select(YamlText.Format)).Append(']');
         }
 
         if (spec.HasNote)
         {
-            yaml.Append(", note: ").Append(JsonSerializer.Serialize(spec.Note));
+            yaml.Append(", note: ").Append(YamlText.Quote(spec.Note));
         }
 
         yaml.Append("}\nspec:");
@@ -49,6 +48,9 @@ public static class SweepDocument
         return yaml.Append('\n').ToString();
     }
 
+    /// <summary>Returns true if <see cref="Write"/> has made the file from an equal spec.</summary>
+    public static bool Matches(string file, SweepSpec spec) => AreEqual(file, Write(spec));
+
     /// <summary>Names the first field in which a spec differs from a file that <see cref="Write"/> has made.</summary>
     public static string DescribeDifference(string file, SweepSpec spec)
     {
@@ -56,7 +58,7 @@ public static class SweepDocument
         var given = ListFields(Write(spec));
         var field = given
             .Keys.Union(old.Keys)
-            .FirstOrDefault(path => old.GetValueOrDefault(path) != given.GetValueOrDefault(path));
+            .FirstOrDefault(path => !AreEqual(old.GetValueOrDefault(path, ""), given.GetValueOrDefault(path, "")));
         return field is null
             ? "its layout was changed"
             : $"{field} is {old.GetValueOrDefault(field, "absent")} there, not {given.GetValueOrDefault(field, "absent")}";
@@ -80,6 +82,9 @@ public static class SweepDocument
         return fields;
     }
 
+    private static bool AreEqual(string one, string other) =>
+        YamlText.Canonicalize(one) == YamlText.Canonicalize(other);
+
     private static void Append(StringBuilder yaml, IMessage message, int indent)
     {
         var empty = true;
@@ -101,7 +106,7 @@ public static class SweepDocument
                 case IDictionary map:
                     foreach (var key in map.Keys.Cast<string>().Order(StringComparer.Ordinal))
                     {
-                        yaml.Append('\n').Append(' ', indent + 2).Append(ArgumentValue.FormatString(key)).Append(':');
+                        yaml.Append('\n').Append(' ', indent + 2).Append(YamlText.Format(key)).Append(':');
                         AppendValue(yaml, map[key]!, indent + 4);
                     }
 
@@ -139,7 +144,7 @@ public static class SweepDocument
         value switch
         {
             Value any => ArgumentValue.Format(any),
-            string text => ArgumentValue.FormatString(text),
+            string text => YamlText.Format(text),
             bool truth => truth ? "true" : "false",
             double number => number.ToString("R", CultureInfo.InvariantCulture),
             _ => ((IFormattable)value).ToString(null, CultureInfo.InvariantCulture),

@@ -8,6 +8,9 @@ public static class SweepGoal
     /// <summary>The name of the field in sweep files, in the API and in errors.</summary>
     public const string Field = "goal";
 
+    /// <summary>The direction of a metric whose higher values are better.</summary>
+    public const string Maximize = "maximize";
+
     /// <summary>Replaces the goal. An empty list removes it.</summary>
     public static void Set(SweepSpec spec, IReadOnlyList<Metric> metrics)
     {
@@ -25,6 +28,5 @@ public static class SweepGoal
         };
 
     private static string FormatEntry(Metric metric) =>
-        ArgumentValue.FormatString(metric.Name)
-        + (metric.HasDirection ? $": {ArgumentValue.FormatString(metric.Direction)}" : "");
+        YamlText.Format(metric.Name) + (metric.HasDirection ? $": {YamlText.Format(metric.Direction)}" : "");
 }

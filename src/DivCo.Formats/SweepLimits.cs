@@ -20,4 +20,14 @@ public static class SweepLimits
 
     /// <summary>Number of trials that one call may delete, so that the call doesn't time out.</summary>
     public const int MaxDeleted = 100;
+
+    /// <summary>Maximum size of a sweep file, and of the spec.yaml that a submitted spec would give.</summary>
+    public const int MaxSpecBytes = 1 << 20;
+
+    public const int MaxNoteLength = 10_000;
+    public const int MaxTags = 100;
+    public const int MaxTagLength = 100;
+
+    /// <summary>Number of errors that one answer lists.</summary>
+    public const int MaxErrors = 20;
 }

@@ -43,7 +43,9 @@ public static class TrialHash
             string text => JsonSerializer.Serialize(text, JsonText),
             Value { ListValue: { } list } => $"[{string.Join(',', list.Values.Select(Canonical))}]",
             Value { HasBoolValue: true } truth => Canonical(truth.BoolValue),
-            Value { HasNullValue: true } or Value { StructValue: not null } => ArgumentValue.Format((Value)value),
+            Value { HasNullValue: true } or Value { StructValue: not null } => YamlText.Canonicalize(
+                ArgumentValue.Format((Value)value)
+            ),
             Value any => Canonical(any.HasNumberValue ? any.NumberValue : any.StringValue),
             _ => ((IFormattable)value).ToString(null, CultureInfo.InvariantCulture),
         };

@@ -3,7 +3,7 @@ using System.Text.RegularExpressions;
 namespace DivCo.Formats;
 
 /// <summary>
-/// The value of a setting whose file or folder a client has sent: <c>train.py:Step@sha256:...</c>. The hash identifies the content. The name is only
+/// The value of a setting whose file or folder a client has sent: <c>train.py:main@sha256:...</c>. The hash identifies the content. The name is only
 /// for people, and servers never open it.
 /// </summary>
 public static partial class UploadName

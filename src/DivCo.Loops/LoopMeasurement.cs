@@ -7,7 +7,7 @@ namespace DivCo.Loops;
 
 /// <summary>
 /// Gives the checkpoints of a loop the results of its own validation. A validation that was due is part of its step, so its metrics are in the manifest.
-/// If the run ends between two of those, the shards validate after the state is saved, and undo that. No other checkpoint is ever validated.
+/// If the steps or the time run out between two of those, the shards validate after the state is saved, and undo that. No other checkpoint is ever validated.
 /// </summary>
 /// <param name="results">Null on all ranks but 0.</param>
 internal sealed class LoopMeasurement(
@@ -48,7 +48,7 @@ internal sealed class LoopMeasurement(
 
     public override void Complete(Task<WrittenCheckpoint?> saved, int step, WrittenCheckpoint? found)
     {
-        if (step == run.LastStep && LacksValidation && found is not { HasSampleMetrics: true })
+        if (step == state.Config.Steps && LacksValidation && found is not { HasSampleMetrics: true })
         {
             _unvalidated = saved;
             return;
@@ -59,7 +59,10 @@ internal sealed class LoopMeasurement(
 
     public override void EndCompletion()
     {
-        if (run.Replica.Step == run.LastStep && exchange.Gather([Convert.ToByte(_unvalidated is not null)])[0][0] != 0)
+        if (
+            run.Replica.Step == state.Config.Steps
+            && exchange.Gather([Convert.ToByte(_unvalidated is not null)])[0][0] != 0
+        )
         {
             using var measuring = new MeasuringScope(run.Replica.Step);
             ValidateAtEnd(_unvalidated);

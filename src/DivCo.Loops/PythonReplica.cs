@@ -57,6 +57,9 @@ public sealed class PythonReplica : Replica
     /// <summary>Names of the losses in the first step, as metrics. The main loss comes first.</summary>
     public IReadOnlyList<string> LossNames => [.. _state.LossNames];
 
+    /// <summary>Number of the loop's optimizers.</summary>
+    public int OptimizerCount => _state.Probe.Optimizers;
+
     /// <summary>The versions of Python, PyTorch and the step's libraries, such as "python 3.13.1, torch 2.10.0".</summary>
     public string Versions => _state.Definition.DescribeVersions();
 
@@ -164,16 +167,21 @@ public sealed class PythonReplica : Replica
         }
     }
 
-    /// <summary>Audits a checkpoint: checks that the rest of the training depends only on what it holds.</summary>
+    /// <summary>Audits a checkpoint: checks that the rest of the training depends only on what it holds. A stop leaves that to the next run.</summary>
     public override void Prove(DueWork due, CancellationToken abort)
     {
-        if (due.Checkpoint && (due.IsLast || !SkipsChecks))
+        if (due.End == RunEnd.Stop)
+        {
+            _state.Assemble();
+            _state.ProveStop();
+        }
+        else if (due.Checkpoint && (due.End == RunEnd.Close || !SkipsChecks))
         {
             // Save the state that the shards have just compared. An audit may rename found values, or leave the children ahead.
             _state.Assemble();
 
             // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
-            _state.Audit(mayTrain: !due.IsLast && Memory.IsOnGpu, abort);
+            _state.Audit(mayTrain: due.End == RunEnd.None && Memory.IsOnGpu, abort);
         }
     }
 
@@ -378,9 +386,7 @@ public sealed class PythonReplica : Replica
         return files.Share();
     }
 
-    /// <summary>A build that doesn't name itself may have had other checksums. A <see cref="BuildCheck"/> recomputes its checkpoint instead.</summary>
-    private bool CanCompareRehearsal(CheckpointManifest manifest) =>
-        manifest.Build is not null && manifest.HardwareClass == HardwareClass;
+    private bool CanCompareRehearsal(CheckpointManifest manifest) => manifest.HardwareClass == HardwareClass;
 
     [MemberNotNull(nameof(_state))]
     private void UseState(PythonState state)

@@ -37,6 +37,9 @@ internal sealed class PythonState : IDisposable
     /// <summary>Null unless the current state has passed an audit.</summary>
     private StateProof? _proof;
 
+    /// <summary>True if a stop doesn't wait for the proof of the current state.</summary>
+    private bool _skipsProof;
+
     /// <summary>The numbers of the next step, if an audit has trained it already. The child is then ahead, and only the files have the current state.</summary>
     private ChildRecord? _ahead;
 
@@ -138,6 +141,10 @@ internal sealed class PythonState : IDisposable
 
     /// <inheritdoc cref="Replica.IsValidated"/>
     public bool IsValidated => _history.Validation?.Step == Step;
+
+    /// <summary>True if the next step will probably end with a validation. Only the child knows for sure.</summary>
+    public bool ValidatesNext =>
+        Step + 1 == (_history.Validation is { } last ? last.Step + last.Gap : Probe.FirstValidation);
 
     private ShardGroup Group => Python.Group;
 
@@ -242,7 +249,17 @@ internal sealed class PythonState : IDisposable
     public void PrepareCheckpoint()
     {
         Assemble();
-        if (Group.Seat is not null && _isAudited)
+        if (Group.Seat is not null && _isAudited && !_skipsProof)
+        {
+            _proof ??= Prove(IsLast);
+        }
+    }
+
+    /// <summary>Gives the checkpoint of a stop its proof, unless that would take a whole validation.</summary>
+    public void ProveStop()
+    {
+        _skipsProof = ValidatesNext;
+        if (_isAudited && !_skipsProof)
         {
             _proof ??= Prove(IsLast);
         }
@@ -300,8 +317,9 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>Checks that a new child would compute the same bits from this state. Call it between two steps.</summary>
     /// <param name="mayTrain">See <see cref="ChecksRole.Audit.MayTrain"/>. If the child does, <see cref="TryCommitAhead"/> counts that step.</param>
+    /// <param name="stops">Returns true if the run stops, so that the children skip their second rehearsal. Null to finish the audit anyway.</param>
     /// <exception cref="ChildException">It wouldn't. The message names the cause, and the state is the same as before.</exception>
-    public void Audit(bool mayTrain, CancellationToken abort)
+    public void Audit(bool mayTrain, CancellationToken abort, Func<bool>? stops = null)
     {
         if (!_isAudited || _proof is not null)
         {
@@ -316,7 +334,15 @@ internal sealed class PythonState : IDisposable
             return;
         }
 
-        var results = Rehearse(shard => new ChecksRole.Audit(Step, Batches.Get(Step, shard), mayTrain));
+        using var span = new StepSpan(Step, Step + 1, Config.DataShards)
+        {
+            WantsEnd = stops ?? (() => false),
+            Reached = _ => { },
+        };
+        var results = Rehearse(
+            shard => new ChecksRole.Audit(Step, Batches.Get(Step, shard), mayTrain, span.Handle),
+            span
+        );
         Python.Note(results.Select(result => result.Carried).MaxBy(carried => carried?.Names.Count));
 
         if (Array.FindIndex(results, result => result.Failure is not null) is >= 0 and var failed)
@@ -366,7 +392,7 @@ internal sealed class PythonState : IDisposable
     /// <param name="proves">False to rehearse nothing, even if the state has no proof yet.</param>
     public (StateFiles Files, PythonStepOutline Outline) Copy(bool proves)
     {
-        var canProve = Config.Step!.IsExact && !HasFailedAudit && !IsSharded;
+        var canProve = Config.Step!.IsExact && !HasFailedAudit && !IsSharded && !_skipsProof;
         var proof = proves && canProve ? _proof ?? Prove(IsLast) : _proof;
         var (files, listed) = EnsureSaved();
         var outline = new PythonStepOutline(
@@ -439,12 +465,12 @@ internal sealed class PythonState : IDisposable
     }
 
     /// <summary>Returns the answer of each shard.</summary>
-    private T[] Rehearse<T>(Func<int, ChildRequest<T>> requestOf)
+    private T[] Rehearse<T>(Func<int, ChildRequest<T>> requestOf, StepSpan? span = null)
         where T : class
     {
         if (Group.Seat is null || !_sharesCopies)
         {
-            return LendFiles(() => Group.CallAll(requestOf), CancellationToken.None);
+            return LendFiles(() => Group.CallAll(requestOf, span: span), CancellationToken.None);
         }
 
         using var loan = Python.Borrow(CancellationToken.None);
@@ -462,7 +488,7 @@ internal sealed class PythonState : IDisposable
             Select(files.Weights, shared.Weights),
             Select(files.Optimizer, shared.Optimizer)
         );
-        return Lend(files, entries, () => Group.CallAll(requestOf));
+        return Lend(files, entries, () => Group.CallAll(requestOf, span: span));
 
         StateFiles DownloadShared() => Download(shared.Weights, shared.Optimizer);
 
@@ -671,6 +697,7 @@ internal sealed class PythonState : IDisposable
     {
         IsInitial = false;
         _proof = null;
+        _skipsProof = false;
         _ahead = null;
         DropFiles();
     }

@@ -42,14 +42,20 @@ internal sealed class PythonStepRunner : IStepRunner
         using var loan = _state.Python.Borrow(abort);
         var stops = AgreeOnStep(stopRequested, abort);
         var first = _state.Step;
-        if (_state.IsAuditDue)
+        if (_state.IsAuditDue && !stops)
         {
-            _state.Audit(mayTrain: true, abort);
+            // The untrained state gets no checkpoint, so the first step is never left out.
+            _state.Audit(mayTrain: true, abort, first > 0 ? () => ReadWish(stopRequested).Stops : null);
+            stops = Group.Gather(ReadWish(stopRequested))[0].Stops;
         }
 
         if (_state.TryCommitAhead())
         {
             TriggerKill(first);
+        }
+        else if (stops && first > 0 && _state.ValidatesNext)
+        {
+            return true;
         }
         else
         {

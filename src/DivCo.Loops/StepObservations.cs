@@ -92,6 +92,10 @@ public sealed record StepObservations(
     /// <summary>Adds the facts about another step of the same sweep.</summary>
     public StepObservations Join(StepObservations other) => this with { Items = [.. Items.Union(other.Items)] };
 
+    /// <summary>Returns true for divco's own losses, and for what its seeding and its reading of the data affect.</summary>
+    public static bool DependsOnDivco(Observation item) =>
+        IsComputed(item) || item is { Kind: ObservationKind.Rows } or { Name: "the library divco" };
+
     private static bool IsComputed(Observation item) => item.Kind is ObservationKind.State or ObservationKind.Proof;
 
     private static bool IsRead(Observation item) =>

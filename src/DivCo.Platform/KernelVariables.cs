@@ -34,13 +34,13 @@ public static class KernelVariables
         "TORCH_LINALG_",
         "TORCH_LINEAR_",
         "TORCH_MKLDNN_",
-        // With these, OpenMP gives a kernel fewer threads than the trial has.
-        "KMP_ALL_THREADS",
-        "KMP_DEVICE_THREAD_LIMIT",
-        "OMP_DYNAMIC",
-        "OMP_MAX_ACTIVE_LEVELS",
-        "OMP_THREAD_LIMIT",
     ];
+
+    // divco decides the threads. With a user's values, OpenMP would give a kernel fewer of them, or bind all shards to the first core.
+    private static readonly string[] _openMpPrefixes = ["GOMP_", "KMP_", "LIBOMP_", "OMP_"];
+
+    /// <summary>Without this variable, some installations with two copies of OpenMP don't start.</summary>
+    private const string DuplicateOpenMp = "KMP_DUPLICATE_LIB_OK";
 
     // Variables with these words turn on logs, or describe an installation. conda, environment modules and NVIDIA's images set them.
     private static readonly string[] _harmlessWords =
@@ -107,8 +107,11 @@ public static class KernelVariables
         _instructions.Select(one => (one.Name, usesAvx512 ? one.Avx512 : one.Avx2)).Concat(_common);
 
     public static bool ChoosesKernels(string name) =>
-        _prefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal))
-        && !_harmlessWords.Any(word => name.Contains(word, StringComparison.Ordinal));
+        IsOfOpenMp(name)
+        || (
+            _prefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal))
+            && !_harmlessWords.Any(word => name.Contains(word, StringComparison.Ordinal))
+        );
 
     /// <summary>Returns true for the allocator that doesn't count its failures. After each of them, cuDNN may silently choose another kernel.</summary>
     internal static bool HidesOutOfMemory(string name, string value) =>
@@ -120,11 +123,20 @@ public static class KernelVariables
     {
         // A user's own loop needs a trial's values to get its bits. If the processor leaves a choice, divco run names it.
         var own = List(usesAvx512: false).Concat(List(CpuInstructions.HasAvx512));
-        var ignored = removed.Except(own).Select(one => $"{one.Name}={one.Value}").Order(StringComparer.Ordinal);
+
+        // Job scripts and libraries set OpenMP's variables as a matter of course.
+        var ignored = removed
+            .Except(own)
+            .Where(one => !IsOfOpenMp(one.Name))
+            .Select(one => $"{one.Name}={one.Value}")
+            .Order(StringComparer.Ordinal);
         var hasLimit = ignored.Any(one => one.StartsWith("CUDNN_CONV_WSCAP_DBG=", StringComparison.Ordinal));
         var advice = hasLimit ? ". To limit cuDNN's workspace for your module, set trial.cudnn_workspace_mib" : "";
         return ignored.Any()
             ? $"divco ignores {string.Join(", ", ignored)}, because variables that choose kernels would change the weights; unset them to remove this warning{advice}"
             : null;
     }
+
+    private static bool IsOfOpenMp(string name) =>
+        name != DuplicateOpenMp && _openMpPrefixes.Any(prefix => name.StartsWith(prefix, StringComparison.Ordinal));
 }

@@ -13,7 +13,7 @@ public sealed class FolderOrderTests
         ["DivCo.Sweeps"] = ["Settings", "Search", ""],
         ["DivCo.Collectives"] = ["", "Exchange", "Shards"],
         ["DivCo.Engine"] = ["Training", "Checkpoints", "Diagnosis Inputs Pictures", "RandomNumbers"],
-        ["DivCo.Tasks"] = ["Gan", "Torch", "Evaluation", "Pictures", "Sampling", "Data"],
+        ["DivCo.Tasks"] = ["Gan", "Torch", "Evaluation Kernels", "Pictures", "Sampling", "Data"],
         ["DivCo.Cluster"] =
         [
             "Server",

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
 using System.Text;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
@@ -46,16 +47,11 @@ internal static class GpuStepBench
             ? throw new CommandException(ExitCode.Usage, missing)
             : NullGpus.Variables(count: 1, folder.Path);
         variables["NULLGPU_VALUES"] = "start";
-        var script = Path.Combine(AppContext.BaseDirectory, "gpu_step.py");
-        using var pytorch = BenchProcess.Start(
-            "PyTorch",
-            python,
-            [script, task, $"{Width}"],
-            new Dictionary<string, string>(variables) { ["NULLGPU_VALUES"] = "none" }
-        );
-
-        await pytorch.ReceiveAsync(cancel); // it has exported the networks, if the task needs any
         using var trial = BenchProcess.Start("the trial", Environment.ProcessPath!, [ChildName, task], variables);
+        var peer = (await trial.ReceiveAsync(cancel)).Deserialize<PeerTrial>(PeerTrial.Json)!;
+        variables["NULLGPU_VALUES"] = "none";
+        using var pytorch = peer.Start(python, "cuda", "contiguous_format", variables);
+        await pytorch.ReceiveAsync(cancel);
 
         // The first two rounds warm up: .NET compiles, and libtorch allocates its memory.
         var steps = (arguments.GetValue(BenchOptions.Steps) + Period - 1) / Period * Period;
@@ -71,7 +67,7 @@ internal static class GpuStepBench
             }
         }
 
-        var batch = CreateTrial(task).Config.BatchSize;
+        var batch = peer.Batch;
         report.Write(
             terminal,
             new JsonObject
@@ -105,7 +101,7 @@ internal static class GpuStepBench
     }
 
     /// <summary>
-    /// Runs the real training loop. Each line of input is a number of steps, and the answer is the GPU's counters before and after these steps.
+    /// Prints its <see cref="PeerTrial"/>, and runs the real training loop. Each line of input is a number of steps, and the answer is the GPU's counters before and after these steps.
     /// </summary>
     public static Task<ExitCode> TrainAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
@@ -119,6 +115,7 @@ internal static class GpuStepBench
         );
         var quorum = new Quorum("bench/0", 1, ["bench/gpu"], [new Uri("http://127.0.0.1:1/")]);
         using var communicator = new ExchangeHub().Join(quorum, 0, ExchangeTimeouts.Default, cancel);
+        terminal.Out.WriteLine(PeerTrial.Of(replica.EnsureState().Task).ToJson());
         var goal = 0;
         BeginRound();
         TrainingLoop.Run(

@@ -71,6 +71,23 @@ internal static class Program
                 BenchOptions.Repeats,
             }.WithAction(invoke, StepBench.RunAsync),
             new Command(
+                "speed",
+                "Measure the steps of built-in trials on a CPU; references: PyTorch, and another build."
+            )
+            {
+                SpeedBench.Rows,
+                SpeedBench.Python,
+                SpeedBench.OtherBuild,
+                BenchOptions.Repeats,
+            }.WithAction(invoke, SpeedBench.RunAsync),
+            new Command(SpeedTrial.Name, "Used by 'divco-bench speed': trains one of its rows.")
+            {
+                SpeedTrial.Row,
+                SpeedTrial.Folder,
+            }
+                .Hidden()
+                .WithAction(invoke, SpeedTrial.RunAsync),
+            new Command(
                 "gpu-step",
                 "Measure the launches, waits and host time of a task's step on a null GPU; reference: eager PyTorch."
             )

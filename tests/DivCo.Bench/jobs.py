@@ -80,7 +80,7 @@ def describe_sweep(photos, **fields):
 
 def time_sweep(photos):
     rates = {"arguments.lr": {"distribution": "log_uniform", "min": 1e-4, "max": 1e-3}}
-    search = {"method": "random", "limits": {"max_trials": peer.TRIALS}, "parameters": rates}
+    search = {"method": "random", "limits": {"max_trials": peer.TRIALS}, "parameters": rates, "goal": "recent_loss"}
     sweep = describe_sweep(photos, steps=peer.SHORT_STEPS, **search)
     ours = Job(find_program(), "run", sweep, "--devices", "cpu:2").finish()
     peers = {"Ray Tune": "ray", "Ray Tune with reuse_actors": "reusing_ray", "Optuna": "optuna"}

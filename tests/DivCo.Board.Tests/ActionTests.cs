@@ -55,7 +55,7 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
 
         // An update of the page must not discard what a user is typing.
         _cluster.Change("tau/4", trial => trial.Value = 0.987);
-        await page.Page.Locator(".bests li:first-child .value", new() { HasTextString = "0.987" }).WaitForAsync();
+        await page.Page.Locator(".bests li:first-child .own", new() { HasTextString = "0.987" }).WaitForAsync();
         Assert.Empty(await page.Faults());
         Assert.Equal("divco extend tau --trials 30", await page.Page.Locator("#extend code").TextContentAsync());
         await page.Page.Locator("#extend button[type=submit]").ClickAsync();
@@ -106,7 +106,7 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
     {
         await using var page = await browser.Open($"{await _sessions.AddressFor("v")}&to=sweeps/tau", board: Address);
         Assert.Equal("tau", await page.Page.Locator("h1").TextContentAsync());
-        Assert.Equal(0, await page.Page.Locator("button.act, [popovertarget], [popover]").CountAsync());
+        Assert.Equal(0, await page.Page.Locator("button.act, dialog").CountAsync());
     }
 
     [Fact]
@@ -117,41 +117,84 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
         _cluster.Add(sweep);
         await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/hers", board: Address);
         await page.Page.Locator(".sub", new() { HasTextString = "by alice" }).WaitForAsync();
-        Assert.Equal(0, await page.Page.Locator("button.act, [popovertarget], [popover]").CountAsync());
+        Assert.Equal(0, await page.Page.Locator("button.act, dialog").CountAsync());
     }
 
     [Fact]
-    public async Task A_server_ends_though_pages_are_open()
+    public async Task A_server_ends_though_pages_are_open_and_their_buttons_go()
     {
-        await using var page = await browser.Open($"{await _sessions.AddressFor("v")}&to=sweeps/tau", board: Address);
+        await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau", board: Address);
         await page.Page.Locator("#connection.live").WaitForAsync();
         await _board
             .StopAsync(TestContext.Current.CancellationToken)
             .WaitAsync(_timeout, TestContext.Current.CancellationToken);
         await page.Page.Locator("#connection.lost").WaitForAsync();
-    }
-
-    /// <summary>The browser doesn't send the session cookie with the first request, because the link is on another site.</summary>
-    [Fact]
-    public async Task A_link_in_a_chat_opens_the_page_for_whoever_is_logged_in()
-    {
-        await using var page = await browser.Open(await _sessions.AddressFor("v"), board: Address);
-        await page.Page.RouteAsync("http://chat.example/", route =>
-            route.FulfillAsync(
-                new() { ContentType = "text/html", Body = $"<a href='{Address}/sweeps/tau/4?x=1'>look</a>" }
-            )
-        );
-        await page.Page.GotoAsync("http://chat.example/");
-        await page.Page.Locator("a").ClickAsync();
-        await page.Page.Locator("h1", new() { HasTextString = "Trial 4" }).WaitForAsync();
-        Assert.Equal($"{Address}/sweeps/tau/4?x=1", page.Page.Url);
+        await Assertions.Expect(page.Page.Locator(".act:visible")).ToHaveCountAsync(0);
     }
 
     [Fact]
-    public async Task Whoever_logs_out_is_asked_to_log_in_again()
+    public async Task An_extension_that_is_repeated_after_a_lost_answer_adds_its_trials_once()
     {
-        await using var page = await browser.Open($"{await _sessions.AddressFor("v")}&to=sweeps/tau", board: Address);
-        await page.Page.Locator("footer button", new() { HasTextString = "Log out" }).ClickAsync();
-        await page.Page.Locator("h1", new() { HasTextString = "Log in" }).WaitForAsync();
+        await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau", board: Address);
+        await page.Page.RouteAsync("**/extend", LoseAnswer, new() { Times = 1 });
+        await Extend();
+        await page.Page.Locator("#extend .refusal", new() { HasTextString = "Try again" }).WaitForAsync();
+        await page.Page.Keyboard.PressAsync("Escape");
+        await page.Page.Locator("#open-extend").ClickAsync();
+        await Assertions.Expect(page.Page.Locator("#extend .refusal")).ToBeEmptyAsync();
+        await page.Page.Keyboard.PressAsync("Escape");
+
+        // The next time after an answer, the same number is a new wish.
+        foreach (var expected in (int[])[14, 16])
+        {
+            await Extend();
+            await page.Page.Locator("#extend").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
+            Assert.Equal(expected, _cluster.Find("tau").Spec.Limits.MaxTrials);
+        }
+
+        static async Task LoseAnswer(IRoute route)
+        {
+            await route.FetchAsync();
+            await route.AbortAsync();
+        }
+
+        async Task Extend()
+        {
+            await page.Page.Locator("#open-extend").ClickAsync();
+            await page.Page.Locator("#extend-trials").FillAsync("2");
+            await page.Page.Locator("#extend button[type=submit]").ClickAsync();
+        }
+    }
+
+    [Fact]
+    public async Task A_sweep_keeps_resume_while_a_user_has_stopped_one_of_its_trials()
+    {
+        _cluster.Change("tau/5", trial => trial.State = State.Stopped); // by the stopping rule
+        await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau", board: Address);
+        await Assertions.Expect(page.Page.Locator(".act")).ToHaveTextAsync(["Extend", "Stop"]);
+        _cluster.Change("tau/9", trial => trial.State = State.Stopped);
+        await page.Page.Locator("#open-resume").WaitForAsync();
+        await Assertions.Expect(page.Page.Locator("#extend")).ToContainTextAsync("Stopped trials (1)");
+    }
+
+    [Fact]
+    public async Task A_single_training_gets_more_steps_once_it_has_ended_and_never_more_trials()
+    {
+        var single = FakeSweep.Create("single", 1, running: 0);
+        single.Spec.Parameters.Clear();
+        _cluster.Add(single);
+        await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/single", Address);
+        await page.Page.Locator("#open-stop").WaitForAsync();
+        await Assertions.Expect(page.Page.Locator("#open-extend")).ToHaveCountAsync(0);
+
+        _cluster.Revise("single", sweep => sweep.Status.State = State.Succeeded);
+        await page.Page.Locator("#open-extend").ClickAsync();
+        await page.Page.Locator("#extend input").FillAsync("4000");
+        await Assertions
+            .Expect(page.Page.Locator("#extend code"))
+            .ToHaveTextAsync("divco extend single --set steps=4000");
+        await page.Page.Keyboard.PressAsync("Enter");
+        await page.Page.Locator("#extend").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
+        Assert.Equal(4000, _cluster.Find("single").Spec.Trial.Steps);
     }
 }

@@ -23,7 +23,7 @@ public sealed class AxisTests(Chromium browser) : BoardInBrowser(browser)
             async () => {
               {{Import}}
               const { Trials } = await load('trials.js'), trials = new Trials(await (await fetch('sweeps/narrowed/trials')).json());
-              return trials.axes.filter(axis => trials.columns[axis.column].some(value => !(value >= axis.min && value <= axis.max))).map(axis => axis.name);
+              return trials.axes.filter(axis => trials.all.map(axis.read).some(value => !(value >= axis.min && value <= axis.max))).map(axis => axis.name);
             }
             """
         );
@@ -73,7 +73,7 @@ public sealed class AxisTests(Chromium browser) : BoardInBrowser(browser)
         await page.Page.WaitForFunctionAsync("() => '20' in places");
         var places = await page.Page.EvaluateAsync<double[]>("[places['20'], places['30']]");
 
-        // The axis spans 22.8 on 158 pixels.
-        Assert.Equal(10 / 22.8 * 158, places[0] - places[1], tolerance: 2);
+        // The axis spans 22.8 on 156 pixels.
+        Assert.Equal(10 / 22.8 * 156, places[0] - places[1], tolerance: 2);
     }
 }

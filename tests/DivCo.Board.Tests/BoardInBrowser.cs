@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using Google.Protobuf;
+using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
 using Grpc.Net.Client;
 using Microsoft.AspNetCore.Builder;
@@ -82,14 +83,18 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
         board.MapBoard(
             call => Login.AsUser(call, calls),
             sessions ?? new(new TicketsInMemory(TimeProvider.System)),
-            folder,
-            allowedHosts: "node7,*.notebooks.example"
+            new()
+            {
+                Folder = folder,
+                AllowedHosts = "node7,*.notebooks.example",
+                HasTokens = folder == "",
+            }
         );
         await board.StartAsync();
         return board;
     }
 
-    /// <summary>Opens a page in a browser without cookies.</summary>
+    /// <summary>Opens a page in a browser without a session.</summary>
     /// <param name="board">Address of the board. Null for the board of this test.</param>
     internal Task<OpenPage> Open(
         string path,
@@ -97,6 +102,30 @@ public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
         ColorScheme theme = ColorScheme.Light,
         string? board = null
     ) => browser.Open(path, board ?? Address, width, theme);
+
+    /// <summary>Opens a page on a phone with a touchscreen.</summary>
+    internal Task<OpenPage> OpenOnPhone(string path) => browser.Open(path, Address, width: 390, hasTouch: true);
+
+    /// <summary>Adds a search over one setting whose trials have succeeded. Its goal is to minimize <c>error</c>.</summary>
+    internal void AddSearch(string id, string setting, Value[] values, Action<Sweep>? change = null)
+    {
+        var sweep = FakeSweep.Create(id, values.Length, running: 0);
+        sweep.Spec.Goal[0] = new() { Name = "error", Direction = "minimize" };
+        sweep.Spec.Parameters.Clear();
+        sweep.Spec.Parameters[setting] = new() { Values = { values } };
+        foreach (var (index, trial) in sweep.Status.Trials.Index())
+        {
+            trial.State = State.Succeeded;
+            trial.Step = trial.Steps;
+            trial.Value = 0.1 * (index + 1);
+            trial.Parameters.Clear();
+            trial.Parameters[setting] = values[index];
+            trial.Metrics.Clear();
+        }
+
+        change?.Invoke(sweep);
+        Cluster.Add(sweep);
+    }
 
     /// <summary>The pictures of the sweep "first" have fewer rows than those of other sweeps. None has a layout; see <see cref="RowTests"/>.</summary>
     internal static FileChunk ReadPicture(DownloadSampleRequest request)

@@ -4,28 +4,16 @@ using Microsoft.Playwright;
 
 namespace DivCo.Board.Tests;
 
-/// <summary>The system's Chromium in headless mode. All tests share one browser process, but each test has separate cookies.</summary>
+/// <summary>The system's Chromium in headless mode. All tests share one browser process, but each test has a separate profile.</summary>
 public sealed class Chromium : IAsyncLifetime
 {
-    private static readonly string[] _quiet =
-    [
-        "--no-sandbox",
-        "--disable-background-networking",
-        "--disable-component-update",
-        "--disable-sync",
-        "--no-first-run",
-        "--disable-gpu",
-    ];
-
     private IPlaywright? _playwright;
     private IBrowser? _browser;
 
     public async ValueTask InitializeAsync()
     {
         _playwright = await Playwright.CreateAsync();
-        _browser = await _playwright.Chromium.LaunchAsync(
-            new() { ExecutablePath = "/usr/bin/chromium", Args = _quiet }
-        );
+        _browser = await SystemChromium.Launch(_playwright);
     }
 
     public async ValueTask DisposeAsync()
@@ -39,7 +27,8 @@ public sealed class Chromium : IAsyncLifetime
         string path,
         string board,
         int width = 1280,
-        ColorScheme theme = ColorScheme.Light
+        ColorScheme theme = ColorScheme.Light,
+        bool hasTouch = false
     )
     {
         var context = await _browser!.NewContextAsync(
@@ -47,6 +36,7 @@ public sealed class Chromium : IAsyncLifetime
             {
                 ViewportSize = new() { Width = width, Height = 900 },
                 ColorScheme = theme,
+                HasTouch = hasTouch,
                 ReducedMotion = ReducedMotion.Reduce,
             }
         );

@@ -34,6 +34,16 @@ public sealed class ComparisonTests
         );
     }
 
-    private static ComparedTrial Create(TrialSpec shared, Trial trial) =>
+    [Fact]
+    public void Drawn_values_that_would_look_alike_are_written_out()
+    {
+        double[] rates = [0.020951234567891, 0.020951434567891];
+        var rows = Comparison.Differences([
+            .. rates.Select(rate => Create(new(), new() { Parameters = { ["tau"] = Value.ForNumber(rate) } })),
+        ]);
+        Assert.Equal(["0.020951234567891", "0.020951434567891"], Assert.Single(rows).Values);
+    }
+
+    private static ShownTrial Create(TrialSpec shared, Trial trial) =>
         new(new Sweep { Spec = new() { Trial = shared } }, trial, []);
 }

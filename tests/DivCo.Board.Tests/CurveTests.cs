@@ -35,6 +35,19 @@ public sealed class CurveTests
         curve.Add(new(30, double.NaN));
         Assert.Equal([new(0, 3), new(10, 2), new(20, 1)], curve.ListPoints());
         Assert.Equal(double.NaN, curve.Latest.Value);
+        Assert.Equal([30], curve.ListGaps());
+    }
+
+    [Fact]
+    public void The_mean_of_merged_reports_shows_no_leap_before_its_step()
+    {
+        var curve = new Curve(mostBuckets: 4);
+        for (var step = 1; step <= 100; step++)
+        {
+            curve.Add(new(step, 1), mean: step < 62 ? 1 : 1e20);
+        }
+
+        Assert.InRange(curve.ListMeans().First(point => point.Value > 1).Step, 62, 100);
     }
 
     private static MetricsReport Report(int step) =>

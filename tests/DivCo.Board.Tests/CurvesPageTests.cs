@@ -18,7 +18,7 @@ public sealed class CurvesPageTests(Chromium browser) : BoardInBrowser(browser)
         await Expect(page.Page.Locator("#curves [data-lines='2']").Last).ToBeInViewportAsync(new() { Ratio = 1 });
         await Expect(page.Page.Locator("#keys a small")).ToHaveTextAsync(["lr=0.001", "lr=0.002"]);
         await Expect(page.Page.Locator("#table td.value")).ToHaveTextAsync(["0.0065771", "0.0065772"]);
-        await Expect(page.Page.Locator("#table tr[data-row='0'] td").Last).ToHaveTextAsync("1.005");
+        await Expect(page.Page.Locator("#table #row-0 td").Last).ToHaveTextAsync("1.005");
         await Expect(page.Page.Locator("main img")).ToHaveCountAsync(0);
         Assert.DoesNotContain("arguments.", await page.Page.Locator("main").InnerTextAsync(), StringComparison.Ordinal);
 
@@ -27,7 +27,9 @@ public sealed class CurvesPageTests(Chromium browser) : BoardInBrowser(browser)
         await Expect(page.Page.Locator("#curves figcaption b")).ToHaveTextAsync(["0.0065771", "1.005"]);
         await Expect(page.Page.Locator("#samples")).ToBeHiddenAsync();
         await page.Go($"{Address}/");
-        await page.Page.WaitForFunctionAsync("() => [...document.images].every(image => image.complete)");
+        await page
+            .Page.Locator("#sweep-loop img[data-address]")
+            .WaitForAsync(new() { State = Microsoft.Playwright.WaitForSelectorState.Attached });
         Assert.Empty(page.ConsoleMessages);
     }
 
@@ -100,6 +102,10 @@ public sealed class CurvesPageTests(Chromium browser) : BoardInBrowser(browser)
         Cluster.Change("loop/0", trial => trial.Step = 40);
         await page.Page.Locator("#curves figcaption b", new() { HasTextString = "1.025" }).WaitForAsync();
         Assert.Empty(page.ConsoleMessages);
+
+        await page.Go(page.Page.Url);
+        await page.Page.Locator("#curves figcaption b", new() { HasTextString = "1.025" }).WaitForAsync();
+        await Expect(page.Page.Locator(Names)).ToHaveTextAsync([names[399]]);
     }
 
     [Theory]
@@ -122,21 +128,6 @@ public sealed class CurvesPageTests(Chromium browser) : BoardInBrowser(browser)
             $"{measures[0]} bytes; the first curves after {measures[1]:0} ms, all after {measures[2]:0} ms"
         );
         Assert.InRange(measures[0], 1, mostBytes);
-    }
-
-    [Fact]
-    public async Task A_diverged_trial_does_not_flatten_the_others()
-    {
-        await using var page = await Open("login");
-        var range = await page.Page.EvaluateAsync<double[]>(
-            """
-            async () => {
-              const { findRange } = await import(document.querySelector('script[src*=frame]').src.replace('frame.js', 'chart.js'));
-              return findRange([[1, 0.1], [2, 0.5], [1, 1e20]], false);
-            }
-            """
-        );
-        Assert.Equal([0.1, 2], range);
     }
 
     private static Task<string> ReadLastChart(OpenPage page) =>

@@ -20,7 +20,7 @@ public sealed class MemoryTests
         var (board, channel) = await BoardInBrowser.Serve(cluster.Address);
         await using var _ = board;
         using var __ = channel;
-        using var client = new HttpClient();
+        using var client = new HttpClient { DefaultRequestHeaders = { { "Accept", "text/event-stream" } } };
         List<StreamReader> streams = [];
         await Open();
         var before = Settled();
@@ -40,10 +40,7 @@ public sealed class MemoryTests
         {
             await client.GetByteArrayAsync($"{board.Urls.Single()}/sweeps/tau/trials", cancel);
             var stream = new StreamReader(
-                await client.GetStreamAsync(
-                    $"{board.Urls.Single()}/sweeps/tau/live?after=7&metrics=loss_d,loss_g",
-                    cancel
-                )
+                await client.GetStreamAsync($"{board.Urls.Single()}/sweeps/tau?after=7", cancel)
             );
             streams.Add(stream);
             while (await stream.ReadLineAsync(cancel) != "event: alive") { }

@@ -35,6 +35,12 @@ internal sealed class OpenPage : IAsyncDisposable
         await Page.Locator("body[data-ready]").WaitForAsync(new() { State = WaitForSelectorState.Attached });
     }
 
+    /// <summary>Calls a function of one of the page's scripts. The arguments are JavaScript.</summary>
+    public Task<T> Call<T>(string script, string function, string arguments) =>
+        Page.EvaluateAsync<T>(
+            $"async () => (await import(document.querySelector('script[src*=frame]').src.replace('frame.js', '{script}'))).{function}({arguments})"
+        );
+
     /// <summary>Opens another tab with the same address in the same browser.</summary>
     public async Task<OpenPage> OpenSecondTab()
     {
@@ -52,7 +58,7 @@ internal sealed class OpenPage : IAsyncDisposable
     public Task<int> CountLoadedBytes() =>
         Page.EvaluateAsync<int>(
             """
-            ['navigation', 'resource'].flatMap(kind => performance.getEntriesByType(kind)).filter(one => one.initiatorType !== 'img' && !one.name.includes('/curves?')).reduce((sum, one) => sum + one.transferSize, 0)
+            ['navigation', 'resource'].flatMap(kind => performance.getEntriesByType(kind)).filter(one => !one.name.includes('/samples/') && !one.name.includes('/curves?')).reduce((sum, one) => sum + one.transferSize, 0)
             """
         );
 

@@ -31,6 +31,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [InlineData("sweeps/photos/0")]
     [InlineData("sweeps/nobody-knows")]
     [InlineData("login")]
+    [InlineData("no/such/page")]
     [Trait("speed", "long")]
     public async Task The_other_pages_fit_the_screen_are_accessible_and_have_no_errors(string path)
     {
@@ -42,7 +43,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     public async Task A_sweep_says_who_submitted_it_and_where_its_time_went()
     {
         await using var page = await Open("sweeps/fashion-tau");
-        var facts = page.Page.Locator(".sub");
+        var facts = page.Page.Locator("#facts .sub");
         await Assertions.Expect(facts.Nth(0)).ToContainTextAsync($" by {FakeCluster.Caller} (vision)");
         await Assertions
             .Expect(facts.Nth(1))

@@ -5,9 +5,11 @@ using Microsoft.Extensions.Logging;
 
 namespace DivCo.Board.Tests;
 
-/// <summary>Load balancer that sends each request to the next gateway in turn.</summary>
+/// <summary>Load balancer that sends each request to the next gateway in turn. Like a notebook's proxy, it serves them below a path that they don't know.</summary>
 internal sealed class RoundRobinProxy : IAsyncDisposable
 {
+    private const string Prefix = "/user/anna/proxy/8400";
+
     private readonly HttpClient _client = new(new SocketsHttpHandler { AllowAutoRedirect = false, UseCookies = false });
     private readonly WebApplication _app;
     private CancellationTokenSource _streams = new();
@@ -15,7 +17,7 @@ internal sealed class RoundRobinProxy : IAsyncDisposable
 
     private RoundRobinProxy(WebApplication app) => _app = app;
 
-    public string Address => _app.Urls.Single();
+    public string Address => $"{_app.Urls.Single()}{Prefix}";
 
     public static async Task<RoundRobinProxy> Start(params string[] gateways)
     {
@@ -23,7 +25,9 @@ internal sealed class RoundRobinProxy : IAsyncDisposable
         builder.Logging.ClearProviders();
         builder.WebHost.UseKestrel(kestrel => kestrel.Listen(System.Net.IPAddress.Loopback, 0));
         var proxy = new RoundRobinProxy(builder.Build());
-        proxy._app.Run(call => proxy.Forward(call, gateways[Interlocked.Increment(ref proxy._turn) % gateways.Length]));
+        proxy._app.Map(Prefix, below =>
+            below.Run(call => proxy.Forward(call, gateways[Interlocked.Increment(ref proxy._turn) % gateways.Length]))
+        );
         await proxy._app.StartAsync();
         return proxy;
     }
@@ -46,6 +50,11 @@ internal sealed class RoundRobinProxy : IAsyncDisposable
             new HttpMethod(call.Request.Method),
             $"{gateway}{call.Request.Path}{call.Request.QueryString}"
         );
+        if (call.Request.ContentType is { } type)
+        {
+            request.Content = new StreamContent(call.Request.Body) { Headers = { { "Content-Type", type } } };
+        }
+
         foreach (var (name, values) in call.Request.Headers)
         {
             request.Headers.TryAddWithoutValidation(name, (IEnumerable<string?>)values);

@@ -44,7 +44,7 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
         await using var page = await browser.Open("sweeps/photos", Address);
         var levels = await page.Page.EvaluateAsync<int[]>(ReadLevels, ".bests img");
         var trials = await page.Page.EvaluateAsync<int[]>(
-            "[...document.querySelectorAll('.bests img')].map(image => +image.dataset.trial.split('/')[1])"
+            "[...document.querySelectorAll('.bests img')].map(image => +image.closest('li').dataset.trial.split('/')[1])"
         );
         Assert.InRange(trials.Length, 2, 3);
         Assert.All(trials.Zip(levels), card => Assert.InRange(card.Second - ChooseLevel(card.First, step: 20), -8, 8));
@@ -60,6 +60,7 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
 
         await page.Page.Locator("#sample").ClickAsync();
         await page.Page.WaitForURLAsync("**/sweeps/loop/0/samples/20");
+        await page.Page.WaitForFunctionAsync("() => document.querySelector('.file')?.naturalWidth > 0");
     }
 
     [Fact]
@@ -103,6 +104,28 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
         Assert.StartsWith("pixelated matrix(4,", Assert.Single(views.Distinct()), StringComparison.Ordinal);
         Assert.False(await page.IsWiderThanTheScreen());
         Assert.Empty(page.ConsoleMessages);
+    }
+
+    [Fact]
+    public async Task The_keyboard_zooms_and_moves_the_place()
+    {
+        await using var page = await browser.Open("sweeps/photos/1", Address);
+        await page.Page.Locator(".panel .frame").First.PressAsync("Enter");
+        await page.Page.Keyboard.PressAsync("ArrowRight");
+        await Microsoft
+            .Playwright.Assertions.Expect(page.Page.Locator("#panels"))
+            .ToHaveAttributeAsync("style", "--zoom: 4; --origin: 60% 50%;");
+    }
+
+    [Fact]
+    public async Task A_new_sweep_with_the_id_of_a_deleted_one_shows_its_own_pictures()
+    {
+        await using var page = await browser.Open("sweeps/photos/0", Address);
+        Directory.Delete(Path.Combine(_folder, "photos"), recursive: true);
+        WriteSweep("photos", _ => DrawSamples(7));
+        await page.Go(page.Page.Url);
+        int[] expected = [0, 7, 7];
+        Assert.Equal(expected, await page.Page.EvaluateAsync<int[]>(ReadLevels, ".panel canvas"));
     }
 
     private static int ChooseLevel(int trial, int step) => 100 + (50 * trial) + step;

@@ -20,13 +20,20 @@ public sealed class SliderTests(Chromium browser) : BoardInBrowser(browser)
         Cluster.Add(sweep);
 
         await using var page = await Open(path);
-        await Shows(page, "the latest step", 1500, 500, 750);
+        await Shows(page, "each trial's result", 1500, 500, 750);
         await page.Page.Locator("#step").PressAsync("ArrowLeft");
-        await Shows(page, "step 1250, if available", 1250, 500, 750);
+        await page.Page.Locator("#step").PressAsync("ArrowLeft");
+        await Shows(page, "step 1250, if available", 1250, 500, 1000);
         await page.Page.Locator("#step").PressAsync("Home");
         await Shows(page, "step 250", 250, 250, 250);
+        var early = FakeSweep.HistoryOf(sweep.Status.Trials[0]).Single(report => report.Step == 250).Metrics[
+            "diversity"
+        ];
+        await Assertions
+            .Expect(page.Page.Locator("[data-trial='uneven/0'] .value:visible"))
+            .ToHaveTextAsync(Pages.DisplayText.Number(early));
         await page.Page.Locator("#step").PressAsync("End");
-        await Shows(page, "the latest step", 1500, 500, 750);
+        await Shows(page, "each trial's result", 1500, 500, 750);
         Assert.Empty(page.ConsoleMessages);
     }
 
@@ -43,16 +50,28 @@ public sealed class SliderTests(Chromium browser) : BoardInBrowser(browser)
         await Reach(500);
         await Assertions.Expect(slider).ToBeVisibleAsync();
         await Reach(750);
-        await Shows(page, "the latest step", 750);
+        await Shows(page, "each trial's result", 750);
         await slider.PressAsync("ArrowLeft");
         await Reach(1000);
-        await Shows(page, "step 500", 500);
+        await Shows(page, "step 750", 750);
 
         Task Reach(int step)
         {
             Cluster.Change("young/0", trial => Advance(trial, State.Running, step, measured: step));
-            return page.Page.Locator($"#step[max='{(step / FakeSweep.Every) - 1}']").WaitForAsync();
+            return page.Page.Locator($"#step[max='{step / FakeSweep.Every}']").WaitForAsync();
         }
+    }
+
+    [Fact]
+    public async Task Play_has_a_pause()
+    {
+        await using var page = await Open("sweeps/fashion-tau/4");
+        await page.Page.Clock.InstallAsync();
+        await page.Page.Clock.PauseAtAsync(TimeProvider.System.GetUtcNow().UtcDateTime.AddHours(1));
+        await page.Page.GetByLabel("Play").ClickAsync();
+        await page.Page.GetByLabel("Pause").ClickAsync();
+        await page.Page.Clock.RunForAsync(2000);
+        await Assertions.Expect(page.Page.Locator("output[for=step]")).ToHaveTextAsync("step 250");
     }
 
     private static void Advance(Trial trial, State state, int step, int measured)
@@ -68,7 +87,9 @@ public sealed class SliderTests(Chromium browser) : BoardInBrowser(browser)
         await Assertions.Expect(page.Page.Locator("output[for=step]")).ToHaveTextAsync(label);
         foreach (var (trial, step) in steps.Index())
         {
-            await Assertions.Expect(page.Page.Locator($"img[src*='/{trial}/samples/{step}/']")).ToHaveCountAsync(1);
+            await Assertions
+                .Expect(page.Page.Locator($"img[data-address*='/{trial}/samples/{step}/']"))
+                .ToHaveCountAsync(1);
         }
     }
 }

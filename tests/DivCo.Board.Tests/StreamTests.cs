@@ -1,3 +1,6 @@
+using DivCo.Api.V1;
+using Microsoft.Playwright;
+
 namespace DivCo.Board.Tests;
 
 /// <summary>Updates of open pages, in many tabs and behind a load balancer whose streams break.</summary>
@@ -59,11 +62,81 @@ public sealed class StreamTests(Chromium browser) : BoardInBrowser(browser)
         Assert.True(await page.Page.EvaluateAsync<bool>("window.isTheSame"));
     }
 
+    [Fact]
+    public async Task An_update_with_a_new_metric_and_a_new_order_keeps_what_the_user_has_done()
+    {
+        await using var page = await Open("sweeps/fashion-tau");
+        var tick = page.Page.Locator("#table tbody input").First;
+        await tick.CheckAsync();
+        await page.Page.Locator("#spec summary").ClickAsync();
+        await tick.FocusAsync();
+        await page.Page.EvaluateAsync("window.tick = document.activeElement");
+        Cluster.Change("fashion-tau/6", trial => trial.Metrics["late"] = 7);
+        await Shows(page, 0.99);
+        await page.Page.GetByRole(AriaRole.Button, new() { Name = "late" }).WaitForAsync();
+        Assert.True(
+            await page.Page.EvaluateAsync<bool>(
+                "tick === document.activeElement && tick.checked && spec.open && scrollY > 0"
+            )
+        );
+
+        // The sweep ends, so the button of the open dialog goes.
+        await page.Page.Locator("#open-stop").ClickAsync();
+        Cluster.Revise("fashion-tau", sweep => sweep.Status.State = State.Failed);
+        await page.Page.Locator(".troubles").WaitForAsync();
+        Assert.True(await page.Page.EvaluateAsync<bool>("!!document.activeElement.closest('#stop:modal')"));
+        Assert.Empty(page.ConsoleMessages);
+    }
+
+    [Fact]
+    public async Task The_time_of_a_running_trial_grows_without_a_report()
+    {
+        await using var page = await Open("sweeps/fashion-tau?q=57");
+        Cluster.Change("fashion-tau/57", trial =>
+            trial.StartedAt = new() { Seconds = TimeProvider.System.GetUtcNow().ToUnixTimeSeconds() }
+        );
+        var time = page.Page.Locator("#row-57 td", new() { HasTextRegex = new(@"^\d+ s$") });
+        var first = await time.TextContentAsync();
+        await Assertions.Expect(time).Not.ToHaveTextAsync(first!, new() { Timeout = 60_000 });
+    }
+
+    [Fact]
+    public async Task A_silent_server_is_not_called_live()
+    {
+        await using var page = await Open("sweeps/fashion-tau");
+        await page.Page.Clock.InstallAsync();
+        await Shows(page, 0.99);
+        using var thaw = new ManualResetEventSlim();
+        var frozen = Task.Run(
+            () => Cluster.Read("first", _ => thaw.Wait(TimeSpan.FromMinutes(1))),
+            TestContext.Current.CancellationToken
+        );
+        while (await page.Page.Locator("#connection.lost").CountAsync() == 0 && !frozen.IsCompleted)
+        {
+            await page.Page.Clock.RunForAsync(1000);
+        }
+
+        Assert.Mentions(await page.Page.Locator("#connection").InnerTextAsync(), "no answer");
+        thaw.Set();
+        await page.Page.Locator("#connection.live").WaitForAsync();
+    }
+
+    [Fact]
+    public async Task An_open_page_does_not_mix_its_sweep_with_a_new_one_of_the_same_id()
+    {
+        await using var page = await Open("sweeps/first");
+        var next = FakeSweep.Create("first", 3);
+        next.Status.SubmittedAt.Seconds++;
+        Cluster.Add(next);
+        await page.Page.GetByRole(AriaRole.Link, new() { Name = "Open it" }).WaitForAsync();
+        await Assertions.Expect(page.Page.Locator("main")).ToBeHiddenAsync();
+    }
+
     /// <summary>Changes the value of a trial, and waits until the page shows it.</summary>
     private async Task Shows(OpenPage page, double value)
     {
         Cluster.Change("fashion-tau/6", trial => trial.Value = value);
-        await page.Page.Locator(".bests li:first-child .value", new() { HasTextString = $"{value}" }).WaitForAsync();
+        await page.Page.Locator(".bests li:first-child .own", new() { HasTextString = $"{value}" }).WaitForAsync();
         await page.Page.Locator("#table td.value", new() { HasTextString = $"{value}" }).WaitForAsync();
     }
 }

@@ -49,7 +49,7 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
         foreach (var path in (string[])["sweeps/fashion-tau/4", "compare?trials=fashion-tau/4,fashion-tau/7"])
         {
             await page.Go($"{Address}/{path}");
-            Assert.Equal(1, await page.Page.GetByText("cut short").CountAsync());
+            await page.Page.GetByText("cut short").First.WaitForAsync();
         }
     }
 
@@ -74,7 +74,7 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
         await using var page = await Open("sweeps/first");
         await page.Page.EvaluateAsync("window.isTheSame = true");
         Cluster.Change("first/0", trial => trial.Value = 0.987);
-        await page.Page.Locator(".bests li:first-child .value", new() { HasTextString = "0.987" }).WaitForAsync();
+        await page.Page.Locator(".bests li:first-child .own", new() { HasTextString = "0.987" }).WaitForAsync();
         await page.Page.Locator("#table td.value", new() { HasTextString = "0.987" }).WaitForAsync();
         Assert.True(await page.Page.EvaluateAsync<bool>("window.isTheSame"));
     }

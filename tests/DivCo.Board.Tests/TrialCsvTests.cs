@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace DivCo.Board.Tests;
 
 /// <summary>Tables exported to CSV files.</summary>
@@ -13,6 +15,7 @@ public sealed class TrialCsvTests(Chromium browser) : BoardInBrowser(browser)
     private async Task<string> Download(string path)
     {
         using var client = new HttpClient();
-        return await client.GetStringAsync($"{Address}/{path}", TestContext.Current.CancellationToken);
+        var bytes = await client.GetByteArrayAsync($"{Address}/{path}", TestContext.Current.CancellationToken);
+        return Encoding.UTF8.GetString(bytes);
     }
 }

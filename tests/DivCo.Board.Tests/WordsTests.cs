@@ -19,11 +19,20 @@ public sealed class WordsTests
     [InlineData(0.0065771, "0.006577")]
     [InlineData(-1.98e-5, "\u22121.98e\u22125")]
     [InlineData(1234.56, "1235")]
+    [InlineData(123456789, "123456789")]
+    [InlineData(45_012_345_678, "4.501e10")]
+    public void A_number_has_the_four_digits_of_the_terminal_and_a_count_is_complete(double value, string expected) =>
+        Assert.Equal(expected, DisplayText.Number(value));
+
+    [Theory]
     [InlineData(4294967295, "4294967295")]
-    public void A_number_has_the_four_digits_of_the_terminal_and_an_integer_is_complete(
-        double value,
-        string expected
-    ) => Assert.Equal(expected, DisplayText.Number(value));
+    [InlineData(0.999999, "0.999999")]
+    [InlineData(1.23456e-7, "1.23456e-7")]
+    [InlineData(0.020951234567891, "0.02095")]
+    [InlineData(0.999912345678912, "0.9999123")]
+    [InlineData(1.000012345678912, "1.0000123")]
+    public void A_setting_is_not_rounded_into_another_one(double value, string expected) =>
+        Assert.Equal(expected, Formats.ValueDigits.FormatSetting(value));
 
     [Fact]
     public void The_image_distance_of_a_loop_is_a_name_like_any_other()

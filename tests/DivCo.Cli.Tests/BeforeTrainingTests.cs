@@ -88,22 +88,23 @@ public sealed class BeforeTrainingTests : IDisposable
     [Theory]
     [InlineData(null, 2)]
     [InlineData(1, 1)]
+    [InlineData(1, 1, false)]
     [InlineData(3, 2)]
     [InlineData(4, 4)]
     [InlineData(64, 4)]
-    public async Task Only_the_shards_of_init_fit_the_machine(int? gpus, int shards)
+    public async Task Only_the_shards_of_init_fit_the_machine(int? devices, int shards, bool hasGpus = true)
     {
         var photos = Photos.Write(_folder.Path);
         var usual = await ImageProposal.CreateAsync(
             photos,
-            hasGpus: true,
+            hasGpus,
             new("class_conditional", new()),
             TestContext.Current.CancellationToken
         );
-        var proposal = gpus is { } count ? usual.SpreadOver(count) : usual;
+        var proposal = devices is { } count ? usual.SpreadOver(count) : usual;
         var trial = SweepFile.Parse("photos.yaml", proposal.Write(photos)).Spec.Trial;
         Assert.Equal(shards, trial.Shards.Data);
-        Assert.Equal(gpus > 1, trial.Steps > usual.Size.Steps);
+        Assert.Equal(devices > 1, trial.Steps > usual.Size.Steps);
     }
 
     private void Write(string parameters, string trial = "batch_size: 32") =>

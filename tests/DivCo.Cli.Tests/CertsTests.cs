@@ -50,7 +50,7 @@ public sealed class CertsTests : IDisposable
     {
         var file = Path.Combine(_folder, "tokens");
         var old = AccessToken.CreateLine("ann", AccessRole.Viewer, "hers");
-        File.WriteAllLines(file, ["# ours", $"{old} team=vision max-devices=200000"]);
+        File.WriteAllLines(file, ["# ours", old, "user ann team=vision max-devices=200000"]);
         Assert.Equal("user bob max-devices=8", (await Run("bob", "--max-devices", "8")).LastLine); // creates no token
         var token = (await Run("bob", "--role", "submitter", "--team", "vision", "--max-priority", "-1")).LastLine;
         Assert.Equal(

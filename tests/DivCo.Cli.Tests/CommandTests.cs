@@ -91,6 +91,17 @@ public sealed class CommandTests : IAsyncLifetime
         Assert.Contains(part, call.Out);
     }
 
+    [Fact]
+    public async Task A_list_needs_no_call_for_each_namesake()
+    {
+        // The cluster would answer each such call with an error, because it only lists these sweeps.
+        var demo = FakeSweep.Demo();
+        _cluster.Listed = [.. Enumerable.Range(0, 3).Select(number => new Sweep(demo) { Id = $"demo-{number}" })];
+        var call = await CallAsync(["list"]);
+        Assert.Equal((0, ""), (call.Code, call.Error));
+        Assert.Mentions(call.Out, "(oldest)", "demo-1", "unknown");
+    }
+
     [Theory]
     [InlineData(0.18, "divco", "lambda_contra above 0.3")]
     [InlineData(0.18, "mode_seeking", "lambda_ms")]
@@ -348,10 +359,10 @@ public sealed class CommandTests : IAsyncLifetime
     [Fact]
     public async Task Extend_names_all_fields_that_it_cannot_set()
     {
-        string[] changes = ["steps=9", "limits.max_hour=1", "limits.max_hours=long", "resources.workers=2"];
+        string[] changes = ["tau=9", "limits.max_hour=1", "limits.max_hours=long", "resources.workers=2"];
         var call = await CallAsync(["extend", "demo", .. changes.SelectMany(change => new[] { "--set", change })]);
         Assert.Equal(2, call.Code);
-        Assert.Mentions(call.Error, "steps=9", "--resume", "max_hour=1", "max_hours", "'long'", "resources.workers=2");
+        Assert.Mentions(call.Error, "tau=9", "sweep file", "max_hour=1", "max_hours", "'long'", "resources.workers=2");
     }
 
     [Theory]

@@ -52,6 +52,12 @@ public sealed class GenerateTests : IDisposable
         }.Write(At("other"));
         Assert.Mentions(await Refuse(2, other, "--latents", file), "--latents", "7]", "[20, 100]");
 
+        var bytes = File.ReadAllBytes(file);
+        File.WriteAllBytes(file, [.. bytes[..^4], .. BitConverter.GetBytes(float.NaN)]);
+        Assert.Mentions(await Refuse(2, checkpoint, "--latents", file), "--latents", "row 19", "NaN");
+        File.WriteAllBytes(file, [0x93, .. "NUMPY"u8, 1, 0, .. bytes]);
+        Assert.Mentions(await Refuse(2, checkpoint, "--latents", file), "--latents", ".npy", "safetensors");
+
         static IEnumerable<float> Latents(Result result) =>
             ImageWriter.ReadLatents(Path.Combine(result.Folder, "latents.safetensors"), 100, 20).SelectMany(row => row);
     }

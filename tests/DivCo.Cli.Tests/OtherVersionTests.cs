@@ -39,8 +39,6 @@ public sealed class OtherVersionTests : IDisposable
     [Theory]
     [InlineData("""{"sweep": {"spec": {"method": "evolution"}}}""", "evolution")]
     [InlineData("""{"sweep": {"spec": {"goal": [{"name": "psnr", "sign": -1}]}}}""", "sign")]
-    [InlineData("{}\n{\"trials\":[{\"is_added_by_user\":true}]}", "added")]
-    [InlineData("{}\n{\"sweep\":{\"requested_trials\":[{}]}}", "added")]
     public async Task A_sweep_whose_trials_were_chosen_in_an_unknown_way_does_not_train(string decisions, string word)
     {
         var sweep = Directory.CreateDirectory($"{_folder.Path}/old").FullName;

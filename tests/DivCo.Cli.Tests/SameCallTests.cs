@@ -1,4 +1,6 @@
+using DivCo.Children;
 using DivCo.Cli.Commands;
+using DivCo.Cluster.Trials;
 
 namespace DivCo.Cli.Tests;
 
@@ -22,6 +24,10 @@ public sealed class SameCallTests
     [InlineData("running", "nothing", "Continue Continue Stop", "Continue Continue Stop", "Continue")]
     [InlineData("running", "steps", "Begin KeepTrials Begin", "Stop KeepTrials Stop", "KeepTrials")]
     [InlineData("running", "code", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
+    [InlineData("empty", "divco", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
+    [InlineData("interrupted", "divco", "Stop Stop Begin", "Stop Stop Stop", "KeepTrials")]
+    [InlineData("finished", "divco", "Begin Stop Begin", "Stop Stop Stop", "KeepTrials")]
+    [InlineData("running", "divco", "Stop Stop Begin", "Stop Stop Stop", "KeepTrials")]
     public void Each_row_has_its_outcomes(string state, string difference, string bySettings, string byId, string named)
     {
         var old = Create("old", minute: 1, state, difference);
@@ -90,13 +96,48 @@ public sealed class SameCallTests
             Decide(new(Resume.Yes), Create("a", 1, "interrupted", "code"), Create("b", 2, "finished", "code")).Action
         );
 
+    [Fact]
+    public void After_an_upgrade_the_most_similar_sweep_is_offered_as_inexact()
+    {
+        var otherFold = Create("fold", 2, "finished", "divco") with { Edits = ["the examples", "the first step"] };
+        var own = Create("own", 1, "finished", "divco");
+        var decision = Decide(new(Resume.Yes), own, otherFold, Create("edited", 3, "finished", "code"));
+        Assert.Mentions(decision.Reason!, "--resume-id own", "--inexact", "--no-resume");
+    }
+
+    [Theory]
+    [InlineData(ObservationKind.Proof, "the first step", "new", true)]
+    [InlineData(ObservationKind.State, "the initial weights", "new", true)]
+    [InlineData(ObservationKind.Rows, "the examples", "new", true)]
+    [InlineData(ObservationKind.Library, "the library divco", "new", true)]
+    [InlineData(ObservationKind.Library, "the library torch", "new", false)]
+    [InlineData(ObservationKind.Source, "model.py", "new", false)]
+    [InlineData(ObservationKind.Rows, "the examples", "old", false)]
+    public void An_upgrade_only_explains_what_depends_on_divco(
+        ObservationKind kind,
+        string name,
+        string build,
+        bool explains
+    )
+    {
+        var earlier = new SweepCall("settings") { Build = "old", Step = new([new(kind, name, "1")]) };
+        var call = earlier with { Build = build, Step = new([new(kind, name, "2")]) };
+        Assert.Equal(explains, call.ListUpgradeEffects(earlier).Contains(name));
+    }
+
     private static CallDecision Decide(ResumeChoice choice, params EarlierSweep[] sweeps) =>
         SameCall.Decide(sweeps, choice);
 
     private static EarlierSweep Create(string id, int minute, string state, string difference) =>
         new(id)
         {
-            Edits = difference == "code" ? ["model.py"] : [],
+            Edits = difference switch
+            {
+                "code" => ["model.py"],
+                "divco" => ["the first step"],
+                _ => [],
+            },
+            UpgradeEffects = ["the examples", "the first step"],
             Conflicts = difference == "batch_size" ? [difference] : [],
             Additions = difference == "steps" ? [difference] : [],
             HasWork = state != "empty",

@@ -134,18 +134,19 @@ public sealed class StoredFileTests : IDisposable
             InputFormat = new PixelFormat(4),
             Patterns = new("*", "a/*", "b/*", "right"),
             Validation = 0.1,
+            HoldsOut = true,
         };
         Assert.Equal(Plain, PackKey.For(Request with { Path = "/a", Flip = true }));
         Assert.Equal(
             "split=test task=paired image_size=32x64 channels=2 input_channels=1 load_size=40x80 crop=false patches=true "
-                + """format=[1,"uint8",null,["0","7"]] input_format=[4,"uint8",null,null] images="*" input="a/*" target="b/*" input_half=right held_out=0.1""",
+                + """format=[1,"uint8",null,["0","7"]] input_format=[4,"uint8",null,null] images="*" input="a/*" target="b/*" input_half=right held_out=0.1 hold_out=true""",
             PackKey.For(full)
         );
         var entry = JsonNode.Parse(File.ReadAllText(Upload(shade: 0).List))![Plain]!.AsObject();
         Assert.Equal(["pack", "sha256", "crop", "skipped", "row_names"], entry.Select(member => member.Key));
 
-        // Each other property, also a new one, must be in the key.
-        string[] irrelevant = ["Name", "DataRoot", "Path", "Cache", "Flip"];
+        // Each other property, also a new one, must be in the key. An upload has been read already, and the cache names the reader itself.
+        string[] irrelevant = ["Name", "DataRoot", "Path", "Cache", "Flip", "Reader"];
         Assert.All(typeof(DatasetRequest).GetProperties().ExceptBy(irrelevant, one => one.Name), property =>
         {
             var changed = full with { };

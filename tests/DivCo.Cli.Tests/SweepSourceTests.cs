@@ -44,7 +44,7 @@ public sealed class SweepSourceTests : IDisposable
     [InlineData("optimizer.clip=null", "max_grad_norm")]
     [InlineData("optimizer={average: null}", "ema_decay")]
     [InlineData("optimiser.lr=null", "optimizer")]
-    [InlineData("held_out=null", "divco.Data")]
+    [InlineData("validation=null", "divco.Loop")]
     [InlineData("step=100", "mean steps")]
     [InlineData("parameters.step=[100]", "mean steps")]
     public async Task A_misspelled_change_gets_the_right_name(string change, string meant)
@@ -128,6 +128,9 @@ public sealed class SweepSourceTests : IDisposable
         );
         var written = SweepFile.Read(At("init.yaml")).Spec;
         var suggested = (await Resolve(photos, Classes)).Spec;
+
+        // A sweep gets this default when it begins, whatever its source.
+        written.Trial.Dataset.HoldOut = true;
 
         // Only init counts this machine's devices.
         written.Trial.Shards.Data = 2;

@@ -84,11 +84,7 @@ internal static class ExactGradient
             {
                 var layout = tensors.Layout;
                 var flat = new double[layout.Length];
-                var gradients = autograd.grad(
-                    [total],
-                    [.. layout.Tensors.Select(tensor => parameters[tensor.Name])],
-                    retain_graph: true
-                );
+                var gradients = Differentiate(total, [.. layout.Tensors.Select(tensor => parameters[tensor.Name])]);
                 for (var i = 0; i < gradients.Count; i++)
                 {
                     TensorMemory.Doubles(gradients[i].contiguous()).CopyTo(flat.AsSpan(layout.Offsets[i]));
@@ -97,6 +93,20 @@ internal static class ExactGradient
                 return flat;
             }),
         ];
+
+    /// <summary>Returns the gradient of each input. It's 0 for an input that isn't used, such as a bias before instance norm.</summary>
+    /// <param name="slope">The gradient of the output. Null for a scalar.</param>
+    public static List<Tensor> Differentiate(Tensor output, Tensor[] inputs, Tensor? slope = null)
+    {
+        var found = autograd.grad(
+            [output],
+            inputs,
+            slope is null ? null : [slope],
+            retain_graph: true,
+            allow_unused: true
+        );
+        return [.. inputs.Zip(found, (input, gradient) => gradient.IsInvalid ? zeros_like(input) : gradient)];
+    }
 
     /// <summary>Returns the norm of the difference, relative to the norm of the expected gradient.</summary>
     public static double Distance(double[] expected, double[] actual) =>

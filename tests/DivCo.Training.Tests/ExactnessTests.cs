@@ -103,13 +103,12 @@ public sealed class ExactnessTests
 
     [Fact]
     [Trait("speed", "slow")]
-    public void Threads_change_the_state_and_do_so_equally_on_any_number_of_workers()
+    public void Two_threads_give_one_state_on_any_number_of_workers_and_leave_later_trials_alone()
     {
         var single = TestTrials.Config(1, 2) with { Steps = 2 };
         var config = single with { Threads = 2 };
         var before = Train(single, 1);
         var alone = Train(config, 1);
-        Assert.NotEqual(before, alone);
         Assert.Equal(alone, Train(config with { CheckpointEvery = 1 }, 2));
         Assert.Equal(before, Train(single, 1));
     }

@@ -50,6 +50,10 @@ internal static class ImagePng
         ];
     }
 
+    /// <summary>Returns a file with another chunk after its header.</summary>
+    public static byte[] AddChunk(byte[] png, byte[] nameAndData) =>
+        [.. png[..33], .. Chunk(nameAndData), .. png[33..]];
+
     private static byte[] Chunk(byte[] nameAndData)
     {
         var crc = uint.MaxValue;

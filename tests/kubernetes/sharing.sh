@@ -1,5 +1,8 @@
 # The part of follow-page in which Alice and Bob share two worker groups.
 
+# The longest name that the chart allows. A server takes the name of its pod, which has 30 more characters.
+plain=plain-processors-of-30-letters
+
 as_bob() { DIVCO_TOKEN=${tokens[bob-lab]} "$@"; }
 
 in_torch_worker() { kubectl exec deployment/divco-worker-torch -- "$@"; }
@@ -15,15 +18,32 @@ await_end() {
     query ".status.trials[0].state | test(\"$2\"; \"i\")" get "$1" >/dev/null || { divco get "$1" >&2; false; }
 }
 
+# issue NAME ISSUER OPTION...: writes NAME.crt and NAME.key. Without an issuer, the certificate signs itself.
+issue() {
+    openssl req -x509 -config /dev/null -days 90 -newkey rsa:2048 -nodes -subj "/CN=$1" -keyout "$1.key" -out "$1.crt" \
+        ${2:+-CA "$2.crt" -CAkey "$2.key"} "${@:3}" 2>/dev/null
+}
+
+# A managed Redis sends an intermediate authority with its certificate, and its clients only know the root.
+give_redis_an_intermediate() {
+    local authority=(-addext basicConstraints=critical,CA:true -addext keyUsage=keyCertSign)
+    issue ca "" "${authority[@]}"
+    issue middle ca "${authority[@]}"
+    issue api middle -addext subjectAltName=DNS:divco-redis -addext extendedKeyUsage=serverAuth
+    cat middle.crt >>api.crt
+    kubectl create secret generic divco-redis-tls --from-file={ca.crt,api.crt,api.key} --dry-run=client --output yaml | kubectl apply -f -
+}
+
 install_groups() {
     follow "Create the Secrets" "s/namespace divco/namespace $team/"
     divco token alice --max-priority 10 --file ~/divco-keys/tokens >/dev/null # the next section sends the file again
     follow "Add a user" 's/^divco token[^#]*/tokens[bob-lab]=$(&) /'
+    give_redis_an_intermediate
     follow "Choose the settings"
     cat >>values.yaml <<END
 allowCode: true
 workerGroups:
-  plain: {replicas: 1}
+  $plain: {replicas: 1}
   torch: {replicas: 1, cpus: 2, image: "my-divco:1", scratchGigabytes: 0.2}
 END
     follow Install
@@ -33,7 +53,7 @@ END
 
 # The group has one device, and Bob's trial never ends. The other group's devices are free, but neither trial may use them.
 preempt() {
-    follow Train '/^divco /d; s/workers: 2/workers: 1, groups: [plain]/'
+    follow Train "/^divco /d; s/workers: 2/workers: 1, groups: [$plain]/"
     make_endless photos.yaml >long.yaml
     as_bob divco submit long.yaml --id long
     await_steps long 1

@@ -112,7 +112,7 @@ class Classifier(L.LightningModule):
         logits = self.network(points)
         self.scores.update(logits.float().softmax(1)[:, 1], labels)
         self.log("val/loss", F.cross_entropy(logits, labels), sync_dist=True)
-        self.log("val/largest", logits.max().float())
+        self.log("val/largest", logits.max().float(), rank_zero_only=True)
         self.log_dict(self.scores)
 
     def configure_optimizers(self):

@@ -173,8 +173,14 @@ class Trial:
         """Like `prove`, but raises StepError if the audit fails."""
         return self.send_audit(may_train=False)["proof"]
 
+    def request_audit(self, may_train: bool, stops: bool = False) -> messages.AuditResult:
+        """Returns the child's answer as it is. With `stops`, a stop arrives during the first rehearsal."""
+        with create_files(1) as [span]:
+            os.write(span, bytes([stops]))
+            return self.rehearse(functools.partial(self.worker.checks.audit, may_train=may_train, span_file=span))
+
     def send_audit(self, may_train: bool) -> messages.AuditResult:
-        result = self.rehearse(functools.partial(self.worker.checks.audit, may_train=may_train))
+        result = self.request_audit(may_train)
         self.warning = result["carried"]["warning"] if result["carried"] else self.warning
         self.lost = result["carried"]["names"] if result["carried"] else self.lost
         if result["failure"]:

@@ -116,7 +116,8 @@ class Features:
         assert whole[0].value == longer[0].value
 
     def test_the_size_of_the_batch_can_be_searched(self):
-        sweep = self.train(seed=4, steps=1, batch_size=None, parameters={"batch_size": [4, 6]}, method="grid")
+        search = {"parameters": {"batch_size": [4, 6]}, "method": "grid", "goal": "recent_loss"}
+        sweep = self.train(seed=4, steps=1, batch_size=None, **search)
         assert sweep[0].weights_sha256 != sweep[1].weights_sha256
 
 

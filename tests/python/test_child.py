@@ -66,7 +66,7 @@ class TestOtherNames:
     @pytest.mark.parametrize(
         ("function", "keyword", "meant"),
         [
-            (divco.Data, "loaders", "divco.run"),
+            (divco.Data, "num_workers", "divco.run"),
             (divco.Trial.load, "step", "at_step"),
             (divco.Trial.generate, "step", "at_step"),
         ],

@@ -213,6 +213,8 @@ class TestSweep:
             ("resume", {"trust_code": True}, ["--trust-code"]),
             ("extend", {"trials": 2}, ["--trials", "2"]),
             ("extend", {"hours": 0}, ["--set", "limits.max_hours=0"]),
+            ("extend", {"steps": 9, "hours": 2}, ["--set", "steps=9", "--set", "limits.max_hours=2"]),
+            ("extend", {"epochs": 3}, ["--set", "epochs=3"]),
             ("extend", {"confirm": True}, ["--confirm"]),
             ("extend", {"trust_code": True}, ["--trust-code"]),
         ],

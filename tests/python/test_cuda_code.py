@@ -1,6 +1,7 @@
 """Code for CUDA trains as written: with its switches, its tensors and its choice of a GPU."""
 
 import ast
+import contextlib
 import copy
 import ctypes
 import io
@@ -226,7 +227,7 @@ class TestOnGpu:
     @pytest.fixture(autouse=True)
     def own_operators(self, monkeypatch):
         """Only one worker of a process can replace them."""
-        monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)
+        monkeypatch.setattr("divco._child.patches.deterministic_operators.register", contextlib.nullcontext)
 
     @pytest.mark.parametrize("kind", cuda_steps.ON_ANY_DEVICE + cuda_steps.ONLY_ON_GPUS)
     def test_a_loop_trains_and_resumes(self, kind):

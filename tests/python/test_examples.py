@@ -1,5 +1,6 @@
 """Tests the five methods in examples/python, on a few made-up images in the format of Fashion-MNIST."""
 
+import contextlib
 import copy
 import functools
 import gzip
@@ -110,7 +111,7 @@ class TestTraining:
 @pytest.mark.parametrize("name", NAMES)
 def test_it_trains_and_validates_on_a_gpu(name, monkeypatch):
     # Only one worker of a process can replace these operators.
-    monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)
+    monkeypatch.setattr("divco._child.patches.deterministic_operators.register", contextlib.nullcontext)
     trial = Trial(shrink(name), device="cuda").train(2, audits=())
     assert GOALS[name] in trial.validate()
     assert all(weight.is_cuda for weight in trial.worker.step.module.parameters())

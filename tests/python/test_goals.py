@@ -34,6 +34,18 @@ def main(shift=0, every=4, logs_all=False):
     return divco.Loop(train_step, loader, validate=validate, validate_every=every)
 
 
+def main_without_loss(lr=0.1):
+    model = torch.nn.Linear(4, 4)
+    optimizer = torch.optim.SGD(model.parameters(), lr)
+
+    def train_step(batch):
+        model(batch).square().mean().backward()
+        optimizer.step()
+        optimizer.zero_grad()
+
+    return divco.Loop(train_step, DataLoader(torch.ones(8, 4), 4))
+
+
 def run(**settings):
     return divco.run(main, **{"steps": 24, "devices": "cpu:1", "goal": {"error": "minimize"}} | settings)
 
@@ -53,10 +65,22 @@ def list_saved(trial):
 def test_any_name_ranks_the_checkpoints_of_the_validations():
     sweep = run(steps=120, arguments={"logs_all": True}, goal={"precision": "minimize"}, checkpoint={"every": 118})
     trial = sweep.best
-    assert (trial.state, trial.warning, trial.value) == ("succeeded", "", pytest.approx(11.3))
+    assert (trial.state, trial.warning, trial.value) == ("succeeded", "", pytest.approx(0.1))
     assert trial.metrics.keys() >= {*NAMES, "loss", "lr/g", "part 99"}
     assert [step for step, _ in read_curve(trial, "precision")] == list(range(4, 121, 4))
     assert list_saved(trial) == [8, 118, 120]
+    assert trial.best_step == 8
+    best, last, eighth = (trial.state_dict(at_step=at)["model.bias"] for at in (None, "last", 8))
+    assert best.equal(eighth)
+    assert not best.equal(last)
+
+
+@pytest.mark.slow
+def test_a_search_with_a_validation_is_refused_without_a_goal():
+    with pytest.raises(ValueError, match="goal") as refusal:
+        run(parameters={"shift": [0, 1]}, goal=None)
+    assert_mentions(str(refusal.value), "validation", 'goal={"val_loss": "minimize"}')
+    assert not list(pathlib.Path("results").glob("*/trials"))
 
 
 @pytest.mark.long
@@ -81,13 +105,14 @@ class TestSearches:
         ]
 
         sweep = run(**search, goal={right: "minimize"}, resume=True)
-        assert (sweep.best.index, sweep.best.value) == (1, pytest.approx(1.7))
+        assert (sweep.best.index, sweep.best.value) == (1, pytest.approx(0.1))
         assert [step for step, _ in read_curve(sweep[0], right)] == [4, 8, 12, 16, 20, 24]
         assert len(list(pathlib.Path("results").glob("*-before-1"))) == 1
 
     def test_the_patience_counts_validations(self):
         trial = run(early_terminate={"patience": 2}, checkpoint={"every": 3}).best
         assert (trial.state, trial.step) == ("succeeded", 16)
+        assert (trial.best_step, trial.value) == (8, pytest.approx(0.1))
         assert_mentions(trial.reason, "error", "2 validations", "step 8")
 
     def test_asha_compares_trials_that_validate_at_different_steps(self):
@@ -98,7 +123,22 @@ class TestSearches:
         assert [sweep[index].state for index in range(3)] == ["succeeded", "stopped", "stopped"]
         assert sweep[2].step >= 108
 
-    def test_a_server_ranks_by_the_recent_loss_and_names_the_validation(self, server, capsys):
+    def test_a_single_training_without_a_goal_counts_with_its_end(self, server):
         trial = run(server=server, devices=None, goal=None).best
-        assert trial.value == trial.metrics["recent_loss"]
-        assert_mentions(capsys.readouterr().err, "goal", "recent_loss", "validation")
+        assert (trial.value, trial.best_step) == (trial.metrics["recent_loss"], None)
+
+    def test_a_single_training_needs_no_loss(self):
+        sweep = divco.run(main_without_loss, steps=2, devices="cpu:1")
+        assert (sweep.state, sweep.best.value) == ("succeeded", None)
+        assert sweep.best.state_dict().keys() == {"model.weight", "model.bias"}
+
+    def test_a_server_only_gets_a_search_without_a_goal_if_the_loop_returns_its_loss(self, server):
+        with pytest.raises(ValueError, match="no number"):
+            divco.run(main_without_loss, steps=2, parameters={"lr": [0.1, 0.2]}, server=server)
+
+    def test_the_last_step_stops_competing_when_an_extension_trains_on(self):
+        sweep = run(steps=7)
+        assert (sweep.best.best_step, sweep.best.value) == (7, pytest.approx(0.2))
+        trial = sweep.extend(steps=22).best
+        assert (trial.step, trial.best_step, list_saved(trial)) == (22, 8, [8, 16, 20, 22])
+        assert trial.weights_sha256 == run(steps=22, name="whole").best.weights_sha256

@@ -75,7 +75,7 @@ class TestGpuForEachShard:
         return divco.run(create_loop_on, arguments={"gpu": gpu}, **common, **settings)
 
     def test_the_trials_of_a_search_take_turns_on_both_gpus(self, server):
-        sweep = self.train(server, "cuda", parameters={"lr": [0.1, 0.2]})
+        sweep = self.train(server, "cuda", parameters={"lr": [0.1, 0.2]}, goal="recent_loss")
         assert [(trial.metrics["gpus"], trial.warning) for trial in (sweep[0], sweep[1])] == [(2, "")] * 2
 
     @pytest.mark.parametrize("gpu", ["cuda:0", "cuda:{rank}"])

@@ -108,7 +108,7 @@ def train(server, name, cases, steps=STEPS, every=EVERY, workers=1):
         steps=steps,
         goal={"trace": "minimize"},
         shards={"data": 2},
-        checkpoint={"every": every},
+        checkpoint={"every": every, "keep_best": 0},
         report_every=1,
         resources={"workers": workers},
         progress=False,

@@ -432,6 +432,32 @@ class TestValidation:
 
 
 @with_lightning
+def test_the_metrics_of_a_validation_cover_all_shards_without_sync_dist():
+    import lightning
+
+    class Logs(lightning.LightningModule):
+        def __init__(self):
+            super().__init__()
+            self.layer = nn.Linear(1, 1)
+
+        def training_step(self, x):
+            return self.layer(x).square().mean()
+
+        def validation_step(self, x):
+            for reduction in ("mean", "sum", "max"):
+                self.log(reduction, getattr(x, reduction)(), reduce_fx=reduction)
+
+        def configure_optimizers(self):
+            return torch.optim.SGD(self.parameters(), 0.1)
+
+    def validate(seat):
+        data = divco.Data(DataLoader(torch.ones(4, 1), 2), validation=DataLoader(torch.arange(6.0)[:, None], 2))
+        return open_trial(Logs, data=data, seat=seat).train(1).records[0]["validation"]
+
+    assert run_shards(2, validate)[0] == pytest.approx({"mean": 2.5, "sum": 15, "max": 5})
+
+
+@with_lightning
 @pytest.mark.usefixtures("unchecked_rows")
 class TestRefusals:
     def refuse(self, modules, *words, steps=0, trainer=None, **members):

@@ -323,7 +323,8 @@ class TestProgram:
     def test_a_bad_row_is_named_and_a_spoiled_state_is_not_saved(self, server):
         kinds = {"arguments.kind": ["Scaled", "Normalized", "Accumulating"]}
         create = f"{steps.__file__}:create_with_bad_row"
-        sweep = divco.run(create, server=server, method="grid", parameters=kinds, steps=120, **self.SETTINGS)
+        search = {"method": "grid", "parameters": kinds, "goal": "recent_loss"}
+        sweep = divco.run(create, server=server, steps=120, **search, **self.SETTINGS)
         assert sweep[0].state == "succeeded"
         assert_mentions(sweep[0].warning, "NaN", "step 3")
         assert_mentions(sweep[1].reason, "Step 3 left", 'batch["x"]', "The cause is example 9")

@@ -19,7 +19,7 @@ BAD_NAME = f"example {cases.BAD_ROW} (clip{cases.BAD_ROW}.wav)"
 def train(*faults, **settings):
     """Returns a trial for each fault, from one sweep. A sound step keeps that sweep from failing."""
     names = [fault.__name__ for fault in (cases.Base, *faults)]
-    search = {"parameters": {"arguments.fault": names}, "method": "grid"}
+    search = {"parameters": {"arguments.fault": names}, "method": "grid", "goal": "recent_loss"}
     sweep = divco.run(f"{cases.__file__}:create", progress=False, **search, **(SMALL | settings))
     assert_finite_checkpoints()
     trials = {trial.parameters["fault"]: trial for trial in list_trials(sweep)}

@@ -361,7 +361,7 @@ class TestTheProgram(Editing):
         construct = "G.bias.data += json.load(open('c.json'))"
         edited = "os.system('printf broken > c.json')"
         search = {"arguments.size": ["a", "b"]}
-        sweep = self.run(project, monkeypatch, construct, edited, parameters=search)
+        sweep = self.run(project, monkeypatch, construct, edited, parameters=search, goal="recent_loss")
         assert (project.folder / "c.json").read_text() == "broken"
         assert sweep[0].weights_sha256 == sweep[1].weights_sha256
 

@@ -49,7 +49,7 @@ def write_photos(folder):
 
 @pytest.fixture(scope="class")
 def sweep(shared_folder):
-    return divco.run(paint, epochs=2, method="grid", parameters={"draws_until": [4, 0, 2]}, **QUIET)
+    return divco.run(paint, epochs=2, method="grid", parameters={"draws_until": [4, 0, 2]}, goal="recent_loss", **QUIET)
 
 
 @pytest.mark.slow

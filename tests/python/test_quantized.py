@@ -1,5 +1,6 @@
 """Tests quantized tensors, weights of 16 bits, and states that no checkpoint can hold."""
 
+import contextlib
 import functools
 import pathlib
 
@@ -67,7 +68,9 @@ class TestQuantized:
     @pytest.mark.null_gpu
     @pytest.mark.long
     def test_a_gpu_resumes_with_equal_bits(self, monkeypatch):
-        monkeypatch.setattr("divco._child.patches.deterministic_operators.register", lambda: None)  # once per process
+        monkeypatch.setattr(
+            "divco._child.patches.deterministic_operators.register", contextlib.nullcontext
+        )  # once per process
         whole = Trial(Lora.main, device="cuda").train(2)
         whole.validate()
         assert Trial(Lora.main, device="cuda").load(2, whole.save()).train(4).hash() == whole.train(4).hash()

@@ -6,6 +6,7 @@ import itertools
 import pytest
 import torch
 from divco._child.patches import deterministic_operators
+from divco._child.process.device import Device
 from torch.nn import functional as F
 from torch.testing import assert_close
 from torch.utils.checkpoint import checkpoint
@@ -109,6 +110,23 @@ class TestOnCpu:
             with deterministic_operators.register("CPU"):
                 torch.autograd.gradgradcheck(function, draw((2, 1, 3, 4)).requires_grad_())
 
+    def test_grid_sample_works_in_a_functional_gradient(self):
+        gradient = torch.func.grad(lambda x: warp(x, align_corners=False).square().sum())
+        expected = gradient(draw(IMAGE))
+        with deterministic_operators.register("CPU"):
+            assert_close(gradient(draw(IMAGE)), expected)
+
+    @pytest.mark.filterwarnings("error")
+    @pytest.mark.parametrize("mode", [torch.enable_grad, torch.inference_mode])
+    def test_an_exact_device_unpools_in_each_mode(self, mode, request):
+        expected = unpool(draw(IMAGE))
+        torch.use_deterministic_algorithms(True)
+        device = Device("cpu")
+        request.addfinalizer(device.stop)
+        device.start(is_exact=True)
+        with mode():
+            assert torch.equal(unpool(draw(IMAGE)), expected)
+
 
 @pytest.mark.long
 @pytest.mark.null_gpu
@@ -144,3 +162,4 @@ class TestOnGpu:
             assert_close(differentiate(function, x.cuda(), False), differentiate(function, x, False))
             with torch.inference_mode():
                 assert_close(classify(x.cuda()).cpu(), classify(x))
+                assert unpool(x.cuda()).shape == x.shape

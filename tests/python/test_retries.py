@@ -21,7 +21,7 @@ from divco._child.worker import Worker
 from trials import list_trials
 
 STEP = f"{flaky_steps.__file__}:main"
-SETTINGS = {"steps": 30, "batch_size": 8, "checkpoint": {"every": 10}, "progress": False}
+SETTINGS = {"steps": 30, "batch_size": 8, "checkpoint": {"every": 10}, "goal": "recent_loss", "progress": False}
 ROW = f"example {flaky_steps.BAD_ROW}"
 
 

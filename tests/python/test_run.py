@@ -218,6 +218,7 @@ class TestTasks:
                 train_classes,
                 devices="cpu:1",
                 parameters={"lr": divco.uniform(1e-4, 2e-4), "noise": np.array([0.1, 1])},
+                goal="recent_loss",
                 trials=1,
                 resume=True,
                 **SMALL,
@@ -331,6 +332,7 @@ class TestCluster:
             return divco.run(
                 train_classes,
                 parameters={"noise": divco.uniform(0.1, 1)},
+                goal="recent_loss",
                 trials=1,
                 server=remote_server,
                 **SMALL,

@@ -1,7 +1,6 @@
 """Tests loops with several shards in forks, without the program. test_shards.py has the program's paths."""
 
 import copy
-import functools
 import io
 import os
 import pathlib
@@ -147,7 +146,7 @@ class TestAudits:
         def work(seat):
             trial = Shard(seat, type("Leaves", (Remembers,), {"start_anew": start_anew}).main).train(1)
             before = copy.deepcopy(find_trainer(trial).state_dict())
-            result = trial.rehearse(functools.partial(trial.worker.checks.audit, may_train=True))
+            result = trial.request_audit(may_train=True)
             assert result["record"] is None
             assert_equal(find_trainer(trial).state_dict(), before)
             return result["failure"]

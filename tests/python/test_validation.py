@@ -384,7 +384,6 @@ class TestRefusals:
             ({"validate": dict.clear, "validate_every": 0}, ["validate_every", "found 0"]),
             ({"validate": dict.clear, "validate_every": 0.5}, ["validate_every", "steps", "0.5"]),
             ({"val_loader": POINTS}, ["val_loader", "validate=", "own loader"]),
-            ({"sample": print}, ["sample", "validate=", "images"]),
             ({"val_check_interval": 5}, ["val_check_interval", "validate_every"]),
             ({"data": divco.Data(POINTS, validation=POINTS)}, ["LightningModule", "validate="]),
         ],

@@ -32,6 +32,7 @@ worker:                        # the settings that all groups start from
   image: ""                    # an image with your packages, such as registry.example.com/my-divco:1; derive it from the version of the others
   replicas: 2                  # one for each GPU node. With elastic.enabled, the most that run at once
   gpus: 8                      # all GPUs of a node, because GPUs of one worker exchange gradients directly. 0: train on CPUs
+  trialsPerGpu: 1              # devices on each GPU. Use 2 or 3 for small trials, which must fit into its memory together
   cpus: 4                      # with gpus: 0, the number of cores; each is a device
   scratchGigabytes: 20         # room for the home folders of a worker's trials. When it's used up, the trial that uses most fails
   podTemplate: {}              # ours has limits of 4 cores and 16 GiB for each GPU, or 2 GiB for each core

@@ -34,7 +34,9 @@ if (sweep.Status.State != State.Succeeded)
 
 var best = await cluster.GetTrialAsync(sweep.Status.Best);
 var download = await cluster.DownloadAsync(best.Id, to: "best");
-Console.WriteLine($"{best.Parameters} gave {sweep.Spec.Goal[0].Name} {best.Value:G3}; weights in {download.Path}");
+Console.WriteLine(
+    $"{best.Parameters} gave {sweep.Spec.Goal[0].Name} {best.Value:G3} at step {download.Step}: {download.Path}"
+);
 return 0;
 
 static ParameterSpec Between(double min, double max) =>

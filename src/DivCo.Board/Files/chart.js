@@ -1,49 +1,30 @@
 // One chart of curves: a metric of all trials.
-import { element, formatGoal, frame, gutter, precise, scale, short, span, surface, tip, trace } from './draw.js';
+import { cross, element, frame, gutter, ring, scale, surface, trace } from './draw.js';
+import { formatGoal, precise, readNumber, short, span } from './format.js';
+import { advance, inspect } from './inspect.js';
+import { findRange } from './range.js';
 
 const BOTTOM = 22,
-  TOP = 6,
-  DECADES = 1e6,
-  OUTLIER = 100,
+  TOP = 8,
   FEWEST_TO_SMOOTH = 8,
   LONG_CURVE = 100,
   MOST_IN_TIP = 8;
 
-/** Returns the moving average of points [step, value]. It looks both ways, so the line doesn't lag behind. */
-function smooth(points, smoothing) {
+/** Returns the moving average of points [step, value]. It only looks back, so the line shows nothing before it has happened. */
+export function smooth(points, smoothing) {
   // The same weight would hide the shape of a short curve.
   const weight = smoothing ** Math.max(1, LONG_CURVE / points.length);
-  const sweep = list => {
-    let [sum, count] = [0, 0];
-    return list.map(([, value]) => {
-      [sum, count] = [sum * weight + value, count * weight + 1];
-      return [sum, count];
-    });
-  };
-  const before = sweep(points),
-    after = sweep(points.toReversed()).reverse();
-  return points.map(([step, value], i) => [
-    step,
-    (before[i][0] + after[i][0] - value) / (before[i][1] + after[i][1] - 1),
-  ]);
+  let [sum, count] = [0, 0];
+  return points.map(([step, value]) => {
+    [sum, count] = [sum * weight + value, count * weight + 1];
+    return [step, sum / count];
+  });
 }
 
-/** Returns the range of the value axis. It leaves out trials that have diverged, because they would flatten all others. */
-export function findRange(lists, isLog) {
-  const kept = lists.map(values => values.filter(value => !isLog || value > 0)).filter(values => values.length);
-  if (!kept.length) return null;
-  const lows = kept.map(values => Math.min(...values)).sort((a, b) => b - a),
-    highs = kept.map(values => Math.max(...values)).sort((a, b) => a - b);
-  const middle = (kept.length - 1) >> 1;
-  if (isLog) {
-    // A loss that fell to 1e-30 would squeeze the other values together too.
-    const high = highs.findLast(value => value <= highs[middle] * DECADES);
-    return [Math.max(lows.at(-1), highs[0] / DECADES), high];
-  }
-  const reach = OUTLIER * Math.max(Math.abs(lows[middle]), Math.abs(highs[middle])) || Infinity;
-  const isFlat = lows[middle] === highs[middle]; // such as the learning rates of a search
-  const isNear = value => isFlat || Math.abs(value) <= reach;
-  return [lows.findLast(isNear), highs.findLast(isNear)];
+/** Adds points [step, value] at steps that have none. */
+function complete(points, more) {
+  if (!more.length) return points;
+  return [...new Map([...more, ...points])].sort(([a], [b]) => a - b);
 }
 
 /** Returns the seconds after which a trial has reached a step. */
@@ -88,30 +69,45 @@ export function chart(name, view) {
     y;
 
   function format(trial, number) {
-    return trial.groups[name] === 0 ? formatGoal(number, trial.distance === name) : precise(number);
+    return trial.worseSides.has(name) ? formatGoal(number, trial.distance === name) : precise(number);
   }
 
-  /** Returns a line for each trial that has the metric. Its points are [place on the axis, value, step]. */
+  /** Returns a line for each trial that has the metric. Its points are [place on the axis, value, step]. The value is NaN in a gap. */
   function listLines() {
     const { place } = AXES[view.by];
     return view
       .listTrials()
-      .filter(({ data }) => data.curves[name]?.points.length)
+      .filter(({ data }) => data.curves.has(name))
       .map(({ data, ...style }) => {
-        const { points, means, peaks, latest } = data.curves[name],
+        const { points, means, peaks, latest, ...curve } = data.curves.get(name),
           convert = list => list.map(([step, number]) => [place(data, step), number, step]);
+        const gaps = curve.gaps.map(step => [step, NaN]),
+          best = Number.isFinite(curve.value) && data.bestStep !== null ? [[data.bestStep, curve.value]] : [];
         // Only the values of single batches are noisy.
         const isSmooth = view.smoothing > 0 && means.length >= FEWEST_TO_SMOOTH;
-        const smoothed = isSmooth ? convert(smooth(means, view.smoothing)) : null;
-        return { ...style, data, latest, points: convert(points), peaks: convert(peaks), smoothed };
-      });
+        return {
+          ...style,
+          data,
+          shown: readNumber(curve.value ?? latest),
+          points: convert(complete(points, [...gaps, ...best])),
+          smoothed: isSmooth ? convert(complete(smooth(means, view.smoothing), gaps)) : null,
+          peaks: convert(peaks),
+          gaps: convert(gaps),
+          best: convert(best)[0],
+        };
+      })
+      .filter(line => line.points.length);
   }
 
-  function describe() {
-    const [first] = lines,
-      peak = lines.length === 1 && first.peaks.toSorted((a, b) => b[1] - a[1])[0];
-    value.textContent = lines.length === 1 ? format(first.data, first.latest) : '';
-    note.textContent = peak ? `max ${precise(peak[1])} in step ${peak[2]}` : '';
+  function describe(remark) {
+    const only = lines.length === 1 ? lines[0] : null,
+      peak = only?.peaks.toSorted((a, b) => b[1] - a[1])[0],
+      broken = lines.filter(line => line.gaps.length);
+    const where = only ? `step ${only.gaps[0]?.[2]}` : `${broken.length} of ${lines.length}`;
+    const notes = [broken.length && `× NaN in ${where}`, remark, peak && `max ${precise(peak[1])} in step ${peak[2]}`];
+    value.textContent = only ? format(only.data, only.shown) : '';
+    note.textContent = note.title = notes.filter(Boolean).join(' · ');
+    note.classList.toggle('bad', broken.length > 0);
   }
 
   function stroke(pen, points, strength, width) {
@@ -123,49 +119,60 @@ export function chart(name, view) {
     );
   }
 
-  function dot(pen, [place, number], radius) {
+  /** Returns the pixel of a point. A NaN is at the upper edge. */
+  const locate = ([place, number]) => [x(place), Number.isNaN(number) ? TOP : y(number)];
+
+  function dot(pen, point, radius) {
     pen.beginPath();
-    pen.arc(x(place), y(number), radius, 0, 7);
+    pen.arc(...locate(point), radius, 0, 7);
     pen.fill();
   }
 
+  function drawLine(pen, colour, { hue, failure, points, smoothed, gaps, best }) {
+    const style = colour[hue ?? 'soft'],
+      end = (smoothed ?? points).at(-1);
+    pen.strokeStyle = pen.fillStyle = style;
+    if (hue) {
+      if (smoothed) stroke(pen, points, lines.length > 4 ? 0.13 : 0.25, 1);
+      stroke(pen, smoothed ?? points, 1, 1.7);
+      dot(pen, end, 2.5);
+      if (best) ring(pen, ...locate(best), style);
+    } else stroke(pen, smoothed ?? points, lines.length > 50 ? 0.14 : 0.3, 1);
+    for (const gap of gaps) cross(pen, ...locate(gap), style);
+    if (failure && failure !== 'NaN') cross(pen, ...locate(end), colour.bad);
+  }
+
+  /** Returns the reported and the smoothed values of a line, by step. */
+  const listValues = ({ points, smoothed }) =>
+    [...points, ...(smoothed ?? [])].sort((a, b) => a[2] - b[2]).map(([, number]) => number);
+
   const draw = surface(box, (pen, width, height, colour) => {
     lines = listLines();
-    describe();
-    const lists = lines.map(line => [...line.points, ...(line.smoothed ?? [])].map(([, number]) => number));
-    const isLog = view.isLog && lists.every(list => list.every(number => number >= 0)) && !!findRange(lists, true);
-    if (view.isLog && !isLog) note.textContent = 'not all positive';
-    const range = findRange(lists, isLog);
-    if (!range) return;
-    const beyond = lists.filter(list => list.some(number => number < range[0] || number > range[1])).length;
-    if (beyond) note.textContent = `${beyond} beyond the axis`;
+    box.dataset.lines = lines.length;
+    const lists = lines.map(listValues),
+      worseSide = lines[0]?.data.worseSides.get(name);
+    const isLog = view.isLog && !lists.flat().some(number => number < 0) && !!findRange(lists, true);
+    const range = findRange(lists, isLog, worseSide) ?? [0, 1],
+      beyond = lists.filter(list => list.some(number => number < range[0] || number > range[1])).length;
+    describe(view.isLog && !isLog ? 'not all positive' : beyond && `${beyond} beyond the axis`);
+    if (!lines.length) return;
 
     // The axis of the speed starts at 0. Otherwise, small variations would look like problems.
     const [low, high] = name === 'samples_per_s' && !isLog ? [0, range[1]] : range;
-    const unclamped = scale(low, high, height - BOTTOM - 4, TOP, isLog),
-      left = gutter(pen, unclamped, 3);
-    y = number => unclamped(Math.max(low, Math.min(high, number)));
-    x = scale(0, view.findEnd(), left + 4, width - 6);
+    const values = scale(low, high, height - BOTTOM - 4, TOP, isLog),
+      left = gutter(pen, values, 3);
+    y = values.clamped;
+    x = scale(0, view.findEnd(), left + 4, width - 7);
     const axis = { label: AXES[view.by].label, whole: view.by === 'step' };
-    frame(pen, colour, { x, y: unclamped, width, height, left, bottom: BOTTOM - 2, rows: 3, ...axis });
+    frame(pen, colour, { x, y: values, width, height, left, bottom: BOTTOM - 2, rows: 3, ...axis });
     if (lines.length === 1)
       view.decorate?.(pen, colour, step => x(AXES[view.by].place(lines[0].data, step)), height - BOTTOM);
 
     pen.lineJoin = 'round';
-    for (const { hue, points, smoothed } of lines.toReversed()) {
-      pen.strokeStyle = pen.fillStyle = colour[hue ?? 'soft'];
-      if (!hue) {
-        stroke(pen, smoothed ?? points, lines.length > 50 ? 0.14 : 0.3, 1);
-        continue;
-      }
-      if (smoothed) stroke(pen, points, lines.length > 4 ? 0.13 : 0.25, 1);
-      stroke(pen, smoothed ?? points, 1, 1.7);
-      dot(pen, (smoothed ?? points).at(-1), 2.5);
-    }
+    for (const line of lines.toReversed()) drawLine(pen, colour, line);
     // A spike between two reports may be far above the curve. It gets a mark at the upper edge.
     for (const [place] of lines[0].peaks.filter(([, number]) => lines.length === 1 && number > high))
       pen.fillRect(Math.round(x(place)), 0, 1, TOP);
-    box.dataset.lines = lines.length;
     point();
   });
 
@@ -190,34 +197,42 @@ export function chart(name, view) {
     }
   });
 
-  const say = tip(box);
-  function read(event) {
-    if (!x || !lines.length) return;
-    const bounds = box.getBoundingClientRect(),
-      [across, up] = [event.clientX - bounds.left, event.clientY - bounds.top];
-    const place = Math.max(0, Math.min(view.findEnd(), x.value(across)));
-    const findDistance = line => {
-      const [at, number] = findNearest(line.smoothed ?? line.points, place);
-      return Math.hypot(x(at) - across, y(number) - up);
-    };
-    const near = lines.reduce((best, line) => (findDistance(line) < findDistance(best) ? line : best));
-    const [at, , step] = findNearest(near.points, place);
-    const rows = [near, ...lines.filter(line => line.hue && line !== near)].slice(0, MOST_IN_TIP).map(line => {
-      const [, number, own] = findNearest(line.points, at);
-      return [own === step ? line.label : `${line.label}, step ${own}`, format(line.data, number)];
-    });
-    const heading = view.by === 'step' ? [] : [[view.by, AXES[view.by].describe(at)]];
-    say(across, up, [...heading, ['step', String(step)], ...rows, ...(view.explain?.(step) ?? [])]);
-    view.point(at, near.id);
-    box.onclick = () => view.choose?.(near.id, step);
+  function describeValue(line, at, step) {
+    const [, number, own] = findNearest(line.points, at);
+    const words = [line.label, line.failure, own !== step && `step ${own}`, own === line.best?.[2] && 'best step'];
+    return [words.filter(Boolean).join(', '), format(line.data, number)];
   }
-  box.addEventListener('pointerdown', read);
-  box.addEventListener('pointermove', read);
-  // On a touchscreen, lifting the finger causes the same event, but the user is still reading.
-  box.addEventListener('pointerleave', event => {
-    if (event.pointerType !== 'mouse') return;
-    say(0, 0, null);
-    view.point(null, null);
+
+  // A target is a point of a line.
+  inspect(box, `Chart of ${name}`, {
+    find(across, up) {
+      if (!lines.length) return null;
+      const place = Math.max(0, Math.min(view.findEnd(), x.value(across)));
+      const findDistance = line => {
+        const [right, down] = locate(findNearest(line.smoothed ?? line.points, place));
+        return Math.hypot(right - across, down - up);
+      };
+      const line = lines.reduce((best, one) => (findDistance(one) < findDistance(best) ? one : best));
+      return { line, at: findNearest(line.points, place) };
+    },
+    move(target, across, down) {
+      if (!lines.length) return null;
+      const position = lines.findIndex(one => one.id === target?.line.id),
+        line = advance(lines, position, down);
+      const near = target ? findNearest(line.points, target.at[0]) : line.points.at(-1);
+      return { line, at: advance(line.points, line.points.indexOf(near), across) };
+    },
+    describe({ line, at }) {
+      const [place, , step] = at,
+        [across, down] = locate(at),
+        others = lines.filter(one => one.hue && one !== line);
+      const rows = [line, ...others].slice(0, MOST_IN_TIP).map(one => describeValue(one, place, step));
+      const heading = view.by === 'step' ? [] : [[view.by, AXES[view.by].describe(place)]];
+      const pairs = [...heading, ['step', String(step)], ...rows, ...(view.explain?.(step) ?? [])];
+      return { x: across, y: down, pairs };
+    },
+    light: target => view.point(target?.at[0] ?? null, target?.line.id ?? null),
+    open: ({ line, at }) => view.choose?.(line.id, at[2]),
   });
   return { figure: element('figure', {}, caption, box), draw, point };
 }

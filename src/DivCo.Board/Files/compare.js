@@ -1,27 +1,35 @@
 // The comparison page. Each chart shows a metric of all trials, with one colour per trial. One row of the data is shown with the samples of all trials.
-import { listen } from './live.js';
-import { HUES } from './draw.js';
 import { curves } from './curves.js';
+import { assignHues } from './draw.js';
+import { listen, onUpdate } from './live.js';
 import { rowCard } from './rows.js';
 import { stepSlider } from './slider.js';
 
-const list = document.getElementById('compared');
+const cards = [...document.querySelectorAll('.trial-card')];
 
-if (list) {
-  const ids = list.dataset.trials.split(','),
-    isOneSweep = new Set(ids.map(id => id.split('/')[0])).size === 1;
-  const name = id => (isOneSweep ? `trial ${id.split('/')[1]}` : id);
-  list.querySelectorAll('h2 > i').forEach((mark, i) => {
-    mark.style.background = `var(--${HUES[i]})`;
+if (cards.length) {
+  const hues = assignHues(cards.map(card => +card.dataset.trial.split('/')[1]));
+  cards.forEach((card, i) => {
+    card.querySelector('i').style.background = `var(--${hues[i]})`;
   });
-  const drawn = curves().show(ids.map((id, i) => ({ id, label: name(id), hue: HUES[i] })));
-  const panels = [...list.querySelectorAll('img')].map(image => {
-    const { trial, steps } = image.dataset;
-    return { trial, title: name(trial), image, steps: steps.split(',').map(Number) };
+  const charts = curves({ hasLegend: true }),
+    panels = cards.map(({ dataset }) => ({ trial: dataset.trial, title: dataset.label, steps: [] })),
+    row = rowCard(panels);
+  const showPictures = stepSlider(shown => {
+    panels.forEach((panel, i) => {
+      // Keep a step that the user has chosen for one panel, until the card's picture changes.
+      if (panel.cardStep !== shown[i].step) panel.step = panel.cardStep = shown[i].step;
+      panel.steps = shown[i].steps;
+    });
+    return row.draw();
   });
-  const showCards = stepSlider(rowCard(panels).draw);
-  await showCards(panels);
-  await drawn;
+  const describe = ({ dataset: { trial, label, tags, failure } }, i) => ({
+    id: trial,
+    label,
+    tags,
+    failure,
+    hue: hues[i],
+  });
+  await onUpdate(() => Promise.all([charts.show(cards.map(describe)), showPictures()]));
+  listen(charts.query);
 }
-listen();
-document.body.dataset.ready = '';

@@ -1,5 +1,7 @@
 // The card of CurvesCard.razor: a chart for each metric, with a curve for each trial. Sweeps, trials and comparisons all open with it.
+import { readView, writeView } from './address.js';
 import { load, on, reconnect } from './live.js';
+import { morphChildren, placeChildren } from './morph.js';
 import { element } from './draw.js';
 import { AXES, chart } from './chart.js';
 
@@ -11,8 +13,9 @@ const find = id => document.getElementById(id);
 
 /**
  * Fills the card. Call `show` with the trials to draw, the most important first. Each has an `id`, a `label`, and a `hue` unless it's grey.
- * A trial with a hue is in the legend, with its `value` and `details`. Add `query()` to the address of the page's event stream.
- * @param hooks `decorate` draws below the curves, and `explain` adds to the tooltip. `light` and `choose` get the trial under the pointer.
+ * A trial with a hue is in the legend, with its `value`, `tags` and `details`. `failure` is a word if something has gone wrong.
+ * Add `query()` to the address of the page's event stream.
+ * @param hooks `hasLegend` is true for several trials. `decorate` draws below the curves, and `explain` adds to the tooltip. `light` and `choose` get the trial under the pointer.
  */
 export function curves(hooks = {}) {
   const card = find('curves-card'),
@@ -23,7 +26,7 @@ export function curves(hooks = {}) {
   let trials = [],
     charts = new Map(),
     asked = [],
-    first = 0,
+    first = Math.max(0, +readView('from') || 0),
     loading = Promise.resolve();
 
   const view = {
@@ -37,7 +40,9 @@ export function curves(hooks = {}) {
       const ends = view
         .listTrials()
         .flatMap(({ data }) =>
-          Object.values(data.curves).map(curve => AXES[view.by].place(data, curve.points.at(-1)?.[0] ?? 0)),
+          [...data.curves.values()]
+            .map(({ points, gaps }) => Math.max(points.at(-1)?.[0] ?? 0, gaps.at(-1) ?? 0))
+            .map(step => AXES[view.by].place(data, step)),
         );
       return Math.max(0, ...ends) || 1;
     },
@@ -76,23 +81,40 @@ export function curves(hooks = {}) {
     next.disabled = first + MOST_CHARTS >= matches.length;
     if (JSON.stringify(names) !== JSON.stringify([...charts.keys()])) {
       charts = new Map(names.map(name => [name, charts.get(name) ?? chart(name, view)]));
-      find('curves').replaceChildren(...[...charts.values()].map(one => one.figure));
+      placeChildren(
+        find('curves'),
+        [...charts.values()].map(one => one.figure),
+      );
     }
 
     const epoch = [...by.options].find(option => option.value === 'epoch');
     epoch.disabled = epoch.hidden = view.listTrials().some(({ data }) => !data.stepsPerEpoch);
-    if (epoch.disabled && epoch.selected) by.value = 'step';
-    Object.assign(view, { smoothing: +smoothing.value, isLog: log.checked, by: by.value });
+    view.by = epoch.disabled && epoch.selected ? 'step' : by.value;
+    Object.assign(view, { smoothing: +smoothing.value, isLog: log.checked });
     charts.forEach(one => one.draw());
   }
 
   function take(list) {
     for (const data of list) {
-      loaded.set(data.trial, data);
+      // Users choose the names of metrics, so these can't be the keys of an object, which has `constructor`.
+      const [curves, worseSides] = [data.curves, data.worseSides].map(named => new Map(Object.entries(named)));
+      loaded.set(data.trial, { ...data, curves, worseSides });
       for (const [name, group] of Object.entries(data.groups))
         groups.set(name, Math.min(group, groups.get(name) ?? group));
     }
     arrange();
+    askForShown();
+  }
+
+  /** Makes the server send the metrics that are shown. It chooses the first ones by itself. */
+  function askForShown() {
+    const isStart = first === 0 && !search.value.trim(),
+      names = isStart ? [] : [...charts.keys()];
+    if (JSON.stringify(names) === JSON.stringify(asked)) return;
+    asked = names;
+    loaded.clear();
+    reconnect();
+    complete();
   }
 
   /** Loads the missing trials, a few at a time, so that the most important ones appear at once. */
@@ -113,52 +135,59 @@ export function curves(hooks = {}) {
 
   function turnTo(position) {
     first = position;
-    const isStart = first === 0 && !search.value.trim();
-    asked = isStart ? [] : listMatches().slice(first, first + MOST_CHARTS);
-    loaded.clear();
+    writeView({ find: search.value.trim(), from: first || null });
     arrange();
-    reconnect();
-    complete();
+    askForShown();
   }
 
-  function createKey({ id, label, hue, value = '', details = '' }) {
+  function createKey({ id, label, hue, failure, value = '', tags = '', details = '' }) {
     const mark = element('i');
     mark.style.background = `var(--${hue})`;
-    const key = element('a', { className: 'key', href: `sweeps/${id}`, title: details }, mark, label);
-    key.append(element('b', { textContent: value }), element('small', { textContent: details }));
+    const key = element(
+      'a',
+      { id: `key-${id}`, className: 'key', href: `sweeps/${id}`, title: details },
+      mark,
+      label,
+      element('span', { className: failure ? 'bad' : '', textContent: tags }),
+      element('b', { textContent: value }),
+      element('small', { textContent: details }),
+    );
     key.onpointerenter = () => view.point(null, id);
     key.onpointerleave = () => view.point(null, null);
     return key;
   }
 
-  let legend;
   function show(chosen, others = '') {
     trials = chosen;
     if (loaded.size > MOST_KEPT_TRIALS) {
       for (const id of loaded.keys()) if (!trials.some(trial => trial.id === id)) loaded.delete(id);
     }
-    const coloured = trials.length > 1 ? trials.filter(trial => trial.hue) : [];
-    if (legend !== JSON.stringify([coloured, others])) {
-      legend = JSON.stringify([coloured, others]);
-      find('keys').replaceChildren(...coloured.map(createKey), element('small', { textContent: others }));
-      find('keys').hidden = coloured.length === 0;
-    }
+    const keys = trials.filter(trial => trial.hue && hooks.hasLegend).map(createKey);
+    morphChildren(find('keys'), [...keys, element('small', { textContent: others })]);
+    find('keys').hidden = keys.length === 0;
     arrange();
     return complete();
   }
 
-  // All pages remember the same choices.
-  const stored = JSON.parse(localStorage.getItem('curves') ?? '{}');
-  smoothing.value = stored.smoothing ?? smoothing.value;
-  log.checked = stored.isLog ?? false;
-  by.value = stored.by ?? by.value;
+  search.value = readView('find') ?? '';
+  smoothing.value = readView('smoothing') ?? smoothing.defaultValue;
+  log.checked = readView('log') !== null;
+  by.value = Object.hasOwn(AXES, readView('by')) ? readView('by') : 'step';
   card.querySelector('.controls').oninput = () => {
     arrange();
-    localStorage.setItem('curves', JSON.stringify({ smoothing: view.smoothing, isLog: view.isLog, by: view.by }));
+    writeView({
+      smoothing: smoothing.value === smoothing.defaultValue ? null : smoothing.value,
+      log: log.checked ? 'on' : null,
+      by: by.value === 'step' ? null : by.value,
+    });
   };
   search.oninput = () => turnTo(0);
-  previous.onclick = () => turnTo(first - MOST_CHARTS);
+  previous.onclick = () => turnTo(Math.max(0, first - MOST_CHARTS));
   next.onclick = () => turnTo(first + MOST_CHARTS);
   on('curves', take);
+  on('outdated', ids => {
+    ids.forEach(id => loaded.delete(id));
+    complete();
+  });
   return { show, light, query };
 }

@@ -1,4 +1,5 @@
-// Shared parts of the charts: canvases, scales, axes and tooltips.
+// Shared parts of the charts: colours, canvases, scales and axes.
+import { short } from './format.js';
 
 export function element(name, properties = {}, ...children) {
   const made = Object.assign(document.createElement(name), properties);
@@ -54,6 +55,16 @@ addEventListener('theme', () => {
 /** The names of the colours that tell trials apart. */
 export const HUES = ['accent', 'best', 'hue2', 'hue3', 'hue4', 'hue5', 'hue6', 'hue7'];
 
+/**
+ * Returns a different colour for each of up to eight trials. It follows from a trial's number, so that everybody sees the same. Only a trial whose
+ * colour is taken gets another one.
+ */
+export function assignHues(numbers) {
+  const free = new Set(HUES),
+    take = hue => (free.delete(hue) ? hue : null);
+  return numbers.map(number => take(HUES[number % HUES.length])).map(hue => hue ?? take([...free].at(-1)));
+}
+
 /** Adds a canvas that fills its container and is redrawn when the size or theme changes. Call the returned function when the data changes. */
 export function surface(place, draw) {
   const canvas = place.appendChild(element('canvas', { ariaHidden: 'true' })),
@@ -89,6 +100,8 @@ export function scale(min, max, from, to, log = false) {
     const bent = low + ((place - from) / (to - from)) * (high - low);
     return log ? Math.exp(bent) : bent;
   };
+  /** Like the function itself, but a value beyond the axis stays at its end. */
+  at.clamped = value => at(Math.max(min, Math.min(max, value)));
   // The ticks of a logarithmic axis are powers of ten. A short range such as 1.1 to 1.3 contains no power of ten, so its ticks are evenly spaced.
   const decades = log ? powers(min, max) : [];
   at.ticks = count => {
@@ -121,47 +134,9 @@ function powers(min, max) {
   return ticks;
 }
 
-/** Formats a number for an axis. */
-export function short(value, digits = 3) {
-  if (value == null) return '–';
-  const size = Math.abs(value),
-    rounded = +value.toPrecision(digits);
-  return tidy(size !== 0 && (size >= 1e5 || size < 1e-3) ? rounded.toExponential() : String(rounded));
-}
-
-/** Formats a value like DisplayText.Number. */
-export function precise(value, digits = 4) {
-  if (value == null) return '–';
-  if (Number.isSafeInteger(value)) return tidy(String(value));
-  const rounded = +value.toPrecision(digits),
-    size = Math.abs(rounded);
-  return tidy(size >= 1e-4 && size < 1e6 ? String(rounded) : rounded.toExponential());
-}
-
-/** Formats a value of the goal like DisplayText.Metric, with the digits that the server has chosen for the page. */
-export function formatGoal(value, isDistance) {
-  if (isDistance && value != null) return tidy(value.toFixed(2).replace('-0.00', '0.00'));
-  return precise(value, +document.querySelector('[data-digits]').dataset.digits);
-}
-
-/** Formats whole seconds. */
-export function span(seconds) {
-  if (seconds >= 3600) return `${Math.floor(seconds / 3600)} h ${Math.floor(seconds / 60) % 60} min`;
-  return seconds >= 60 ? `${Math.floor(seconds / 60)} min ${seconds % 60} s` : `${seconds} s`;
-}
-
-const tidy = text => text.replace('+', '').replaceAll('-', '−');
-
-/** Returns ticks with labels that have enough digits to differ. */
-export function labelled(ticks) {
-  const digits =
-    [3, 4, 5, 6, 7, 8].find(digits => new Set(ticks.map(tick => short(tick, digits))).size === ticks.length) ?? 3;
-  return ticks.map(tick => [tick, short(tick, digits)]);
-}
-
 /** Returns the width of the labels to the left of a chart. */
 export const gutter = (pen, y, rows = 4) =>
-  Math.max(...labelled(y.ticks(rows)).map(([, text]) => pen.measureText(text).width)) + 10;
+  Math.max(...y.ticks(rows).map(tick => pen.measureText(short(tick)).width)) + 10;
 
 /** Draws the grid lines and labels of a chart: `x` below, `y` on the left. */
 export function frame(pen, colour, { x, y, width, height, left, bottom, rows = 4, whole = false, label = short }) {
@@ -172,13 +147,13 @@ export function frame(pen, colour, { x, y, width, height, left, bottom, rows = 4
     textBaseline: 'middle',
     textAlign: 'right',
   });
-  for (const [tick, text] of labelled(y.ticks(rows))) {
+  for (const tick of y.ticks(rows)) {
     const at = Math.round(y(tick)) + 0.5;
     pen.beginPath();
     pen.moveTo(left, at);
     pen.lineTo(width, at);
     pen.stroke();
-    pen.fillText(text, left - 7, at);
+    pen.fillText(short(tick), left - 7, at);
   }
   if (!x) return;
   Object.assign(pen, { textBaseline: 'top', textAlign: 'center' });
@@ -193,30 +168,34 @@ export function frame(pen, colour, { x, y, width, height, left, bottom, rows = 4
   }
 }
 
-/** Draws a line through points [x, y]. */
+/** Draws a line through points [x, y]. It has a gap wherever y is NaN. */
 export function trace(pen, points, strength = 1) {
-  pen.globalAlpha = strength;
+  Object.assign(pen, { globalAlpha: strength, lineCap: 'round' });
   pen.beginPath();
-  points.forEach(([x, y], i) => (i ? pen.lineTo(x, y) : pen.moveTo(x, y)));
+  let isDown = false;
+  for (const [x, y] of points) {
+    if (!isDown) pen.moveTo(x, y);
+    isDown = !Number.isNaN(y);
+    pen.lineTo(x, y);
+  }
   pen.stroke();
   pen.globalAlpha = 1;
 }
 
-/** Adds a tooltip next to the pointer. It shows pairs of name and value, and null hides it. */
-export function tip(place) {
-  const box = place.appendChild(element('div', { className: 'tip', hidden: true }));
-  return (x, y, pairs) => {
-    box.hidden = !pairs;
-    if (!pairs) return;
-    box.replaceChildren(
-      ...pairs.flatMap(([name, value]) => [
-        element('span', { textContent: name }),
-        element('b', { textContent: value }),
-      ]),
-    );
-    const width = box.offsetWidth,
-      room = place.clientWidth;
-    box.style.left = `${x + 16 + width > room ? Math.max(0, x - width - 16) : x + 16}px`;
-    box.style.top = `${Math.max(0, Math.min(place.clientHeight - box.offsetHeight, y - box.offsetHeight / 2))}px`;
-  };
+/** Draws the mark of a failure or a NaN. */
+export function cross(pen, x, y, style) {
+  Object.assign(pen, { strokeStyle: style, lineWidth: 1.8 });
+  pen.beginPath();
+  for (const side of [-3.5, 3.5]) {
+    pen.moveTo(x - 3.5, y - side);
+    pen.lineTo(x + 3.5, y + side);
+  }
+  pen.stroke();
+}
+
+export function ring(pen, x, y, style) {
+  Object.assign(pen, { strokeStyle: style, lineWidth: 2 });
+  pen.beginPath();
+  pen.arc(x, y, 5, 0, 7);
+  pen.stroke();
 }

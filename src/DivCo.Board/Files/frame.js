@@ -1,7 +1,14 @@
-// Script of all pages: the theme button, and the confirmation dialogs, which also show the command that does the same.
+// Starts every page: fetches it with the session, and then runs its own script. Also handles the buttons for the theme and the logout.
+import './dialogs.js';
+import { element } from './draw.js';
+import { say } from './live.js';
+import { morphPage, parsePage } from './morph.js';
+import { save } from './pictures.js';
+import { logOut, request } from './session.js';
 
 const THEMES = { auto: 'Auto', light: 'Light', dark: 'Dark' },
   root = document.documentElement,
+  main = document.getElementById('main'),
   button = document.getElementById('theme');
 
 function wear(theme) {
@@ -13,6 +20,18 @@ function wear(theme) {
   dispatchEvent(new Event('theme'));
 }
 
+/** Shows whatever the server has at this address: a page, a picture, a log or a file to save. */
+async function show(answer) {
+  const type = answer.headers.get('Content-Type') ?? '';
+  if (type.startsWith('text/html')) return morphPage(parsePage(await answer.text()));
+  document.title = `${location.pathname.slice(new URL(document.baseURI).pathname.length)} · DivCo`;
+  if (type.startsWith('image/')) {
+    const source = URL.createObjectURL(await answer.blob());
+    main.append(element('img', { className: 'file', src: source, alt: 'Samples' }));
+  } else if (answer.headers.has('Content-Disposition')) await save(answer);
+  else main.append(element('pre', { tabIndex: 0, textContent: await answer.text() }));
+}
+
 wear(root.dataset.theme in THEMES ? root.dataset.theme : 'auto');
 button.onclick = () => {
   const names = Object.keys(THEMES),
@@ -21,66 +40,13 @@ button.onclick = () => {
   wear(theme);
 };
 matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => dispatchEvent(new Event('theme')));
+document.addEventListener('click', event => {
+  if (event.target.id === 'logout') logOut();
+});
 
-/** Quotes a word for the shell if necessary. */
-const quoted = word => (/^[\w./:+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
-
-// Shows the command with the values from the form. The names of the fields are the command's options, such as --trials.
-function command(form) {
-  const code = form.querySelector('[data-command]'),
-    given = [...new FormData(form)].filter(([, value]) => value.trim());
-  code.textContent = [code.dataset.command, ...given.map(([name, value]) => `${name} ${quoted(value)}`)].join(' ');
+if ('frame' in main.dataset) {
+  const answer = await request(location.href).catch(() => say('no connection; reload the page', true));
+  if (answer) await show(answer);
 }
-document.addEventListener('input', event => {
-  if (event.target.closest('.confirm')) command(event.target.form);
-});
-document.addEventListener(
-  'toggle',
-  event => {
-    if (event.newState === 'open' && event.target.matches('.confirm')) command(event.target.querySelector('form'));
-  },
-  true,
-);
-
-// Without https, browsers don't let scripts write to the clipboard. Select the text instead.
-document.addEventListener('click', async event => {
-  const copy = event.target.closest('[data-copy]'),
-    text = copy?.previousElementSibling;
-  if (!copy) return;
-  try {
-    await navigator.clipboard.writeText(text.textContent);
-    copy.textContent = 'Copied';
-    setTimeout(() => {
-      copy.textContent = 'Copy';
-    }, 1500);
-  } catch {
-    getSelection().selectAllChildren(text);
-  }
-});
-
-// Send forms without leaving the page, so that the user's input isn't lost if the cluster rejects it. Live updates show the change.
-document.addEventListener('submit', async event => {
-  const form = event.target,
-    box = form.closest('.confirm');
-  if (!box) return;
-  event.preventDefault();
-  const refusal = box.querySelector('.refusal'),
-    go = form.querySelector('[type=submit]');
-  refusal.textContent = '';
-  go.disabled = true;
-  try {
-    const answer = await fetch(form.action, {
-      method: 'POST',
-      body: new URLSearchParams(new FormData(form)),
-      redirect: 'manual',
-    });
-    if (answer.type === 'opaqueredirect') box.hidePopover();
-    else
-      refusal.textContent =
-        new DOMParser().parseFromString(await answer.text(), 'text/html').querySelector('main p')?.textContent ??
-        'The cluster rejected the request.';
-  } catch {
-    refusal.textContent = 'The server is not responding. Try again in a moment.';
-  }
-  go.disabled = false;
-});
+if (main.dataset.script) await import(`./${main.dataset.script}`);
+document.body.dataset.ready = '';

@@ -1,93 +1,107 @@
-// Live updates from the server: parts of the page that have changed, and data for its charts.
-const connection = document.getElementById('connection');
+// Live updates from the server: the page as it is now, and data for its charts. Live.cs describes the events.
+import { element } from './draw.js';
+import { morphPage, parsePage } from './morph.js';
+import { leave, request } from './session.js';
 
-/**
- * Changes a node to match another and touches only the differences, so that focus, scroll position, selection and open menus stay.
- * Elements with data-keep are filled by scripts and keep their content.
- */
-export function morph(node, next) {
-  if (node.nodeType !== next.nodeType || node.nodeName !== next.nodeName || node.id !== next.id) {
-    node.replaceWith(next);
-    return;
-  }
-  if (node.nodeType !== Node.ELEMENT_NODE) {
-    if (node.data !== next.data) node.data = next.data;
-    return;
-  }
-  for (const { name, value } of [...next.attributes])
-    if (node.getAttribute(name) !== value) node.setAttribute(name, value);
-  for (const { name } of [...node.attributes]) if (!next.hasAttribute(name)) node.removeAttribute(name);
-  if ('keep' in node.dataset) return;
-  const [old, now] = [[...node.childNodes], [...next.childNodes]];
-  now.forEach((child, i) => (old[i] ? morph(old[i], child) : node.append(child)));
-  old.slice(now.length).forEach(child => child.remove());
-}
+const connection = document.getElementById('connection'),
+  main = document.getElementById('main');
 
-const hearers = {
-  html({ place, html }) {
-    const old = document.getElementById(place),
-      next = old.cloneNode(false);
-    next.innerHTML = html;
-    morph(old, next);
-    dispatchEvent(new Event('news'));
+// The server reports once a second. A proxy can keep a stream open although the server behind it is gone, so the page opens a new one after a while.
+const QUIET = 8_000,
+  SILENCE = 30_000,
+  PAUSE = 2_000,
+  SOON = 500;
+let failures = 0,
+  hasEnded = false,
+  isReplaced = false,
+  quiet,
+  stream = new AbortController();
+
+const handlers = {
+  page(html) {
+    const page = parsePage(html);
+    isReplaced = page.getElementById('main').dataset.subject !== main.dataset.subject;
+    if (isReplaced) {
+      withdraw('This sweep has got more steps or other settings, or another sweep has taken its id.');
+      stream.abort();
+      return;
+    }
+    morphPage(page);
+    dispatchEvent(new Event('update'));
   },
-  trouble(reason) {
-    say(`no updates: ${reason}`, true);
+  alive() {
+    hasEnded = false;
+    say('live');
   },
-  left() {
-    location.reload();
-  },
+  trouble: reason => say(`no updates: ${reason}`, true),
+  gone: withdraw,
   ended() {
-    lack = 'the server has stopped; its terminal shows how to start it again';
+    hasEnded = true;
+    say('the server has stopped; its terminal shows how to start it again', true);
   },
-  alive() {},
 };
 
 /** Registers the handler for an event's data. */
-export function on(event, hear) {
-  hearers[event] = hear;
+export function on(event, handle) {
+  handlers[event] = handle;
 }
 
-function say(text, lost = false) {
-  connection.textContent = text;
-  connection.className = lost ? 'lost' : 'live';
+/** Calls a function now, and after each change of the page. Returns the result of the first call. */
+export function onUpdate(update) {
+  addEventListener('update', () => update());
+  return update();
 }
 
-// A proxy can keep a stream open although the server behind it is gone. After 30 s without an event, the page opens a new stream.
-const SILENCE = 30_000,
-  PAUSE = 2_000,
-  SOON = 500,
-  LACK = 'no connection';
-let failures = 0,
-  lack = LACK,
-  leaveStream = () => {};
+/** Shows the state of the connection. It's only "live" for as long as that is repeated. */
+export function say(text, isLost = false) {
+  if (connection.textContent !== text) connection.textContent = text;
+  connection.className = text && (isLost ? 'lost' : 'live');
+  clearTimeout(quiet);
+  if (text && !isLost) quiet = setTimeout(say, QUIET, 'no answer from the server; the page may be out of date', true);
+}
+
+/** Hides the page behind a message. The next update of the same page brings it back. */
+function withdraw(reason) {
+  say('');
+  if (main.hidden && !isReplaced) return;
+  main.querySelector('dialog[open]')?.close();
+  main.hidden = true;
+  document.getElementById('withdrawn')?.remove();
+  const link = element('a', { href: isReplaced ? location.href : '.' }, isReplaced ? 'Open it' : 'All sweeps');
+  main.after(element('div', { id: 'withdrawn', className: 'message', role: 'alert' }, element('p', {}, reason), link));
+}
 
 const pause = time => new Promise(over => setTimeout(over, time));
 
 /** Fetches JSON data. Retries while the cluster doesn't respond, and shows that to the user. */
 export async function load(address) {
   for (;;) {
-    const answer = await fetch(address).catch(() => null);
-    if (answer?.ok) return answer.json();
-    if (answer?.status === 401) location.reload();
-    say('the cluster is not responding; retrying', true);
+    const answer = await request(address).catch(() => null),
+      data = answer?.ok && (await answer.json().catch(() => null));
+    if (data) return data;
+    if (answer?.status === 401) leave();
+    if (!hasEnded) say('the cluster is not responding; retrying', true);
     await pause(PAUSE);
   }
 }
 
-/** Opens the event stream again, because its address has changed. */
-export const reconnect = () => leaveStream();
+/** Opens the event stream again, because its query has changed. */
+export const reconnect = () => stream.abort();
 
-/** Listens to the event stream at an address while the page is visible. Call it when the page is ready for updates. */
-export async function listen(address = () => document.body.dataset.live) {
-  while (address()) {
-    if (document.hidden) await new Promise(seen => document.addEventListener('visibilitychange', seen, { once: true }));
-    else await connect(isTurn => hear(address(), isTurn));
+/** Listens to the page's event stream while the page is visible. Call it when the page is ready for updates. */
+export async function listen(query = () => '') {
+  while (!isReplaced) {
+    if (document.hidden) {
+      if (!hasEnded) say('');
+      await new Promise(seen => document.addEventListener('visibilitychange', seen, { once: true }));
+    }
+    await connect(isTurn => receive(`${location.pathname}?${location.search.slice(1)}&${query()}`, isTurn));
     // Proxies close streams now and then, and gateways restart. Show a message only if the next attempt fails too.
-    if (failures > 1) say(`${lack}; retrying`, true);
+    if (failures > 1 && !hasEnded) say('no connection; retrying', true);
     await pause(failures === 1 ? SOON * Math.random() : PAUSE);
   }
 }
+document.addEventListener('visibilitychange', () => document.hidden && reconnect());
 
 // Without TLS, a browser opens at most six connections to a server, for all its tabs and windows together. So only three pages keep their stream open.
 // The other pages take turns: one of them connects, gets the latest updates and disconnects, then the next one connects.
@@ -110,34 +124,35 @@ async function connect(use) {
 }
 
 /** @param isTurn True to disconnect after all current updates have arrived. */
-async function hear(address, isTurn) {
-  const source = new EventSource(address);
-  let watch;
-  await new Promise(leave => {
-    const wait = () => {
-      clearTimeout(watch);
-      watch = setTimeout(leave, SILENCE);
-    };
-    wait();
-    leaveStream = leave;
-    document.addEventListener('visibilitychange', leave, { once: true });
-    source.onerror = () => {
-      failures++;
-      leave();
-    };
-    for (const [event, hearer] of Object.entries(hearers)) {
-      source.addEventListener(event, news => {
-        wait();
-        failures = 0;
-        if (event === 'html') {
-          say('live');
-          lack = LACK;
-        }
-        hearer(news.data ? JSON.parse(news.data) : undefined);
-        if (isTurn && event === 'alive') leave();
-      });
-    }
-  });
+async function receive(address, isTurn) {
+  stream = new AbortController();
+  let watch = setTimeout(reconnect, SILENCE);
+  for await (const [event, data] of readEvents(address, stream.signal)) {
+    if (stream.signal.aborted) break;
+    clearTimeout(watch);
+    watch = setTimeout(reconnect, SILENCE);
+    failures = 0;
+    handlers[event](data);
+    if (isTurn && ['alive', 'trouble', 'gone'].includes(event)) reconnect();
+  }
   clearTimeout(watch);
-  source.close();
+  if (!stream.signal.aborted) failures++;
+}
+
+/** Yields server-sent events until the stream ends or breaks. EventSource can't send the session's header. */
+async function* readEvents(address, signal) {
+  const answer = await request(address, { accept: 'text/event-stream', signal }).catch(() => null);
+  if (answer?.status === 401) leave();
+  if (answer?.headers.get('Content-Type') !== 'text/event-stream') return;
+  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = ''; ;) {
+    const { value } = await reader.read().catch(() => ({}));
+    if (value === undefined) return;
+    const events = (rest + value).split('\n\n');
+    rest = events.pop();
+    for (const event of events) {
+      const [, name, data] = /^event: (\w+)\ndata: (.*)$/s.exec(event);
+      yield [name, JSON.parse(data)];
+    }
+  }
 }

@@ -1,26 +1,31 @@
 // The card that enlarges one row of the data, beside its samples from several trials or steps. It cuts them out of the trials' pictures.
 import { element } from './draw.js';
+import { ARROWS } from './inspect.js';
+import { showPicture } from './pictures.js';
+import { request } from './session.js';
 
 const ZOOM = 4,
   KEPT_PICTURES = 16;
 const pictures = new Map();
 
 /** Returns a picture with its rows. It has no rows if it can't be loaded; the next call then tries again. */
-function loadPicture(address) {
+function loadRows(address) {
   if (!pictures.has(address)) {
-    const image = Object.assign(new Image(), { src: address });
-    const rows = fetch(`${address}/rows`).then(answer => answer.json());
     const failed = () => {
       pictures.delete(address);
       return { rows: [] };
     };
-    pictures.set(
-      address,
-      Promise.all([rows, image.decode()]).then(([rows]) => ({ address, image, rows }), failed),
-    );
+    pictures.set(address, readRows(address).catch(failed));
     if (pictures.size > KEPT_PICTURES) pictures.delete(pictures.keys().next().value);
   }
   return pictures.get(address);
+}
+
+async function readRows(address) {
+  const image = new Image(),
+    [answer] = await Promise.all([request(`${address}/rows`), showPicture(image, address)]);
+  await image.decode();
+  return { address, image, rows: await answer.json() };
 }
 
 /** Returns the figure of one image, which it cuts out of the picture. */
@@ -31,7 +36,7 @@ function createFigure(picture, cell, hasDraws) {
   return element(
     'figure',
     { className: hasDraws ? 'draw' : '' },
-    element('div', { className: 'frame' }, canvas),
+    element('button', { type: 'button', className: 'frame', title: 'Zoom' }, canvas),
     element('figcaption', { textContent: words }),
   );
 }
@@ -46,19 +51,27 @@ function createFigures(picture, row, isData) {
   return figures.length > 0 ? figures : [element('p', { className: 'none', textContent: 'nothing to show' })];
 }
 
-/** Zooms all images into the place under the pointer, from one click until the next. */
+/** Zooms all images into the place under the pointer, from one click until the next. Enter zooms too, and the arrow keys move the place. */
 function addZoom(place) {
-  const follow = event => {
+  let origin = [0.5, 0.5];
+  function moveTo(shares) {
+    origin = shares.map(share => Math.max(0, Math.min(1, share)));
+    place.style.setProperty('--origin', origin.map(share => `${100 * share}%`).join(' '));
+  }
+  function follow(event) {
     const box = event.target.closest('.frame')?.getBoundingClientRect();
-    if (!box) return;
-    const shares = [(event.clientX - box.left) / box.width, (event.clientY - box.top) / box.height];
-    place.style.setProperty('--origin', shares.map(share => `${100 * Math.max(0, Math.min(1, share))}%`).join(' '));
-  };
+    if (box) moveTo([(event.clientX - box.left) / box.width, (event.clientY - box.top) / box.height]);
+  }
   place.addEventListener('pointermove', follow);
   place.addEventListener('click', event => {
     if (!event.target.closest('.frame')) return;
     place.style.setProperty('--zoom', place.classList.toggle('zoomed') ? ZOOM : 1);
-    follow(event);
+    if (event.detail > 0) follow(event);
+  });
+  place.addEventListener('keydown', event => {
+    if (!(event.key in ARROWS) || !event.target.matches('.zoomed .frame')) return;
+    event.preventDefault();
+    moveTo(origin.map((share, i) => share + ARROWS[event.key][i] / 10));
   });
 }
 
@@ -100,7 +113,7 @@ export function rowCard(panels) {
   async function draw() {
     const call = ++latest,
       shown = panels.filter(panel => panel.steps.length > 0);
-    const loaded = await Promise.all(shown.map(panel => loadPicture(`sweeps/${panel.trial}/samples/${panel.step}`)));
+    const loaded = await Promise.all(shown.map(panel => loadRows(`sweeps/${panel.trial}/samples/${panel.step}`)));
     if (call !== latest) return;
     rows = loaded.find(picture => picture.rows.length > 0)?.rows ?? [];
     card.hidden = rows.length === 0;

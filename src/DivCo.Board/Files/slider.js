@@ -1,46 +1,66 @@
-// The slider below the cards of several trials. It has a stop for each step with a picture. At its end, each card shows the picture of its value.
+// The pictures of TrialCard.razor, and the slider below the cards. It has a stop for each step with a picture, and a last one for the step of each trial's value.
+import { readView, writeView } from './address.js';
+import { element } from './draw.js';
+import { formatGoal, readNumber } from './format.js';
+import { load } from './live.js';
+import { showPicture } from './pictures.js';
 
-/**
- * Returns a function that takes the cards, at first and after each change. A card has its `image`, and the `steps` with pictures.
- * The slider sets each card's `step`, and then calls `notify`.
- */
+/** Returns the steps in an element's data-steps. */
+export const readSteps = ({ dataset }) => dataset.steps.split(',').filter(Boolean).map(Number);
+
+/** Returns a function to call at first and after each update. `notify` gets the `steps` of each card, and the `step` that it shows. */
 export function stepSlider(notify = () => {}) {
-  const slider = document.getElementById('step');
-  let cards = [],
-    stops = [],
-    chosen = Infinity;
+  const slider = document.getElementById('step'),
+    listCards = () => [...document.querySelectorAll('.trial-card')];
+  const values = new WeakMap();
+  let stops = [],
+    chosen = +readView('pictures') || null;
 
-  // A running trial may already have a picture whose value hasn't arrived.
-  const listSteps = ({ image, steps }) => steps.filter(step => step <= +(image.dataset.step ?? Infinity));
+  /** Returns the goal's values at the steps of a card's pictures. */
+  function loadValues(card) {
+    const version = `${card.dataset.steps} ${card.querySelector('.own').textContent}`;
+    if (values.get(card)?.version !== version)
+      values.set(card, { version, loading: load(`sweeps/${card.dataset.trial}/values`) });
+    return values.get(card).loading;
+  }
 
-  function show() {
-    const isLatest = chosen === Infinity;
-    for (const card of cards) {
-      const { image } = card,
-        steps = listSteps(card);
-      card.step = steps.findLast(step => step <= chosen) ?? steps[0];
-      const source =
-        card.step === steps.at(-1)
-          ? image.dataset.last
-          : `sweeps/${image.dataset.trial}/samples/${card.step}/thumbnail`;
-      if (image.getAttribute('src') !== source) image.src = source;
-    }
-    const warning = cards.every(card => card.step === chosen) ? '' : ', if available';
-    slider.ariaValueText = slider.nextElementSibling.value = isLatest ? 'the latest step' : `step ${chosen}${warning}`;
-    return notify();
+  /** Shows the value of another step in place of the card's own. */
+  async function showValue(card, step) {
+    const other = card.querySelector('.other');
+    if (step === undefined || step === +card.dataset.best) return other.replaceChildren();
+    if (other.lastChild?.textContent !== `at step ${step}`)
+      other.replaceChildren(element('span', { className: 'value' }, '…'), ' ', element('small', {}, `at step ${step}`));
+    const value = other.firstChild;
+    value.textContent = formatGoal(readNumber((await loadValues(card))[step]), 'distance' in card.dataset);
+  }
+
+  async function showCard(card) {
+    const steps = readSteps(card),
+      limit = chosen ?? +(card.dataset.best ?? Infinity),
+      step = steps.findLast(step => step <= limit) ?? steps[0];
+    showValue(card, chosen === null ? undefined : step);
+    if (step !== undefined)
+      await showPicture(card.querySelector('img'), `sweeps/${card.dataset.trial}/samples/${step}/thumbnail`);
+    return { steps, step };
+  }
+
+  async function show() {
+    const warning = listCards().every(card => readSteps(card).includes(chosen)) ? '' : ', if available';
+    const label = chosen === null ? "each trial's result" : `step ${chosen}${warning}`;
+    slider.ariaValueText = slider.nextElementSibling.value = label;
+    return notify(await Promise.all(listCards().map(showCard)));
   }
 
   slider.oninput = () => {
-    chosen = slider.value === slider.max ? Infinity : stops[slider.value];
+    chosen = stops[slider.value] ?? null;
+    writeView({ pictures: chosen });
     show();
   };
-  return now => {
-    cards = now;
-    stops = [...new Set(cards.flatMap(listSteps))].sort((a, b) => a - b);
-    if (chosen >= stops.at(-1)) chosen = Infinity;
+  return () => {
+    stops = [...new Set(listCards().flatMap(readSteps))].sort((a, b) => a - b);
     slider.parentElement.hidden = stops.length < 2;
-    slider.max = stops.length - 1;
-    slider.value = stops.findLastIndex(step => step <= chosen);
+    slider.max = stops.length;
+    slider.value = chosen === null ? stops.length : stops.findLastIndex(step => step <= chosen);
     return show();
   };
 }

@@ -1,144 +1,129 @@
-// The page of a sweep. One text filter selects the trials that all charts and the table show.
-import { listen, load, on } from './live.js';
-import { HUES, precise, short } from './draw.js';
-import { Trials, TRIAL, VALUE } from './trials.js';
-import { parallel } from './parallel.js';
-import { slices } from './slices.js';
+// The page of a sweep. One text filter selects the trials that all charts, the table and the CSV file have.
+import { readView, writeView } from './address.js';
 import { history } from './best.js';
 import { curves } from './curves.js';
+import { assignHues, HUES } from './draw.js';
+import { writeRange } from './filter.js';
+import { formatCount } from './format.js';
+import { listen, load, on, onUpdate } from './live.js';
+import { parallel } from './parallel.js';
+import { save } from './pictures.js';
+import { readRefusal, request } from './session.js';
+import { slices } from './slices.js';
 import { stepSlider } from './slider.js';
 import { table } from './table.js';
+import { Trials } from './trials.js';
 
+const MOST_CURVES = 200, // see CurveUpdates
+  MOST_RUNNING_HUES = 4;
 const find = id => document.getElementById(id),
-  here = location.pathname.replace(/\/$/, '');
-const trials = new Trials(await load(`${here}/trials`));
-const address = trial => `${here}/${trial}`,
-  open = row => {
-    location.href = address(trials.at(TRIAL, row));
-  };
+  sweep = location.pathname.replace(/\/$/, '').split('/').at(-1);
+const pictured = onUpdate(stepSlider());
+const trials = new Trials(await load(`sweeps/${sweep}/trials`));
+const idOf = trial => `${sweep}/${trial.index}`,
+  address = trial => `sweeps/${idOf(trial)}`,
+  open = trial => location.assign(address(trial));
 
-// Write the filter into the page's address, so that users can share it as a link.
-const query = find('query'),
-  shown = find('shown'),
-  count = number => number.toLocaleString('en').replaceAll(',', '\u202f');
+const query = find('query');
 function choose() {
-  const unknown = trials.choose(query.value),
-    address = new URL(location.href);
-  if (query.value.trim()) address.searchParams.set('q', query.value.trim());
-  else address.searchParams.delete('q');
-  window.history.replaceState(null, '', address);
-  query.setAttribute('aria-invalid', unknown.length > 0);
-  say(unknown);
+  writeView({ q: query.value.trim() });
+  trials.choose(query.value);
 }
-function say(unknown = []) {
-  shown.value = unknown.length
-    ? `unknown filter: ${unknown[0]}`
-    : trials.shown.length === trials.count
-      ? `${count(trials.count)} trial${trials.count === 1 ? '' : 's'}`
-      : `${count(trials.shown.length)} of ${count(trials.count)}`;
-}
-query.value = new URLSearchParams(location.search).get('q') ?? '';
-query.oninput = choose;
-find('filter').onsubmit = event => event.preventDefault();
 
 /** Writes an axis range into the filter. */
-function keep({ name, words }, from, to) {
-  const plain = value => (value === null ? '' : short(value).replaceAll('−', '-'));
-  const others = query.value.split(/\s+/).filter(word => word && !word.startsWith(`${name}:`));
-  const only = words?.filter((_, i) => (from === null || i >= from) && (to === null || i <= to));
-  const range =
-    from === null && to === null
-      ? []
-      : [only?.length === 1 ? `${name}:${only[0]}` : `${name}:${plain(from)}..${plain(to)}`];
-  query.value = [...others, ...range].join(' ');
+function keep(axis, from, to) {
+  const others = trials.terms.filter(term => term.column !== axis).map(term => term.text);
+  query.value = [...others, ...writeRange(axis, from, to)].join(' ');
   choose();
 }
 
-// The charts of a search need a searched setting, two trials and a result.
-const arrange = () => {
-  find('filter').hidden = trials.count < 2;
-  find('charts').hidden = trials.ranking.length === 0 || trials.count < 2 || trials.axes.length === 0;
-  find('more-metrics').hidden = trials.hasAllMetrics;
-};
+function describeFilter() {
+  const unknown = trials.terms.find(term => !term.holds),
+    [shown, all] = [trials.shown.length, trials.all.length];
+  query.ariaInvalid = String(!!unknown);
+  if (unknown) return `unknown filter: ${unknown.text}`;
+  return shown === all ? `${formatCount(all)} trials` : `${formatCount(shown)} of ${formatCount(all)}`;
+}
+
+function arrange() {
+  const isSearch = trials.all.length > 1;
+  find('shown').value = describeFilter();
+  find('filter').hidden = !isSearch && !query.value;
+  // The charts of a search need a searched setting and a result.
+  find('charts').hidden = !isSearch || trials.places.size === 0 || trials.axes.length === 0;
+  find('more-metrics').hidden = !trials.hasMoreMetrics;
+}
+
+function offerComparison(ticked) {
+  const compare = find('compare'),
+    ids = ticked.slice(0, HUES.length).map(index => `${sweep}/${index}`);
+  compare.hidden = ids.length === 0;
+  compare.textContent = `Compare ${ticked.length > ids.length ? 'the first ' : ''}${ids.length}`;
+  compare.href = `compare?trials=${ids}`;
+}
+
+async function saveCsv() {
+  const form = { trials: trials.shown.map(trial => trial.index).join(' ') },
+    answer = await request(`sweeps/${sweep}/trials.csv`, { form }).catch(() => null);
+  if (answer?.ok) await save(answer);
+  else alert(answer ? await readRefusal(answer) : 'The server is not responding. Try again in a moment.');
+}
+
+const charts = curves({
+  hasLegend: true,
+  light: id => trials.light(id ? trials.find(+id.split('/')[1]) : null),
+  choose: id => location.assign(`sweeps/${id}`),
+});
+
+function describeCurve(trial, hue) {
+  const settings = trials.axes.filter(axis => axis.read(trial) !== null);
+  return {
+    id: idOf(trial),
+    label: `trial ${trial.index}`,
+    hue,
+    failure: trial.failure,
+    tags: trial.tags.join(', '),
+    value: trial.value === null ? '' : trials.goal.format(trial),
+    details: settings.map(axis => `${axis.name}=${axis.format(trial)}`).join(' '),
+  };
+}
+
+function describeGrey(grey, leftOut) {
+  const failed = grey.filter(trial => trial.failure).length,
+    failures = failed ? `, of which ${failed} went wrong (×)` : '',
+    rest = leftOut ? `; to see the other ${formatCount(leftOut)}, filter above` : '';
+  return grey.length ? `${grey.length} more in grey${failures}${rest}` : '';
+}
+
+/** The running and the best trials have colours. */
+function showCurves() {
+  const placeOf = trial => trials.places.get(trial) ?? trials.all.length,
+    byPlace = (a, b) => placeOf(a) - placeOf(b);
+  const started = trials.shown.filter(trial => trial.state !== 'queued' || trial.step > 0).sort(byPlace),
+    running = started.filter(trial => trial.state === 'running');
+  const drawn = [...new Set([...running.slice(0, MOST_RUNNING_HUES), ...started])].slice(0, MOST_CURVES);
+  const coloured = drawn.slice(0, HUES.length).sort(byPlace),
+    grey = drawn.slice(HUES.length);
+  const numbers = coloured.map(trial => trial.index).sort((a, b) => a - b),
+    hues = assignHues(numbers);
+  const lines = [...coloured, ...grey].map(trial => describeCurve(trial, hues[numbers.indexOf(trial.index)]));
+  return charts.show(lines, describeGrey(grey, started.length - drawn.length));
+}
+
+query.value = readView('q') ?? '';
+query.oninput = choose;
+find('filter').onsubmit = event => event.preventDefault();
+find('csv').onclick = saveCsv;
 trials.addEventListener('shown', arrange);
-arrange();
 parallel(find('parallel'), trials, { keep, open });
 slices(find('slices'), find('slices-card'), trials, { open });
 history(find('history'), trials, { open });
-const compare = find('compare'),
-  sweep = here.split('/').at(-1);
-table(find('table'), trials, {
-  address,
-  chosen(ticked) {
-    compare.hidden = ticked.length === 0;
-    compare.textContent = ticked.length > 8 ? 'Compare the first 8' : `Compare ${ticked.length}`;
-    compare.href = `compare?trials=${ticked.map(trial => `${sweep}/${trial}`)}`;
-  },
-});
-choose();
-
-// The running and the best trials have colours. A trial keeps its colour for as long as it's one of them.
-const MOST_CURVES = 200, // see CurveUpdates
-  MOST_RUNNING_HUES = 4;
-const idOf = row => `${sweep}/${trials.at(TRIAL, row)}`;
-const charts = curves({
-  light: id => trials.light(id ? trials.columns[TRIAL].indexOf(+id.split('/')[1]) : -1),
-  choose(id) {
-    location.href = `sweeps/${id}`;
-  },
-});
-let hues = new Map();
-function showCurves() {
-  const byPlace = (a, b) => (trials.place[a] ?? trials.count) - (trials.place[b] ?? trials.count);
-  const started = trials.shown.filter(row => trials.state(row) !== 'queued' || trials.step(row) > 0).sort(byPlace),
-    running = started.filter(row => trials.state(row) === 'running');
-  const rows = [...new Set([...running.slice(0, MOST_RUNNING_HUES), ...started])].slice(0, MOST_CURVES);
-  const coloured = rows.slice(0, HUES.length).sort(byPlace);
-  hues = new Map([...hues].filter(([row]) => coloured.includes(row)));
-  const free = HUES.filter(hue => ![...hues.values()].includes(hue));
-  for (const row of coloured.filter(row => !hues.has(row))) hues.set(row, free.shift());
-
-  const describe = row => ({
-    id: idOf(row),
-    label: `trial ${trials.at(TRIAL, row)}`,
-    hue: hues.get(row),
-    value: trials.at(VALUE, row) == null ? '' : trials.formatValue(row),
-    details: trials.axes
-      .filter(axis => trials.at(axis.column, row) != null)
-      .map(axis => `${axis.name}=${trials.text(axis.column, trials.at(axis.column, row), precise)}`)
-      .join(' '),
-  });
-  const grey = rows.slice(HUES.length),
-    rest =
-      started.length > rows.length ? `; to see the other ${count(started.length - rows.length)}, filter above` : '';
-  return charts.show([...coloured, ...grey].map(describe), grey.length ? `${grey.length} more in grey${rest}` : '');
-}
+table(find('table'), trials, { address, notify: offerComparison, compare: () => find('compare').click() });
+trials.choose(query.value);
 trials.addEventListener('shown', showCurves);
-trials.addEventListener('lit', () => charts.light(trials.lit < 0 ? null : idOf(trials.lit)));
+trials.addEventListener('lit', () => charts.light(trials.lit && idOf(trials.lit)));
 
-// Show the pictures of all trials at the same step. They can be compared, because all of them use the same latent codes.
-const showCards = stepSlider(),
-  stepsByPicture = new Map();
-async function loadSteps({ dataset: { trial, last } }) {
-  // Unlike `load`, this doesn't retry, so a trial whose pictures can't be listed doesn't block the others.
-  const answer = await fetch(`sweeps/${trial}/samples`);
-  if (answer.ok) stepsByPicture.set(last, await answer.json());
-}
-async function pictures() {
-  const listImages = () => [...document.querySelectorAll('.bests img')];
-  const unknown = listImages().filter(image => !stepsByPicture.has(image.dataset.last));
-  await Promise.allSettled(unknown.map(loadSteps));
-  showCards(listImages().map(image => ({ image, steps: stepsByPicture.get(image.dataset.last) ?? [] })));
-}
-
-on('trials', ({ revision, rows }) => {
-  trials.take(rows);
-  trials.revision = revision;
-  say();
-});
-addEventListener('news', pictures);
-const drawn = showCurves(),
-  columns = new URLSearchParams(trials.metrics.map(name => ['column', name]));
-listen(() => `${here}/live?after=${trials.revision}&${columns}&${charts.query()}`);
-await Promise.all([drawn, pictures()]);
-document.body.dataset.ready = '';
+on('trials', data => data.fields.index.length && trials.take(data));
+const drawn = showCurves();
+listen(() => `after=${trials.revision}&${charts.query()}`);
+await Promise.all([drawn, pictured]);

@@ -1,135 +1,112 @@
 // The table of trials. The page only contains the rows that are visible at the moment, so it scrolls fast even with ten thousand trials.
-import { colours, element, precise, span } from './draw.js';
-import { FIRST, STATE, TRIAL, VALUE } from './trials.js';
+import { readView, writeView } from './address.js';
+import { colours, element } from './draw.js';
+import { morphChildren } from './morph.js';
 
 const HEIGHT = 32,
   SPARE = 8;
 
-/** @param address Returns the address of a trial. @param chosen Called with the ticked trials. */
-export function table(place, trials, { address, chosen }) {
-  // The last two columns of the data have no column in the table. They are the reason, which is shown next to the state, and the rank.
-  const names = trials.names.slice(0, -2),
-    why = names.length,
-    time = FIRST + trials.axes.length + 1, // a hyperparameter may have the same name
-    ticked = new Set();
-  let [by, down, order] = [VALUE, trials.higherIsBetter, []];
+/** @param address Returns the address of a trial. @param notify Gets the numbers of the ticked trials. @param compare Called for Enter on a tick. */
+export function table(place, trials, { address, notify, compare }) {
+  const ticked = new Set((readView('ticks')?.match(/\d+/g) ?? []).map(Number));
+  const head = element('tr'),
+    body = element('tbody'),
+    grid = place.appendChild(element('table', {}, element('thead', {}, head), body));
+  const isBestDown = trials.goal.worseSide < 0;
+  let order = [];
 
-  const heads = names.map((name, column) =>
-    element(
-      'th',
-      { scope: 'col' },
-      element('button', {
-        type: 'button',
-        textContent: column === VALUE && trials.isDistance ? 'Image distance' : name,
-        title: trials.hints[column],
-        onclick() {
-          [by, down] = [column, by === column ? !down : column === VALUE ? trials.higherIsBetter : column > STATE];
-          place.scrollTop = 0;
-          sort();
-        },
-      }),
-    ),
-  );
-  const body = element('tbody'),
-    grid = element(
-      'table',
-      {},
-      element(
-        'thead',
-        {},
-        element(
-          'tr',
-          {},
-          element('th', { scope: 'col' }, element('span', { className: 'hidden', textContent: 'compare' })),
-          ...heads,
-        ),
-      ),
-      body,
-    );
-  place.append(grid);
+  /** Returns the column to sort by, and the direction. */
+  function readSorting() {
+    const by = trials.columns.find(column => column.name === readView('sort'));
+    return by ? { by, isDown: readView('order') === 'down' } : { by: trials.goal, isDown: isBestDown };
+  }
+
+  function sortBy(column) {
+    const { by, isDown } = readSorting(),
+      startsDown = column === trials.goal ? isBestDown : column !== trials.number && column !== trials.state;
+    writeView({ sort: column.name, order: (by === column ? !isDown : startsDown) ? 'down' : null });
+    place.scrollTop = 0;
+    sort();
+  }
 
   function sort() {
-    // Sort the column of the sweep's metric by place, because values that were measured at different steps can't be compared.
-    const column = by === VALUE ? trials.place : trials.columns[by],
-      isUp = by === VALUE ? down === trials.higherIsBetter : !down,
-      sign = isUp ? 1 : -1;
-    order = trials.shown.toSorted(
-      (a, b) => (column[a] == null) - (column[b] == null) || sign * (column[a] - column[b]) || a - b,
-    );
-    heads.forEach((head, i) =>
-      i === by ? head.setAttribute('aria-sort', down ? 'descending' : 'ascending') : head.removeAttribute('aria-sort'),
-    );
+    // Sort the goal by place, because values that were measured at different steps can't be compared.
+    const { by, isDown } = readSorting(),
+      read = by === trials.goal ? trial => trials.places.get(trial) * trials.goal.worseSide : by.read;
+    const isMissing = trial => Number.isNaN(read(trial) ?? NaN),
+      sign = isDown ? -1 : 1;
+    order = trials.shown.toSorted((a, b) => isMissing(a) - isMissing(b) || sign * (read(a) - read(b)) || 0);
+    const direction = isDown ? 'descending' : 'ascending';
+    morphChildren(head, [
+      element('th', { scope: 'col' }, element('span', { className: 'hidden' }, 'compare')),
+      ...trials.columns.map(column => createHeading(column, column === by ? direction : null)),
+    ]);
     fill();
+  }
+
+  function createHeading(column, ariaSort) {
+    const button = element('button', { type: 'button', title: column.hint ?? '' }, column.title ?? column.name);
+    button.onclick = () => sortBy(column);
+    return element('th', { id: `column-${encodeURIComponent(column.name)}`, scope: 'col', ariaSort }, button);
   }
 
   function fill() {
     const first = Math.max(0, Math.floor(place.scrollTop / HEIGHT) - SPARE),
       last = Math.min(order.length, first + Math.ceil(place.clientHeight / HEIGHT) + 2 * SPARE);
-    grid.setAttribute('aria-rowcount', order.length + 1);
-    const focus = document.activeElement?.closest('tr')?.dataset.row;
-    body.replaceChildren(
-      gap(first),
-      ...order.slice(first, last).map((row, i) => line(row, first + i + 2)),
-      gap(order.length - last),
-    );
-    if (focus !== undefined) body.querySelector(`[data-row="${focus}"] input`)?.focus({ preventScroll: true });
+    grid.ariaRowCount = order.length + 1;
+    morphChildren(body, [
+      createGap('above', first),
+      ...order.slice(first, last).map((trial, i) => createRow(trial, first + i + 2)),
+      createGap('below', order.length - last),
+    ]);
   }
 
-  function gap(rows) {
-    const cell = element('td', { colSpan: names.length + 1 });
+  function createGap(id, rows) {
+    const cell = element('td', { colSpan: trials.columns.length + 1 });
     cell.style.height = `${rows * HEIGHT}px`;
-    return element('tr', { className: 'gap', ariaHidden: 'true', hidden: rows === 0 }, cell);
+    return element('tr', { id, className: 'gap', ariaHidden: 'true', hidden: rows === 0 }, cell);
   }
 
-  function line(row, number) {
-    const trial = trials.at(TRIAL, row);
-    const box = element('input', {
-      type: 'checkbox',
-      checked: ticked.has(trial),
-      onchange() {
-        ticked[box.checked ? 'add' : 'delete'](trial);
-        chosen([...ticked]);
-      },
-    });
-    box.setAttribute('aria-label', `Compare trial ${trial}`);
-    const made = element(
+  function createRow(trial, ariaRowIndex) {
+    const { index } = trial,
+      box = element('input', { type: 'checkbox', checked: ticked.has(index), ariaLabel: `Compare trial ${index}` });
+    box.onchange = () => {
+      ticked[box.checked ? 'add' : 'delete'](index);
+      writeView({ ticks: [...ticked].join(' ') });
+      notify([...ticked]);
+    };
+    box.onkeydown = event => (event.key === 'Enter' && ticked.size > 0 ? compare() : undefined);
+    const row = element(
       'tr',
-      { className: row === trials.lit ? 'lit' : '' },
+      { id: `row-${index}`, className: trial === trials.lit ? 'lit' : '', ariaRowIndex },
       element('td', {}, box),
-      ...names.map((_, column) => cell(row, column)),
+      ...trials.columns.map(column => createCell(trial, column)),
     );
-    made.dataset.row = row;
-    made.setAttribute('aria-rowindex', number);
-    return made;
+    row.onpointerenter = () => trials.light(trial);
+    return row;
   }
 
-  function cell(row, column) {
-    const value = trials.at(column, row),
-      text = column === VALUE ? trials.formatValue(row) : trials.text(column, value, column === time ? span : precise);
-    if (column === TRIAL) return element('td', {}, element('a', { href: address(value), textContent: value }));
-    if (column === STATE) {
-      const reason = trials.at(why, row) ?? '';
-      return element(
-        'td',
-        { className: 'why', title: reason },
-        element('span', { className: `state ${trials.states[value]}`, textContent: trials.states[value] }),
-        element('small', { textContent: reason }),
-      );
+  function createCell(trial, column) {
+    const text = column.format(trial);
+    if (column === trials.number) return element('td', {}, element('a', { href: address(trial) }, text));
+    if (column === trials.state) {
+      const state = element('span', { className: `state ${text}` }, text),
+        note = element('small', { className: trial.failure ? 'bad' : '' }, trial.note);
+      return element('td', { className: 'why', title: trial.note }, state, note);
     }
-    if (column !== VALUE || value == null) return element('td', { textContent: text });
+    if (column !== trials.goal || trial.value === null) return element('td', {}, text);
     const dot = element('i');
-    dot.style.background = colours().scale[trials.tone(row)];
+    dot.style.background = trials.places.has(trial) ? colours().scale[trials.tone(trial)] : colours().bad;
     return element('td', { className: 'value' }, dot, text);
   }
 
   place.addEventListener('scroll', fill);
   new ResizeObserver(fill).observe(place);
   addEventListener('theme', fill);
-  body.addEventListener('pointerover', event => trials.light(+(event.target.closest('tr')?.dataset.row ?? -1)));
-  body.addEventListener('pointerleave', () => trials.light(-1));
+  body.addEventListener('pointerleave', () => trials.light(null));
   trials.addEventListener('lit', () => {
-    for (const one of body.children) one.classList.toggle('lit', one.dataset.row === String(trials.lit));
+    for (const row of body.children) row.classList.toggle('lit', row.id === `row-${trials.lit?.index}`);
   });
   trials.addEventListener('shown', sort);
-  sort();
+  notify([...ticked]);
 }

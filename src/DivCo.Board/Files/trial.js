@@ -1,19 +1,23 @@
 // The page of a trial: its curves, and its sample pictures.
-import { listen, on } from './live.js';
+import { readView, writeView } from './address.js';
 import { curves } from './curves.js';
+import { listen, onUpdate } from './live.js';
+import { showPicture } from './pictures.js';
 import { rowCard } from './rows.js';
+import { readSteps } from './slider.js';
 
+const FRAME = 450;
 const find = id => document.getElementById(id),
-  here = location.pathname.replace(/\/$/, '');
-const trial = here.split('/').slice(-2).join('/'),
-  workers = +find('facts').dataset.workers;
-let marks = { events: [], skips: [] };
+  facts = find('facts'),
+  { trial } = facts.dataset;
+let marks,
+  steps = [];
 
 /** Returns the step ranges in which fewer workers trained than requested. They explain dips in speed. */
 function lacks() {
   return marks.events
     .map((event, i) => ({ from: event.step, to: marks.events[i + 1]?.step ?? marks.step, workers: event.workers }))
-    .filter(span => span.workers > 0 && span.workers < workers && span.to > span.from);
+    .filter(span => span.workers > 0 && span.workers < marks.workers && span.to > span.from);
 }
 
 const charts = curves({
@@ -26,45 +30,59 @@ const charts = curves({
   explain: step =>
     lacks()
       .filter(span => step >= span.from && step < span.to)
-      .map(span => ['workers', `${span.workers} of ${workers}`]),
-  choose: (_, pointed) => show(steps.findLastIndex(step => step <= pointed)),
+      .map(span => ['workers', `${span.workers} of ${marks.workers}`]),
+  choose: (_, pointed) => choose(steps.findLastIndex(step => step <= pointed)),
 });
-const draw = () => charts.show([{ id: trial, label: 'value', hue: 'accent' }]);
 
-// Sample pictures, from the first checkpoint to the last.
-const slider = find('step'),
-  picture = find('sample'),
-  view = picture.closest('.view'),
-  samples = find('samples');
-let steps = samples.dataset.steps.split(',').filter(Boolean).map(Number),
-  playing;
+// Sample pictures, from the first checkpoint to the last. The page follows the latest one, until the user chooses another.
+const [slider, picture, play] = ['step', 'sample', 'play'].map(find);
+let chosen = +readView('pictures') || Infinity,
+  playing = null;
 
 // The card below the picture compares the first step, or one that the user chooses, with the step of the slider.
 const [earlier, current] = [
-  { trial, title: 'compared with', steps, step: steps[0] },
-  { trial, title: 'samples at', steps, step: steps.at(-1) },
+  { trial, title: 'compared with', steps },
+  { trial, title: 'samples at', steps },
 ];
 const card = rowCard([current, earlier]);
-function show(i) {
-  if (i < 0 || !steps.length) return;
-  slider.value = i;
-  slider.nextElementSibling.value = `step ${steps[i]}`;
-  picture.src = picture.parentElement.href = `${here}/samples/${steps[i]}`;
-  picture.alt = `Samples after step ${steps[i]}`;
-  current.step = steps[i];
-  card.draw();
+
+function show() {
+  if (!steps.length) return null;
+  const step = steps.findLast(step => step <= chosen) ?? steps[0],
+    address = `sweeps/${trial}/samples/${step}`;
+  slider.value = steps.indexOf(step);
+  slider.ariaValueText = slider.nextElementSibling.value = `step ${step}`;
+  if (picture.dataset.address !== address) current.step = step;
+  picture.parentElement.href = address;
+  picture.alt = `Samples after step ${step}`;
+  return Promise.all([showPicture(picture, address), card.draw()]);
 }
+
+function choose(position) {
+  if (position < 0) return null;
+  const isLatest = position === steps.length - 1;
+  chosen = isLatest ? Infinity : steps[position];
+  writeView({ pictures: isLatest ? null : chosen });
+  return show();
+}
+
+function setPlaying(run) {
+  playing = run;
+  Object.assign(play, run ? { textContent: '❚❚', ariaLabel: 'Pause' } : { textContent: '▶', ariaLabel: 'Play' });
+}
+
 slider.oninput = () => {
-  clearInterval(playing);
-  show(+slider.value);
+  setPlaying(null);
+  choose(+slider.value);
 };
-find('play').onclick = async () => {
-  clearInterval(playing);
-  // Load all pictures before the animation starts, so that it doesn't wait for each one.
-  await Promise.allSettled(steps.map(step => Object.assign(new Image(), { src: `${here}/samples/${step}` }).decode()));
-  let i = 0;
-  show(i);
-  playing = setInterval(() => (++i < steps.length ? show(i) : clearInterval(playing)), 450);
+play.onclick = async () => {
+  if (playing) return setPlaying(null);
+  const run = {};
+  setPlaying(run);
+  for (let position = chosen === Infinity ? 0 : +slider.value; playing === run; position++) {
+    await Promise.all([choose(position), new Promise(over => setTimeout(over, FRAME))]);
+    if (playing === run && position === steps.length - 1) setPlaying(null);
+  }
 };
 
 picture.parentElement.onclick = event => {
@@ -75,23 +93,13 @@ picture.parentElement.onclick = event => {
   card.open(isKey ? 0 : ((event.clientY - box.top) / box.height) * picture.naturalHeight);
 };
 
-on('samples', now => {
-  const wasLast = +slider.value === steps.length - 1 || !steps.length;
-  steps = earlier.steps = current.steps = now;
+await onUpdate(() => {
+  marks = JSON.parse(facts.dataset.marks);
+  steps = earlier.steps = current.steps = readSteps(facts);
   earlier.step ??= steps[0];
   slider.max = steps.length - 1;
-  slider.parentElement.hidden = steps.length < 2;
-  view.hidden = steps.length === 0;
-  samples.hidden &&= steps.length === 0;
-  samples.lastElementChild.hidden = steps.length > 0;
-  if (wasLast) show(steps.length - 1);
-  else card.draw();
+  find('player').hidden = steps.length < 2;
+  find('view').hidden = steps.length === 0;
+  return Promise.all([charts.show([{ id: trial, label: 'value', hue: 'accent' }]), show()]);
 });
-on('marks', now => {
-  marks = now;
-  draw();
-});
-
-await Promise.all([draw(), card.draw()]);
-listen(() => `${here}/live?${charts.query()}`);
-document.body.dataset.ready = '';
+listen(charts.query);

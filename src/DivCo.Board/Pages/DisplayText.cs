@@ -17,7 +17,9 @@ internal static class DisplayText
         value switch
         {
             null => "–",
-            { } number when !double.IsFinite(number) => "not finite",
+            double.NaN => "NaN",
+            double.PositiveInfinity => "∞",
+            double.NegativeInfinity => "−∞",
             { } number => ValueDigits.Format(number, digits).Replace('-', '−'),
         };
 
@@ -37,8 +39,10 @@ internal static class DisplayText
     public static string Setting(Value? value) =>
         value?.KindCase switch
         {
-            Value.KindOneofCase.NumberValue => Number(value.NumberValue),
+            Value.KindOneofCase.NumberValue => ValueDigits.FormatSetting(value.NumberValue).Replace('-', '−'),
             null or Value.KindOneofCase.None => "–",
+            _ when ArgumentValue.Show(value).Split(' ', 2) is [ArgumentValue.TupleTag, var items]
+                    && !value.HasStringValue => $"({items[1..^1]})",
             _ => ArgumentValue.Show(value),
         };
 
@@ -104,16 +108,19 @@ internal static class DisplayText
         TrialFields.All.FirstOrDefault(field => field.Path == name)?.Help
         ?? (TrainingWay.Of(spec).Defines(name) ? KnownMetrics.Describe(name) : "");
 
-    /// <summary>Returns the text beside a trial's state in tables: whether the trial is inexact, and <see cref="Why"/>.</summary>
+    /// <summary>Returns the text beside a trial's state in tables: whether the trial is the baseline or inexact, and <see cref="Why"/>.</summary>
     public static string Note(Trial trial) =>
         string.Join(
             "; ",
-            new[] { trial.Inexact ? "inexact" : "", Reasons.WithoutDevice(States.Headline(Why(trial))) }.Where(part =>
-                part.Length > 0
-            )
+            new[]
+            {
+                trial.IsBaseline ? "baseline" : "",
+                trial.Inexact ? "inexact" : "",
+                Reasons.WithoutDevice(States.Headline(Why(trial))),
+            }.Where(part => part.Length > 0)
         );
 
-    /// <summary>Returns why a trial waits, was paused or stopped, failed or collapsed. Empty if none of this happened.</summary>
+    /// <summary>Returns why a trial waits, was paused or stopped, failed, collapsed or has NaNs. Empty if none of this happened.</summary>
     public static string Why(Trial trial)
     {
         if (trial.Waiting != "")
@@ -123,15 +130,49 @@ internal static class DisplayText
 
         if (trial.State is not (State.Paused or State.Stopped or State.CutShort or State.Interrupted or State.Failed))
         {
-            return trial.Collapse is { } collapse ? CollapseText.Describe(collapse.Step, collapse.Reason) : "";
+            return trial.Collapse is { } collapse
+                ? CollapseText.Describe(collapse.Step, collapse.Reason)
+                : DescribeNaNs(trial);
         }
 
         return trial.Reason;
     }
 
     /// <summary>Returns whether something is wrong with a trial. That includes waiting because the disk is full, but not waiting for devices.</summary>
-    public static bool HasProblem(Trial trial) =>
-        trial.State == State.Failed || trial.Collapse is not null || trial.HasProblem;
+    public static bool HasProblem(Trial trial) => trial.HasProblem || FindFailure(trial) != "";
+
+    /// <summary>Returns a word for what has gone wrong in a trial's training, such as "diverged". Empty if nothing has.</summary>
+    public static string FindFailure(Trial trial) =>
+        trial switch
+        {
+            { Diverged: true } => "diverged",
+            { State: State.Failed } => "failed",
+            { Collapse: not null } => "collapsed",
+            _ => ListNaNs(trial).Any() ? "NaN" : "",
+        };
+
+    /// <summary>Returns the words beside a trial's name in legends and cards. Empty for an ordinary trial that has succeeded.</summary>
+    public static IEnumerable<string> ListTags(Trial trial)
+    {
+        string[] tags =
+        [
+            trial.IsBaseline ? "baseline" : "",
+            trial.State == State.Succeeded ? "" : trial.State.Describe(),
+            FindFailure(trial),
+            trial.Inexact ? "inexact" : "",
+        ];
+        return tags.Where(tag => tag != "").Distinct();
+    }
+
+    /// <summary>Returns the step of a trial's best measurement. Null if the trial counts with its end, or has no value.</summary>
+    public static int? FindBestStep(Trial trial) => trial.HasBestStep ? trial.BestStep : null;
+
+    /// <summary>Returns the step that a trial's value belongs to. Null if it has no checkpoint.</summary>
+    public static int? FindValueStep(Trial trial) =>
+        FindBestStep(trial) ?? FindStep(trial.Sample) ?? trial.Checkpoint?.Step;
+
+    /// <summary>Returns 1 if higher values of a goal are worse, and otherwise -1.</summary>
+    public static int FindWorseSide(Metric goal) => goal.Direction == SweepSpecRules.Minimize ? 1 : -1;
 
     public static int Index(Trial trial) => TrialId.Parse(trial.Id).Index;
 
@@ -139,18 +180,12 @@ internal static class DisplayText
 
     public static string Address(Trial trial) => $"sweeps/{trial.Id}";
 
-    /// <summary>
-    /// Returns the address of a trial's latest picture. The address contains the trial's latest result. So it changes with each result, and open
-    /// pages load the new picture.
-    /// </summary>
-    public static string Picture(string trial, double? value, bool isSmall = true) =>
-        $"sweeps/{trial}/samples/last{(isSmall ? "/thumbnail" : "")}?of={value?.ToString("R")}";
+    /// <summary>Returns a text that differs between a sweep and a later one with the same id.</summary>
+    public static string Identify(Sweep sweep) => $"{sweep.Id} {sweep.Status.SubmittedAt?.ToDateTimeOffset():O}";
 
-    /// <summary>Returns the address of the thumbnail that a trial's value belongs to.</summary>
-    public static string CardPicture(Trial trial) =>
-        FindStep(trial.Sample) is { } step
-            ? $"sweeps/{trial.Id}/samples/{step}/thumbnail?of={trial.Value:R}"
-            : Picture(trial.Id, trial.Value);
+    /// <summary>Returns the address of the best trial's thumbnail. It changes with the trial's value, so that open pages load the new picture.</summary>
+    public static string BestPicture(SweepStatus status) =>
+        $"sweeps/{status.Best}/samples/best/thumbnail?of={status.BestValue:R}-{status.SubmittedAt?.Seconds}";
 
     /// <summary>Returns the step in a picture's name, such as 200 for step-000200.png. Null if the name has none.</summary>
     public static int? FindStep(string picture) =>
@@ -194,9 +229,17 @@ internal static class DisplayText
             .Spec.Parameters.Keys.Order(StringComparer.Ordinal)
             .Select(path => (ArgumentValue.ShortenPath(path, sweep.Spec.Parameters.Keys), path));
 
-    /// <summary>
-    /// Returns whether a sweep can get more trials. Only a grid search without a limit can't get more, because it already has all combinations.
-    /// </summary>
-    public static bool CanExtend(Sweep sweep) =>
-        sweep.Spec.Method != SearchMethods.Grid || sweep.Spec.Limits.HasMaxTrials;
+    /// <summary>Returns whether a sweep has settings left to try, beyond those that it plans to.</summary>
+    public static bool CanAddTrials(Sweep sweep) =>
+        sweep.Spec.Parameters.Count > 0
+        && sweep.Spec.Limits.MaxTrials
+            < Math.Min(SweepLimits.MaxTrials, new SearchSpace(sweep.Spec.Parameters).Combinations);
+
+    private static string DescribeNaNs(Trial trial) =>
+        ListNaNs(trial).Order(StringComparer.Ordinal).FirstOrDefault() is { } name
+            ? $"{name} is {Number(trial.Metrics[name])}"
+            : "";
+
+    private static IEnumerable<string> ListNaNs(Trial trial) =>
+        trial.Metrics.Where(metric => !double.IsFinite(metric.Value)).Select(metric => metric.Key);
 }

@@ -18,6 +18,12 @@ internal static class PageFiles
         ])
     )[..12];
 
+    /// <summary>The scripts of a sweep's page, which the other pages mostly share. The browser loads them while it waits for a page.</summary>
+    public static IEnumerable<string> Preloaded =>
+        _files
+            .Keys.Where(name => name.EndsWith(".js", StringComparison.Ordinal))
+            .Except(["theme.js", "login.js", "page.js", "compare.js", "trial.js", "rows.js"]);
+
     public static string AddressOf(string name) => $"files/{_hash}/{name}";
 
     public static async Task<IResult> Send(HttpContext call, string name)

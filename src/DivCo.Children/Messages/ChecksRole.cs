@@ -31,7 +31,9 @@ public static class ChecksRole
 
     /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
     /// <param name="MayTrain">True if the child should keep the rehearsal as its next step, unless it finds something.</param>
-    public sealed record Audit(int Step, DatasetBatch Batch, bool MayTrain) : ChildRequest<AuditResult>;
+    /// <param name="SpanFile">As in <see cref="TrainingRole.Train"/>. If it asks for the end, the child only rehearses the step once, and compares nothing.</param>
+    public sealed record Audit(int Step, DatasetBatch Batch, bool MayTrain, SafeFileHandle SpanFile)
+        : ChildRequest<AuditResult>;
 
     /// <summary>Validates the current state although that isn't due, and undoes all that the validation changes. Shard 0 returns its metrics.</summary>
     /// <param name="Step">Number of completed steps.</param>
@@ -83,6 +85,7 @@ public sealed record AuditResult(StateProof? Proof, string? Failure, CarriedStat
 
 /// <summary>The result of the first rehearsal of a step, from its initial weights.</summary>
 /// <param name="Curves">Names of the returned values.</param>
+/// <param name="Optimizers">Number of the loop's optimizers.</param>
 /// <param name="FirstValidation">Number of completed steps at the first validation. Null if there is none, or if that's unknown.</param>
 /// <param name="Summary">Lines that say how the step is trained.</param>
 /// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
@@ -90,6 +93,7 @@ public sealed record AuditResult(StateProof? Proof, string? Failure, CarriedStat
 /// <param name="Optimizer">Those of its second file.</param>
 public sealed record ProbeResult(
     IReadOnlyList<string> Curves,
+    int Optimizers,
     int? FirstValidation,
     IReadOnlyList<string> Summary,
     IReadOnlyList<string> Warnings,

@@ -12,13 +12,12 @@ public sealed record ChildFinding(string Target, IReadOnlyList<string> Terms, Fa
     /// <summary>Returns a child's text as one short line.</summary>
     public static string Clean(string text)
     {
-        var line = string.Concat(text.Take(MaxLetters).Select(letter => char.IsControl(letter) ? ' ' : letter));
+        var line = string.Concat(text.Take(MaxLetters)).ReplaceLineEndings(" ");
         return text.Length > MaxLetters ? $"{line}..." : line;
     }
 
     /// <summary>Like <see cref="Clean"/>, with room for several sentences.</summary>
-    public static string CleanWarning(string text) =>
-        string.Concat(ChildException.Shorten(text).Select(letter => char.IsControl(letter) ? ' ' : letter));
+    public static string CleanWarning(string text) => ChildException.Shorten(text).ReplaceLineEndings(" ");
 
     /// <param name="shard">The shard that has it. Null if there is only one.</param>
     public Fault ToFault(int? shard) =>

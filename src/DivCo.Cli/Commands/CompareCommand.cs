@@ -1,7 +1,6 @@
 using System.CommandLine;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Results;
 using DivCo.Engine.Pictures;
 using DivCo.Formats;
 using DivCo.Tasks.Pictures;
@@ -76,14 +75,20 @@ internal static class CompareCommand
     {
         var (sweep, named) = await connection.GetSweepOrTrial(id);
         var trial = named ?? sweep.Status.Trials[CheckpointAddress.Parse(id)!.ChooseTrial(sweep).Index];
+
+        // A loop may have no picture of its best step. It then shows its latest one.
+        var pictures = await connection.Checkpoints.ListSamplesAsync(new() { TrialId = trial.Id }, connection.Deadline);
+        var ofBest = trial.HasBestStep ? TrialFolders.NamePicture(trial.BestStep) : "";
+        var showsBest = pictures.Samples.Any(sample => sample.Name == ofBest);
+        var metrics = (showsBest ? trial.BestCheckpoint?.Metrics : null) ?? trial.Metrics;
         var picture = await connection.Checkpoints.DownloadSampleAsync(
-            new() { TrialId = trial.Id },
+            new() { TrialId = trial.Id, Name = showsBest ? ofBest : "" },
             connection.Deadline
         );
         var values =
             from name in new[] { SweepTables.ComparedMetric(sweep), MetricNames.SpreadRatio }.Distinct()
-            where trial.Metrics.ContainsKey(name)
-            select $"{name} {trial.Metrics[name]:G3}";
+            where metrics.ContainsKey(name)
+            select $"{name} {metrics[name]:G3}";
         string[] caption = [trial.Id, Display.FormatParameters(trial), string.Join(", ", values)];
         return (picture.Data.ToByteArray(), caption);
     }

@@ -2,7 +2,6 @@ using System.CommandLine;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Results;
 using DivCo.Formats;
 
 namespace DivCo.Cli.Commands;
@@ -13,7 +12,7 @@ internal static class DownloadCommand
     public static readonly Argument<string> Address = new("id")
     {
         Description =
-            "<sweep> for all its results; <sweep>/<index> for a trial's last checkpoint; add @<step> or @best for another one",
+            "<sweep> for all its results; <sweep>/<index> for a trial's best checkpoint; add @<step> or @last for another one",
     };
 
     public static readonly Option<bool> Picture = new("--picture")
@@ -33,7 +32,7 @@ internal static class DownloadCommand
         var isPicture = arguments.GetValue(Picture);
         if (CheckpointAddress.Parse(id) is not { } address || (isPicture && address.Step is not null))
         {
-            var steps = isPicture ? "without @" : "optionally with @<step> or @best";
+            var steps = isPicture ? "without @" : "optionally with @<step>, @best or @last";
             throw new CommandException(
                 ExitCode.Usage,
                 $"'{id}' is not a valid id; expected <sweep> or <sweep>/<index>, {steps}"
@@ -58,7 +57,7 @@ internal static class DownloadCommand
 
         var warning = sweep.HasEnded() ? "" : $"; the sweep is still {sweep.Status.State.Describe()}";
         var advice = isWhole
-            ? $"\nto use its best trial: {new NextCommands().UseAt(Display.QuoteForShell(path), sweep)}"
+            ? $"\nto use its best trial: {new NextCommands().UseAt(ShellText.Quote(path), sweep)}"
             : "";
         terminal.WriteResult(
             new

@@ -1,15 +1,17 @@
 using System.CommandLine;
 using DivCo.Api.V1;
 using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco extend</c>: continues a sweep with more trials, other limits or a changed sweep file.</summary>
+/// <summary><c>divco extend</c>: continues a sweep with more trials or steps, other limits or a changed sweep file.</summary>
 internal static class ExtendCommand
 {
     private const string PriorityField = "resources.priority";
@@ -26,7 +28,7 @@ internal static class ExtendCommand
         SweepLimits.MaxTrials
     );
     public static readonly Option<string[]> Set = Arguments.Assignments(
-        "Change a limit or the priority, such as limits.max_hours=8 or resources.priority=1; can be repeated"
+        "Change the steps, the epochs, a limit or the priority, such as steps=4000 or limits.max_hours=8; can be repeated"
     );
 
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
@@ -44,13 +46,26 @@ internal static class ExtendCommand
             request.Priority = resources.Priority;
         }
 
+        if (changed.Trial is { HasSteps: true })
+        {
+            request.Steps = changed.Trial.Steps;
+        }
+
+        if (changed.Trial is { HasEpochs: true })
+        {
+            request.Epochs = changed.Trial.Epochs;
+        }
+
         ResolvedSpec? asked = null;
         if (arguments.GetValue(File) is { } path)
         {
             var file = await CodePacker.ReadAsync(path, arguments, terminal, cancel);
             asked = SpecInput.Read(file, terminal);
         }
-        else if (request is { MoreTrials: 0, Confirm: false, Limits: null, HasPriority: false })
+        else if (
+            request is { MoreTrials: 0, Confirm: false, Limits: null, HasPriority: false }
+            && changed.Trial is null
+        )
         {
             throw new CommandException(
                 ExitCode.Usage,
@@ -59,15 +74,15 @@ internal static class ExtendCommand
         }
 
         using var connection = NearestServer.Connect(arguments, cancel);
-        if (asked is { Given: var given } && (TrainingWay.Of(given) == TrainingWay.Python || EpochFields.AreSet(given)))
+        var before = await connection.GetSweepAsync(request.Id!, cancellationToken: cancel);
+        if (asked is not null)
         {
-            var stored = await connection.GetSweepAsync(request.Id!, cancellationToken: cancel);
-            asked = ResolvedSpec.Of(KeepFindings(given, stored.Spec));
+            asked = ResolvedSpec.Of(StoredChoices.Keep(asked.Given, before.Spec));
+            GoalCheck.RequireForNewSearch(asked, before.Spec);
         }
 
         if (connection.Folder is not null)
         {
-            var before = await connection.GetSweepAsync(request.Id!, cancellationToken: cancel);
             var amendment = new SweepAmendment(before, Plan(asked?.Complete ?? before.Spec, request), SendAsync);
             return await RunCommand.TrainAsync(arguments, amendment, terminal, cancel);
         }
@@ -97,17 +112,23 @@ internal static class ExtendCommand
                 request.Spec = await SweepUpload.SendAsync(server, asked, terminal, cancel);
             }
 
+            if (HasOtherLength(before.Spec, asked, request))
+            {
+                await ChosenSweep.StopAsync(server, request.Id!, terminal, cancel);
+            }
+
             return await server.Sweeps.ExtendAsync(request, server.CheckDeadline);
         }
     }
 
-    /// <summary>Completes a changed sweep file with what the check of the sweep's start has found.</summary>
-    public static SweepSpec KeepFindings(SweepSpec asked, SweepSpec stored)
+    private static bool HasOtherLength(SweepSpec stored, ResolvedSpec? asked, ExtendRequest request)
     {
-        var spec = CheckpointSteps.Fill(asked, stored.Trial.Checkpoint?.Every).Clone();
-        spec.Trial ??= new();
-        spec.Trial.Loader ??= stored.Trial.Loader;
-        return spec;
+        if (request.HasSteps || request.HasEpochs)
+        {
+            asked = ResolvedSpec.Of(StoredChoices.WithLength(asked?.Given ?? stored, request));
+        }
+
+        return asked is not null && LongerTraining.Find(stored, asked.Complete) is not null;
     }
 
     private static ResolvedSpec Plan(SweepSpec complete, ExtendRequest request)
@@ -129,11 +150,15 @@ internal static class ExtendCommand
         {
             var field = assignment.Split('=')[0];
             var start = $"--set {Violation.Shorten(assignment)}";
-            if (field is not ("limits" or PriorityField) && !field.StartsWith("limits.", StringComparison.Ordinal))
+            var isLength = field is "steps" or "epochs" or "trial.steps" or "trial.epochs";
+            if (
+                !isLength
+                && field is not ("limits" or PriorityField)
+                && !field.StartsWith("limits.", StringComparison.Ordinal)
+            )
             {
                 errors.Add(
-                    $"{start}: extend only sets the fields of limits, and {PriorityField}; for another search, give a changed sweep file; "
-                        + "for more steps or epochs, run the sweep again with --resume"
+                    $"{start}: extend only sets steps, epochs, the fields of limits, and {PriorityField}; for another search, give a changed sweep file"
                 );
                 continue;
             }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text;
 using DivCo.Api.V1;
 using DivCo.Board;
 using DivCo.Cli.Connection;
@@ -24,18 +25,20 @@ internal static class HistoryCommand
         var names = KnownMetrics.Sort(reports.SelectMany(report => report.Metrics.Keys));
         if (!terminal.Json)
         {
+            // Tools such as cut and awk stumble over the mark, so only a file that needs it gets it.
+            var header = CsvText.FormatLine(["step", "at", .. names.Select(HistoryTable.NameColumn)]);
             terminal.Out.WriteLine(
-                string.Join(
-                    ',',
-                    ["step", "at", .. names.Select(name => TrialsCsv.Quote(HistoryTable.NameColumn(name)))]
-                )
+                terminal.IsInteractive || Ascii.IsValid(header) ? header : CsvText.ByteOrderMark + header
             );
         }
 
         foreach (var report in reports.OrderBy(report => report.Step))
         {
-            var values = names.Select(name => report.Metrics.TryGetValue(name, out var value) ? $",{value:R}" : ",");
-            terminal.WriteResult(report, $"{report.Step},{report.At?.ToDateTimeOffset():O}{string.Concat(values)}");
+            var values = names.Select(object? (name) => report.Metrics.TryGetValue(name, out var value) ? value : null);
+            terminal.WriteResult(
+                report,
+                CsvText.FormatLine([report.Step, $"{report.At?.ToDateTimeOffset():O}", .. values])
+            );
         }
     }
 }

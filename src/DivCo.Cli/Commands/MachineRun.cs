@@ -106,7 +106,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
 
     private SweepSpec Plan(ResolvedSpec spec) => DeviceAssignment.Complete(run.Amendment?.Planned ?? spec);
 
-    private Task StartServersAsync(ResolvedSpec spec)
+    private async Task StartServersAsync(ResolvedSpec spec)
     {
         var folder = servers.Folder;
         var planned = Plan(spec);
@@ -116,18 +116,25 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
             cancel
         );
         _devices = devices;
+        var sharing = MayShareGpus(planned) ? await GpuSharing.PlanAsync(planned, devices[0], terminal, cancel) : null;
         List<Gpu> used = [];
         var options = devices.Select(
             (each, i) =>
                 run.CreateServer(folder, $"silo-{i}", $"{each}", i == 0) with
                 {
                     Code = SweepCode.Of(spec.Complete).Add(run.Amendment?.Planned.Complete),
-                    ChooseDevices = ChoosesAtEachStart(planned) ? ChooseForNextStart : null,
+                    ChooseDevices = () => ChooseForNextStart(each),
                 }
         );
-        return servers.BeginAsync([.. options]);
+        await servers.BeginAsync([.. options]);
 
-        DeviceChoice ChooseForNextStart()
+        DeviceChoice ChooseForNextStart(DeviceChoice usual)
+        {
+            var chosen = ChoosesAtEachStart(planned) ? ChooseGpusAgain() : usual;
+            return sharing?.ChooseForNextStart(chosen) ?? chosen;
+        }
+
+        DeviceChoice ChooseGpusAgain()
         {
             var chosen = ChooseGpus(AssignFree(planned)[0], folder, used);
             used.AddRange(LocalMachine.ListGpus(chosen));
@@ -145,6 +152,13 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
     /// <summary>Returns true if the server only gets the GPUs that it needs, so that it may need others after a fault.</summary>
     private bool ChoosesAtEachStart(SweepSpec planned) =>
         ChoosesGpus && _processes == 1 && LocalRuntime.Of(TrainingWay.Of(planned)).OccupiesIdleGpus;
+
+    /// <summary>Returns true for a built-in task on GPUs, unless the user has listed the devices or the processes.</summary>
+    private bool MayShareGpus(SweepSpec planned) =>
+        _machine.Gpus.Count > 0
+        && run.Options.Devices is not { IsDefinite: true }
+        && _processes == 1
+        && TrainingWay.Of(planned).Runtime == TrialRuntime.Libtorch;
 
     private IReadOnlyList<DeviceChoice> ChooseDevices(SweepSpec planned)
     {

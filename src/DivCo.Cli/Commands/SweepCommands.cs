@@ -23,6 +23,11 @@ internal static class SweepCommands
         file = file.Errors.Count == 0 ? await PythonStepCheck.ObserveAsync(file, terminal, cancel) : file;
         SpecInput.Read(file, terminal);
         using var connection = NearestServer.Connect(arguments, cancel);
+        source = await new SweepFinder(source, connection, terminal, cancel).KeepSplitAsync();
+        if (source.Continued is { Trial.Dataset.HoldOut: false })
+        {
+            file = await PythonStepCheck.ObserveAsync(source.Resolve(), terminal, cancel);
+        }
 
         // The client chooses the id, not the server, so that a repeated call can't create a second sweep.
         var chosen = await new SweepFinder(source, connection, terminal, cancel).ChooseAsync(file);
@@ -132,13 +137,14 @@ internal static class SweepCommands
         using var connection = NearestServer.Connect(arguments, cancel);
         List<string> warnings = [];
         State[] states = States.FindOfSweep(arguments.GetValue(Arguments.SweepState)) is { } state ? [state] : [];
-        var sweeps = await connection.ListSweepsAsync(
-            warnings,
-            arguments.GetValue(Arguments.Owner),
-            states,
-            withSizes: true,
-            cancel
-        );
+        var request = new ListSweepsRequest
+        {
+            SubmittedBy = arguments.GetValue(Arguments.Owner) ?? "",
+            States = { states },
+            WithSizes = true,
+            WithCalls = !terminal.Json,
+        };
+        var sweeps = await connection.ListAllPagesAsync(request, warnings, cancel);
         warnings.ForEach(warning => terminal.Write(new Message(MessageKind.Warning, warning)));
         if (arguments.GetValue(Arguments.Tag) is { Length: > 0 } tag)
         {
@@ -151,7 +157,7 @@ internal static class SweepCommands
             return;
         }
 
-        var differences = await NamesakeDifferences.DescribeAsync(connection, sweeps);
+        var differences = NamesakeDifferences.Describe(sweeps);
         var isFiltered =
             states.Length > 0 || (arguments.GetValue(Arguments.Owner) ?? arguments.GetValue(Arguments.Tag)) is not null;
         terminal.WriteTable(

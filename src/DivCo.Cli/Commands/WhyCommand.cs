@@ -59,7 +59,7 @@ internal static class WhyCommand
 
         foreach (var line in lines)
         {
-            var text = HiddenCharacters.Reveal(States.Headline(line.Text));
+            var text = States.Headline(line.Text);
             terminal.Out.WriteLine($"  {line.At.ToDateTimeOffset():yyyy-MM-dd HH:mm:ss}  {text}");
         }
     }

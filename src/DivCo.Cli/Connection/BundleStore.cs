@@ -71,8 +71,7 @@ internal static class BundleStore
     public static string LocateTrusted(string value) =>
         value.EndsWith(UploadFields.WeightsEnding, StringComparison.Ordinal) ? value : LocateCode(value);
 
-    private static string GetName(string step) =>
-        Violation.Shorten(HiddenCharacters.Reveal(UploadName.Split(step).Name));
+    private static string GetName(string step) => Violation.Shorten(UploadName.Split(step).Name);
 
     private static string GetPath(string step) => Trust.GetBundlePath(UploadFields.HashOf(step));
 

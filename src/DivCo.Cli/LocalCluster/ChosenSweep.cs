@@ -62,10 +62,9 @@ internal sealed record ChosenSweep(string Id, ResolvedSpec Resolved, SweepCall? 
             SourceManifest = await new Transfer(server, terminal, cancel).UploadSourceAsync(Source),
         };
         var present = Continues is null ? null : await server.GetSweepAsync(Id, cancellationToken: cancel);
-        if (present?.HasEnded() == false && present.Status.SubmittedAt.Equals(Continues))
+        if (present is not null && present.Status.SubmittedAt.Equals(Continues))
         {
-            terminal.WriteNotice($"stopping {Id}, whose trials save checkpoints first");
-            await WaitUntilStoppedAsync(server, await server.StopAsync(Id, cancel), cancel);
+            await StopAsync(server, Id, terminal, cancel);
         }
 
         var sweep = await server.Sweeps.SubmitAsync(request, server.CheckDeadline);
@@ -114,6 +113,16 @@ internal sealed record ChosenSweep(string Id, ResolvedSpec Resolved, SweepCall? 
 
                 terminal.WriteInfo("the server doesn't answer yet, because this machine is busy; retrying");
             }
+        }
+    }
+
+    /// <summary>Stops a sweep unless it has ended, and waits until its trials can be kept.</summary>
+    public static async Task StopAsync(ClusterConnection server, string id, Terminal terminal, CancellationToken cancel)
+    {
+        if (!(await server.GetSweepAsync(id, cancellationToken: cancel)).HasEnded())
+        {
+            terminal.WriteNotice($"stopping {id}, whose trials save checkpoints first");
+            await WaitUntilStoppedAsync(server, await server.StopAsync(id, cancel), cancel);
         }
     }
 

@@ -90,7 +90,7 @@ internal sealed class JobFolder : IDisposable
         {
             if (!_own.HasEnded)
             {
-                Try(() => File.SetLastWriteTimeUtc(PathOf(_rank), TimeProvider.System.GetUtcNow().UtcDateTime));
+                Try(() => FileTime.Touch(PathOf(_rank)));
             }
 
             // NFS caches that a file is missing, and a file's times. Listing the folder and opening the file make it ask the server.

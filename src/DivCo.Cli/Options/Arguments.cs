@@ -125,7 +125,7 @@ internal static class Arguments
     public static readonly Argument<string> Checkpoint = new("checkpoint")
     {
         Description =
-            "Checkpoint folder, <sweep>/<index> for a trial, or <sweep> for its best trial; add @best, or @<step> for any step, which is recomputed if it has no checkpoint",
+            "Checkpoint folder, <sweep>/<index> for a trial, or <sweep> for its best trial; both mean its best checkpoint; add @last, or @<step> for any step, which is recomputed if it has no checkpoint",
     };
 
     public static readonly Option<int> Processes = Count("--processes", "Server processes to start", 64, 1);

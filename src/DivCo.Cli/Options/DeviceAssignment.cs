@@ -120,5 +120,6 @@ internal static class DeviceAssignment
         return assigned;
     }
 
-    private static int CountConcurrent(SweepSpec spec) => Math.Min(spec.Limits.MaxConcurrent, TrialCount.Maximum(spec));
+    /// <summary>Returns the most trials of a sweep that can train at the same time.</summary>
+    public static int CountConcurrent(SweepSpec spec) => Math.Min(spec.Limits.MaxConcurrent, TrialCount.Maximum(spec));
 }

@@ -24,6 +24,6 @@ internal static class SweepLocation
     {
         var results = Path.GetFullPath(folder);
         var isDefault = results == Path.GetFullPath(Arguments.UsualResults) && !Arguments.NamesServer(arguments);
-        return new(isDefault ? "" : $" --results {Display.QuoteForShell(Display.FormatPath(results))}");
+        return new(isDefault ? "" : $" --results {Display.QuotePath(results)}");
     }
 }

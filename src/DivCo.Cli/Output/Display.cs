@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Output;
@@ -7,6 +8,9 @@ namespace DivCo.Cli.Output;
 /// <summary>Formats states, parameters, times and paths for the terminal.</summary>
 internal static class Display
 {
+    /// <summary>Follows the settings of a baseline.</summary>
+    public const string BaselineMark = " (baseline)";
+
     /// <summary>Formats a line of a log: time, server, level and text.</summary>
     public static string Format(LogLine line) =>
         $"{line.At.ToDateTimeOffset():yyyy-MM-ddTHH:mm:ss.fffZ} {line.Server} {line.Level}: {line.Text}{(line.TraceId.Length > 0 ? $" trace={line.TraceId}" : "")}";
@@ -24,12 +28,17 @@ internal static class Display
     public static string Format(Value value) =>
         value.KindCase switch
         {
-            Value.KindOneofCase.NumberValue => Terminal.FormatNumber(value.NumberValue),
+            Value.KindOneofCase.NumberValue => ValueDigits.FormatSetting(value.NumberValue),
             Value.KindOneofCase.None => "-",
             _ => ArgumentValue.Show(value),
         };
 
-    public static string FormatParameters(Trial trial) => FormatParameters(trial.Parameters);
+    public static string FormatParameters(Trial trial) =>
+        FormatParameters(trial.Parameters) + (trial.HasBaselineSettings() ? BaselineMark : "");
+
+    /// <remarks>A stored sweep.json may lack the trial's field.</remarks>
+    public static bool HasBaselineSettings(this Trial trial) =>
+        Baseline.Matches(new() { Fields = { trial.Parameters } });
 
     public static string FormatParameters(IDictionary<string, Value> parameters) =>
         string.Join(
@@ -41,6 +50,10 @@ internal static class Display
 
     public static double? Metric(this Trial trial, string name) =>
         trial.Metrics.TryGetValue(name, out var value) ? value : null;
+
+    /// <summary>Returns a metric of the checkpoint with which a trial counts, or else its latest value.</summary>
+    public static double? ResultMetric(this Trial trial, string name) =>
+        trial.BestCheckpoint?.Metric(name) ?? trial.Metric(name);
 
     public static double? Metric(this Checkpoint checkpoint, string name) =>
         checkpoint.Metrics.TryGetValue(name, out var value) ? value : null;
@@ -78,7 +91,7 @@ internal static class Display
             }
 
             var path = FormatPath(here);
-            return path.Contains('/', StringComparison.Ordinal) ? path : $"./{path}";
+            return ShellText.Quote(path.Contains('/', StringComparison.Ordinal) ? path : $"./{path}");
         }
     }
 
@@ -98,12 +111,6 @@ internal static class Display
         return relative.Length < path.Length ? relative : path;
     }
 
-    /// <summary>Returns a word as a user would type it into a shell.</summary>
-    public static string QuoteForShell(string word) =>
-        word.Length > 0
-        && word.All(letter =>
-            char.IsAsciiLetterOrDigit(letter) || "-_./:=,@+".Contains(letter, StringComparison.Ordinal)
-        )
-            ? word
-            : $"'{word.Replace("'", "'\\''", StringComparison.Ordinal)}'";
+    /// <summary>Returns a path for a command that the user can copy.</summary>
+    public static string QuotePath(string path) => ShellText.Quote(FormatPath(path));
 }

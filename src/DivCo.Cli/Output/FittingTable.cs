@@ -1,3 +1,4 @@
+using DivCo.Formats;
 using Spectre.Console;
 
 namespace DivCo.Cli.Output;
@@ -6,10 +7,15 @@ namespace DivCo.Cli.Output;
 /// <param name="Rank">Columns with a lower rank get their space first. Columns of equal rank get it from left to right.</param>
 /// <param name="Read">Returns the column's cell for a row.</param>
 /// <param name="IsText">True if the column has text, which may be cut. Numbers are never cut.</param>
-internal sealed record Column<T>(string Heading, int Rank, Func<T, Cell> Read, bool IsText = false);
+internal sealed record Column<T>(string Heading, int Rank, Func<T, Cell> Read, bool IsText = false)
+{
+    public string Heading { get; } = HiddenCharacters.EscapeInLine(Heading);
+}
 
 internal readonly record struct Cell(string Text, Color? Colour = null)
 {
+    public string Text { get; } = HiddenCharacters.EscapeInLine(Text);
+
     public static implicit operator Cell(string text) => new(text);
 }
 

@@ -22,12 +22,19 @@ internal static class JsonOutput
     /// <summary>Returns a message as one line of JSON.</summary>
     public static string Format(Message message)
     {
-        var isError = message.Kind == MessageKind.Error;
+        // The caller prints the text on its own terminal.
+        var text = message.Kind switch
+        {
+            MessageKind.Error => HiddenCharacters.Reveal(message.Text),
+            MessageKind.Table => message.Text,
+            MessageKind.Progress or MessageKind.Notice or MessageKind.Warning or MessageKind.Login =>
+                HiddenCharacters.Escape(message.Text),
+        };
         var fields = new
         {
             kind = message.Kind.ToString().ToLowerInvariant(),
-            message = isError ? HiddenCharacters.Reveal(message.Text) : message.Text,
-            message.Field,
+            message = text,
+            field = message.Field is null ? null : HiddenCharacters.Escape(message.Field),
             message.File,
             message.Line,
             message.Column,

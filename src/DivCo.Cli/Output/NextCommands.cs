@@ -1,4 +1,5 @@
 using DivCo.Api.V1;
+using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Output;
@@ -7,10 +8,10 @@ namespace DivCo.Cli.Output;
 /// <param name="place">The options that name a results folder or a server, with a space in front. Empty if the defaults do.</param>
 internal sealed class NextCommands(string place = "")
 {
-    public static NextCommands ForServer(Uri server) => new($" --server {server}");
+    public static NextCommands ForServer(Uri server) => new($" --server {ShellText.Quote($"{server}")}");
 
     /// <param name="words">The command and its arguments, such as "get photos".</param>
-    public string Format(string words) => $"{Display.QuoteForShell(Display.Program)} {words}{place}";
+    public string Format(string words) => $"{Display.Program} {words}{place}";
 
     public string Confirm(Sweep sweep) => Format($"extend {sweep.Id} --confirm");
 

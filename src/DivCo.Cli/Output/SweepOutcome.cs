@@ -8,7 +8,6 @@ namespace DivCo.Cli.Output;
 /// <summary>The last lines of a command that has followed a sweep: what went wrong, the verdict, the best settings and the next command.</summary>
 internal static class SweepOutcome
 {
-    private const int MostSettings = 3;
     private const int MostProblems = 5;
 
     public static void Write(Terminal terminal, Sweep sweep, NextCommands commands)
@@ -39,7 +38,7 @@ internal static class SweepOutcome
             hasEnd ? ["", DescribeEnd(sweep), .. ListProblems(sweep)] : []
         );
         Add(MessageKind.Notice, SweepTables.ListDoubts(sweep));
-        Add(MessageKind.Progress, ListBestSettings(sweep));
+        Add(MessageKind.Progress, BestSettings.List(sweep));
         Add(MessageKind.Progress, ["", .. ListNextSteps(sweep, commands)]);
         return messages;
 
@@ -91,77 +90,12 @@ internal static class SweepOutcome
         return [$"failed: {(ShowsFailuresAtOnce(spec) ? States.Headline(trial.Reason) : trial.Reason)}"];
     }
 
-    /// <summary>Returns a small table with the goal's values. Empty if no trial has one.</summary>
-    private static List<string> ListBestSettings(Sweep sweep)
-    {
-        var means = SelectShown(sweep.Status.Means, mean => mean.IsBaseline);
-        var ranked = sweep.Status.Trials.Where(trial => trial.HasRank).OrderBy(SweepTables.SortKey);
-        var best = SelectShown([.. ranked], IsBaseline);
-        List<(string Value, string Settings)> rows =
-        [
-            .. means.Count > 0 ? means.Select(DescribeMean) : best.Select(trial => DescribeTrial(trial, sweep)),
-        ];
-        if (rows.Count == 0 || sweep.Spec?.Goal.FirstOrDefault() is not { } goal)
-        {
-            return [];
-        }
-
-        var width = rows.Max(row => row.Value.Length);
-        var direction = goal.Direction == SweepSpecRules.Maximize ? "higher" : "lower";
-        var meaning =
-            goal.Name == MetricNames.RecentLoss
-                ? "the training loss of the last 10 % of steps, or the first of several; "
-                : "";
-        var kind = means.Count > 0 ? ", mean over seeds ± standard error" : "";
-        return
-        [
-            "",
-            $"  {goal.Name} ({meaning}{direction} is better){kind}",
-            .. rows.Select(row => $"  {row.Value.PadRight(width)}   {row.Settings}".TrimEnd()),
-        ];
-    }
-
-    /// <summary>Returns the best few, and the best baseline at any rank, because the winner has to beat it.</summary>
-    private static List<T> SelectShown<T>(IReadOnlyList<T> ranked, Func<T, bool> isBaseline)
-        where T : class
-    {
-        var baseline = ranked.FirstOrDefault(isBaseline);
-        return [.. ranked.Where((one, index) => index < MostSettings || one == baseline)];
-    }
-
-    private static bool IsBaseline(Trial trial) => Baseline.Matches(new() { Fields = { trial.Parameters } });
-
-    private static (string Value, string Settings) DescribeMean(SeedMean mean) =>
-        (SeedMeans.Format(mean), Display.FormatParameters(mean.Parameters) + (mean.IsBaseline ? " (baseline)" : ""));
-
-    private static (string Value, string Settings) DescribeTrial(Trial trial, Sweep sweep)
-    {
-        var goals = sweep.Spec?.Goal.Skip(1) ?? [];
-        List<string> notes =
-        [
-            .. goals.Select(goal => $"{goal.Name} {SweepTables.FormatValue(trial, goal.Name, sweep)}"),
-        ];
-        if (trial.State != State.Succeeded)
-        {
-            notes.Add($"{trial.State.Describe()} at step {trial.Step} of {trial.Steps}");
-        }
-
-        if (sweep.Status.Trials.Count > 1)
-        {
-            notes.InsertRange(0, IsBaseline(trial) ? [trial.Id, "baseline"] : [trial.Id]);
-        }
-
-        var suffix = notes.Count > 0 ? $" ({string.Join(", ", notes)})" : "";
-        var value = SweepTables.FormatValue(trial, SweepTables.ComparedMetric(sweep), sweep);
-        return (value, (Display.FormatParameters(trial) + suffix).TrimStart());
-    }
-
     private static IEnumerable<string> ListNextSteps(Sweep sweep, NextCommands commands)
     {
         var best = sweep.Status.Trials.FirstOrDefault(trial => trial.Id == sweep.Status.Best);
-        if (best is not null && File.Exists(best.Sample))
+        if (best is not null && ListPictures(best).FirstOrDefault(File.Exists) is { } picture)
         {
-            yield return $"Samples:  {Display.FormatPath(best.Sample)}";
+            yield return $"Samples:  {Display.FormatPath(picture)}";
         }
 
         yield return $"Curves:   {commands.Format("board")}";
@@ -181,6 +115,12 @@ internal static class SweepOutcome
             yield return $"Next:     {commands.Use(sweep)}";
         }
     }
+
+    /// <summary>Returns the path for the picture of a trial's best step, which a loop may lack, and that of its latest one.</summary>
+    private static string[] ListPictures(Trial trial) =>
+        trial.HasBestStep && Path.GetDirectoryName(trial.Sample) is { } folder
+            ? [Path.Combine(folder, TrialFolders.NamePicture(trial.BestStep)), trial.Sample]
+            : [trial.Sample];
 
     /// <summary>Returns true if a trial's log may have a traceback that no line has shown. A preemption is an incident too, but leaves no warning.</summary>
     private static bool HasHadFailure(Trial trial) => trial is { IncidentCount: > 0, Warning: not "" };

@@ -1,6 +1,5 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
-using Spectre.Console;
 
 namespace DivCo.Cli.Output;
 
@@ -42,7 +41,7 @@ internal static class SweepProgress
             return last;
         }
 
-        await terminal.ShowTableAsync(new Text("waiting for the sweep"), async (console, draw) =>
+        await terminal.ShowTableAsync(Terminal.CreateText("waiting for the sweep"), async (console, draw) =>
         {
             await foreach (var sweep in revisions)
             {

@@ -53,7 +53,7 @@ internal static class SweepTables
             .Status.Trials.Select(trial => (Trial: trial, Text: Warning(trial, isNormal: IsTraining(trial))))
             .Where(warning => warning.Text.Length > 0)
             .OrderBy(warning => warning.Trial.State == State.Succeeded)
-            .Select(warning => (IRenderable)new Text($"{warning.Trial.Id}: {States.Headline(warning.Text)}"))
+            .Select(warning => (IRenderable)Terminal.CreateText($"{warning.Trial.Id}: {States.Headline(warning.Text)}"))
             .Take(Math.Max(1, height / 6))
             .ToList();
         var room = Math.Max(3, height - LinesAround - reasons.Count);
@@ -70,10 +70,10 @@ internal static class SweepTables
             .ToList();
         var hidden = sweep.Status.Trials.Count - shown.Count;
         return new Rows([
-            new Text($"{sweep.Id} {sweep.Status.GetShownState().Describe()}  {sweep.Status.Reason}"),
-            new Text(FormatOverallProgress(sweep, Math.Min(30, width / 3))),
+            Terminal.CreateText($"{sweep.Id} {sweep.Status.GetShownState().Describe()}  {sweep.Status.Reason}"),
+            Terminal.CreateText(FormatOverallProgress(sweep, Math.Min(30, width / 3))),
             FittingTable.Create(columns, [.. sweep.Status.Trials.Where(shown.Contains)], width),
-            .. hidden > 0 ? (IRenderable[])[new Text($"and {CountText.Format(hidden, "more trial")}")] : [],
+            .. hidden > 0 ? (IRenderable[])[Terminal.CreateText($"and {CountText.Format(hidden, "more trial")}")] : [],
             .. reasons,
         ]);
     }
@@ -158,7 +158,7 @@ internal static class SweepTables
         // 1. Choose the trials that fit on the screen.
         var height = GetHeight(terminal, console);
         var meaning = new Rows(
-            notes.Concat(DescribeMetric(sweep)).Concat(ListDoubts(sweep)).Select(line => new Text(line))
+            notes.Concat(DescribeMetric(sweep)).Concat(ListDoubts(sweep)).Select(line => Terminal.CreateText(line))
         );
         var around =
             LinesAroundSummary
@@ -249,6 +249,7 @@ internal static class SweepTables
         var trials = sweep.Status.Trials;
         var compared = ComparedMetric(sweep);
         var goals = sweep.Spec?.Goal.Select(metric => metric.Name).Except([compared]).ToList() ?? [];
+        string[] variety = BestSettings.FindVariety(sweep) is { } shown ? [shown] : [];
         var searched = trials.SelectMany(trial => trial.Parameters.Keys).Distinct().Order(StringComparer.Ordinal);
         List<Column<Trial>> columns =
         [
@@ -256,11 +257,18 @@ internal static class SweepTables
             new("step", 0, trial => $"{trial.Step}/{trial.Steps}"),
             .. CreateSkipColumns(sweep),
             new(TrainingWay.Of(sweep.Spec).NameColumn(compared), 0, trial => CreateValueCell(trial, sweep)),
+            .. variety.Select(CreateResultColumn),
+            .. CreateBestStepColumns(sweep),
             .. CreateMeanColumns(sweep),
             new("rank", 0, trial => trial.HasRank ? $"{trial.Rank}" : "-"),
-            .. goals.Select(name => CreateColumn(name, 0)),
+            .. goals.Select(CreateResultColumn),
             .. searched.Select(path => CreateParameterColumn(path, trials)),
         ];
+        if (trials.Any(Display.HasBaselineSettings))
+        {
+            columns.Add(new("role", 0, trial => trial.HasBaselineSettings() ? "baseline" : ""));
+        }
+
         var hasLongId = sweep.Id.Length > width * 2 / 5;
         var table = new SplitTable<Trial>(new("trial", 0, trial => hasLongId ? Index(trial) : trial.Id), trials, width);
         columns.ForEach(table.Add);
@@ -269,15 +277,15 @@ internal static class SweepTables
         var metrics = ChooseMetrics(sweep, MetricNames.LossG, MetricNames.LossD, MetricNames.LossAdv);
         foreach (
             var name in metrics
-                .Except([compared, .. goals])
+                .Except([compared, .. goals, .. variety])
                 .Where(name => trials.Any(trial => trial.Metrics.ContainsKey(name)))
         )
         {
             if (hasAllMetrics)
             {
-                table.Add(CreateColumn(name, 0));
+                table.Add(CreateResultColumn(name));
             }
-            else if (!table.TryAdd(CreateColumn(name, 0)))
+            else if (!table.TryAdd(CreateResultColumn(name)))
             {
                 hidden.Add(name);
             }
@@ -386,6 +394,7 @@ internal static class SweepTables
                     withFiles && trial.Checkpoint is { } checkpoint ? Display.FormatPath(checkpoint.Path) : ""
                 ),
                 ("weights", withFiles && trial.Checkpoint is { WeightsSha256: [_, ..] hash } ? $"sha256 {hash}" : ""),
+                ("best", withFiles && trial.BestCheckpoint is { } best ? Display.FormatPath(best.Path) : ""),
                 (trial.State.Describe(), Warning(trial)),
                 ("warning", trial.Warning),
                 ("workers", trial.DevicesReason),
@@ -443,6 +452,12 @@ internal static class SweepTables
             ? [new("skips", 4, trial => $"{SkipText.Count(trial)}")]
             : [];
 
+    /// <summary>Returns the column with the step of each trial's best checkpoint, or none if those are all the last ones.</summary>
+    private static Column<Trial>[] CreateBestStepColumns(Sweep sweep) =>
+        sweep.Status.Trials.Any(trial => trial.HasBestStep && trial.BestStep < trial.Step)
+            ? [new("best step", 0, trial => trial.HasBestStep ? $"{trial.BestStep}" : "-")]
+            : [];
+
     /// <summary>Returns the mean over seeds with its error. There is no such column without seeds.</summary>
     private static Column<Trial>[] CreateMeanColumns(Sweep sweep)
     {
@@ -453,7 +468,12 @@ internal static class SweepTables
     }
 
     private static Column<Trial> CreateColumn(string metric, int rank) =>
-        new(metric == MetricNames.SamplesPerS ? "samples/s" : metric, rank, trial => FormatMetric(trial, metric));
+        new(NameColumn(metric), rank, trial => Terminal.FormatNumber(trial.Metric(metric)));
+
+    private static Column<Trial> CreateResultColumn(string metric) =>
+        new(NameColumn(metric), 0, trial => Terminal.FormatNumber(trial.ResultMetric(metric)));
+
+    private static string NameColumn(string metric) => metric == MetricNames.SamplesPerS ? "samples/s" : metric;
 
     private static string Index(Trial trial) => trial.Id[(trial.Id.LastIndexOf('/') + 1)..];
 
@@ -464,9 +484,10 @@ internal static class SweepTables
     /// <summary>Formats a trial's value of a goal.</summary>
     public static string FormatValue(Trial trial, string metric, Sweep sweep)
     {
-        if (trial.Metric(metric) is not { } value || !double.IsFinite(value))
+        var counted = trial.HasValue && metric == ComparedMetric(sweep) ? trial.Value : trial.ResultMetric(metric);
+        if (counted is not { } value || !double.IsFinite(value))
         {
-            return FormatMetric(trial, metric);
+            return Terminal.FormatNumber(counted);
         }
 
         var digits = _digits.GetValue(sweep.Status, status => new(ValueDigits.Count(status.Trials))).Value;
@@ -474,6 +495,4 @@ internal static class SweepTables
             ? MetricNames.FormatImageDistance(value)
             : Terminal.FormatNumber(value, digits);
     }
-
-    private static string FormatMetric(Trial trial, string name) => Terminal.FormatNumber(trial.Metric(name));
 }

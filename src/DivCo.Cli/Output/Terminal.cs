@@ -4,7 +4,10 @@ using Spectre.Console.Rendering;
 
 namespace DivCo.Cli.Output;
 
-/// <summary>The output of a command. Results go to standard output, everything else to standard error.</summary>
+/// <summary>
+/// The output of a command. Results go to standard output, everything else to standard error. This class escapes control characters in all
+/// of it, so callers pass users' text as it is.
+/// </summary>
 internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
 {
     private const int RedirectedWidth = 1000; // wide enough that tables in a file are never cut
@@ -27,9 +30,9 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
     private long? _progressDrawnAt;
     private bool _isProgressDrawn;
 
-    public TextWriter Out => AfterProgress(output);
+    public TextWriter Out => new EscapingWriter(AfterProgress(output));
 
-    public TextWriter Error => AfterProgress(error);
+    public TextWriter Error => new EscapingWriter(AfterProgress(error));
 
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
@@ -182,7 +185,7 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
         _progressDrawnAt ??= Time.GetTimestamp();
         if (Time.GetElapsedTime(_progressDrawnAt.Value) >= _redrawInterval)
         {
-            error.Write($"\r{text}{EraseBelow}");
+            error.Write($"\r{HiddenCharacters.EscapeInLine(text)}{EraseBelow}");
             _progressDrawnAt = Time.GetTimestamp();
             _isProgressDrawn = true;
         }
@@ -228,7 +231,9 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
             // Before Spectre writes the line, it moves the cursor to the table's first row. Afterwards, it draws the table again below the
             // line. Erase the old table in between.
             var isAnsi = console.Profile.Capabilities.Ansi;
-            console.Write(isAnsi ? new ControlCode($"{EraseBelow}{line}\n") : new Text($"{line}\n"));
+            console.Write(
+                isAnsi ? new ControlCode($"{EraseBelow}{HiddenCharacters.Escape(line)}\n") : CreateText($"{line}\n")
+            );
             return true;
         }
     }
@@ -238,7 +243,7 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
         var console = AnsiConsole.Create(
             new AnsiConsoleSettings
             {
-                Out = new AnsiConsoleOutput(Out),
+                Out = new AnsiConsoleOutput(AfterProgress(output)),
                 Ansi = IsInteractive ? AnsiSupport.Detect : AnsiSupport.No,
                 Interactive = InteractionSupport.No,
             }
@@ -250,6 +255,9 @@ internal sealed class Terminal(TextWriter output, TextWriter error, bool live)
 
         return console;
     }
+
+    /// <summary>Returns text for a console of <see cref="CreateConsole"/>, which passes on all characters.</summary>
+    public static Text CreateText(string text) => new(HiddenCharacters.Escape(text));
 
     /// <summary>Formats a number with four significant digits.</summary>
     public static string FormatNumber(double? number, int digits = Formats.ValueDigits.Usual) =>

@@ -14,7 +14,7 @@ using DivCo.Sweeps.Settings;
 namespace DivCo.Cli.Spec;
 
 /// <summary>
-/// Packs the steps, metrics and networks for features that a sweep names as <c>train.py:Step</c> into the <see cref="BundleStore"/>. The user's
+/// Packs the steps, metrics and networks for features that a sweep names as <c>train.py:main</c> into the <see cref="BundleStore"/>. The user's
 /// Python does that, and imports their files for it.
 /// </summary>
 internal static class CodePacker

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
@@ -16,6 +17,11 @@ internal static class SpecInput
         return file.Errors.Count == 0 ? file.Resolved : throw new CommandException(ExitCode.Usage);
     }
 
+    /// <summary>Prints the <see cref="SweepFile.Refusals"/> of a sweep that is about to begin.</summary>
+    /// <exception cref="CommandException">It has any.</exception>
+    public static void ThrowIfRefused(SweepFile file, Terminal terminal) =>
+        Read(file.With(file.Refusals, []) with { StepSummary = [], Warnings = [] }, terminal);
+
     /// <summary>Prints the summary of a sweep's step, and its warnings and errors with line and column.</summary>
     public static void WriteFindings(SweepFile file, Terminal terminal)
     {
@@ -29,9 +35,14 @@ internal static class SpecInput
             terminal.Write(file.ToMessage(warning, MessageKind.Warning));
         }
 
-        foreach (var error in file.Errors)
+        foreach (var error in file.Errors.Take(SweepLimits.MaxErrors))
         {
             terminal.Write(file.ToMessage(error, MessageKind.Error));
+        }
+
+        if (file.Errors.Count - SweepLimits.MaxErrors is > 0 and var more)
+        {
+            terminal.WriteNotice($"and {CountText.Format(more, "more error")}");
         }
     }
 

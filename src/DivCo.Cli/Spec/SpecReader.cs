@@ -30,12 +30,13 @@ internal sealed class SpecReader(List<Finding> findings)
     public static YamlTree Normalize(YamlTree settings)
     {
         // A list is short for {values: [...]}.
-        foreach (var (name, search) in settings.At("spec", "parameters").ListEntries())
+        if (settings.At("spec", "parameters") is YamlTree.Mapping parameters)
         {
-            if (search is YamlTree.Sequence)
-            {
-                settings = settings.Merge(search.NestIn("spec", "parameters", name, "values"));
-            }
+            var lists =
+                from entry in parameters.Entries
+                where entry.Value is YamlTree.Sequence
+                select (entry.Key, entry.Value.NestIn("values"));
+            settings = settings.Merge((parameters with { Entries = [.. lists] }).NestIn("spec", "parameters"));
         }
 
         return settings.MarkArguments();
@@ -83,14 +84,9 @@ internal sealed class SpecReader(List<Finding> findings)
     public void AddUnknownKey(YamlTree.Scalar key, string path, IReadOnlyList<string> known)
     {
         var name = Violation.Shorten(key.Text);
-        var corrected = SweepFields.CorrectOtherName($"{path}.{key.Text}");
-        var advice = (NearestKey.Find(key.Text, known), SweepFields.FindByOtherName(key.Text)) switch
-        {
-            _ when SweepFields.FindAdvice($"{path}.{key.Text}") is { } other => other,
-            ({ } nearest, _) => $"did you mean {nearest}?",
-            (_, { } meant) => $"did you mean {corrected ?? meant.Path}? {meant.Help}",
-            _ => $"known keys: {SweepFields.ListKeys(known, path)}",
-        };
+
+        // Advice takes time, and no answer would show this one.
+        var advice = UnknownKeys.Count < SweepLimits.MaxErrors ? Advise(key.Text, path, known) : "remove it";
         AddError(key.Place, path.Length == 0 ? name : $"{path}.{name}", $"unknown key; {advice}");
         UnknownKeys.Add(findings[^1]);
     }
@@ -100,6 +96,16 @@ internal sealed class SpecReader(List<Finding> findings)
         findings.Add(new(place, field, description));
         UnreadableFields.Add(field);
     }
+
+    private static string Advise(string key, string path, IReadOnlyList<string> known) =>
+        (NearestKey.Find(key, known), SweepFields.FindByOtherName(key)) switch
+        {
+            _ when SweepFields.FindAdvice($"{path}.{key}") is { } other => other,
+            ({ } nearest, _) => $"did you mean {nearest}?",
+            (_, { } meant) =>
+                $"did you mean {SweepFields.CorrectOtherName($"{path}.{key}") ?? meant.Path}? {meant.Help}",
+            _ => $"known keys: {SweepFields.ListKeys(known, path)}",
+        };
 
     private static List<string> ListKeys(IMessage message)
     {

@@ -31,6 +31,9 @@ internal sealed record SweepFile(
     /// <summary>True if a check has seen that the loop has a validation.</summary>
     public bool Validates { get; init; }
 
+    /// <summary>The errors that only keep a new sweep from starting. A sweep that exists goes on despite them.</summary>
+    public IReadOnlyList<Violation> Refusals { get; init; } = [];
+
     /// <summary>The facts by which the sweep's steps are compared with those of an earlier call. Null for a built-in task, and before the check.</summary>
     public StepObservations? Observations { get; init; }
 
@@ -73,7 +76,7 @@ internal sealed record SweepFile(
         }
         catch (DecoderFallbackException)
         {
-            return Unreadable(path, "is not UTF-8");
+            return Unreadable(path, "is not UTF-8; save it with that encoding");
         }
         catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -86,18 +89,31 @@ internal sealed record SweepFile(
         {
             throw new CommandException(
                 ExitCode.NotFound,
-                $"'{Violation.Shorten(path)}' cannot be read: {(Directory.Exists(path) ? $"it is a folder; to write a sweep file for its images, run 'divco init {path}'" : error.Message)}"
+                $"'{Violation.Shorten(path)}' cannot be read: {(Directory.Exists(path) ? $"it is a folder; to write a sweep file for its images, run: divco init {ShellText.Quote(path)}" : error.Message)}"
             );
         }
     }
 
-    /// <summary>Decodes UTF-8 and UTF-16. Some Windows programs write UTF-16, which is only recognized by its byte order mark.</summary>
+    /// <summary>Decodes UTF-8, and the encodings that some Windows programs write. As in YAML, the first bytes tell them apart.</summary>
     private static string Decode(ReadOnlySpan<byte> bytes)
     {
         Encoding encoding = bytes switch
         {
-            [0xFF, 0xFE, ..] => new UnicodeEncoding(bigEndian: false, byteOrderMark: true, throwOnInvalidBytes: true),
-            [0xFE, 0xFF, ..] => new UnicodeEncoding(bigEndian: true, byteOrderMark: true, throwOnInvalidBytes: true),
+            [0xFF, 0xFE, 0, 0, ..] => new UTF32Encoding(
+                bigEndian: false,
+                byteOrderMark: true,
+                throwOnInvalidCharacters: true
+            ),
+            [0xFF, 0xFE, ..] or [not 0, 0, ..] => new UnicodeEncoding(
+                bigEndian: false,
+                byteOrderMark: true,
+                throwOnInvalidBytes: true
+            ),
+            [0xFE, 0xFF, ..] or [0, not 0, ..] => new UnicodeEncoding(
+                bigEndian: true,
+                byteOrderMark: true,
+                throwOnInvalidBytes: true
+            ),
             _ => new UTF8Encoding(false, throwOnInvalidBytes: true),
         };
         return encoding.GetString(bytes).TrimStart('\uFEFF');
@@ -125,10 +141,15 @@ internal sealed record SweepFile(
         spec = LocateWeights(spec, FindFolder, reader);
         spec = UploadFields.ReplaceValues(spec, value => packedSteps.GetValueOrDefault(value, value));
         var resolved = ResolvedSpec.Of(spec);
+
+        // If the answer is full already, the rules would only cost time.
+        IEnumerable<Violation> violations =
+            errors.Count > SweepLimits.MaxErrors
+                ? []
+                : [.. SweepSpecRules.Check(resolved), .. SpecNotes.Refuse(spec, IsOfUser)];
         errors.AddRange(
-            SweepSpecRules
-                .Check(resolved)
-                .Concat(SpecNotes.Refuse(spec, IsOfUser))
+            violations
+                .Concat(isStored ? [] : SizeRules.Check(spec))
                 .Where(violation => !reader.UnreadableFields.Any(broken => Overlaps(broken, violation.Field)))
                 .Select(violation => Locate(violation, reader.Places))
         );
@@ -297,24 +318,27 @@ internal sealed record SweepFile(
         {
             switch (key.Text)
             {
+                case "tags" or "note" when value.IsNull():
+                    break;
                 case "tags"
                     when value is YamlTree.Sequence tags
-                        && tags.Items.All(tag => tag is YamlTree.Scalar { Text: { Length: > 0 and <= 100 } })
-                        && tags.Items.Count <= 100:
+                        && tags.Items.All(tag => tag is YamlTree.Scalar && !tag.IsNull()):
                     spec.Tags.AddRange(tags.Items.Select(tag => ((YamlTree.Scalar)tag).Text));
+                    reader.Places["metadata.tags"] = value.Place;
                     break;
-                case "note" when value is YamlTree.Scalar { Text: { Length: <= 10_000 } note }:
-                    spec.Note = note;
+                case "note" when value is YamlTree.Scalar note:
+                    spec.Note = note.Text;
+                    reader.Places["metadata.note"] = value.Place;
                     break;
                 case "tags":
                     reader.AddError(
                         value.Place,
                         "metadata.tags",
-                        "must be a list of at most 100 strings of at most 100 characters, such as [photos, first-try]"
+                        "must be a list of strings, such as [photos, first-try]"
                     );
                     break;
                 case "note":
-                    reader.AddError(value.Place, "metadata.note", "must be a string of at most 10000 characters");
+                    reader.AddError(value.Place, "metadata.note", "must be a string");
                     break;
                 default:
                     reader.AddUnknownKey(key, "metadata", MetadataKeys);

@@ -1,4 +1,7 @@
+using System.Text;
 using System.Text.RegularExpressions;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
 
@@ -23,7 +26,7 @@ internal static partial class UserPath
         if (File.Exists(path))
         {
             return System.IO.Path.GetExtension(path) is ".yaml" or ".yml"
-                ? $"; it is a sweep file: run 'divco run {path}' to train it"
+                ? $"; it is a sweep file; to train it, run: divco run {ShellText.Quote(path)}"
                 : "; it is a file, not a folder; if it is an archive, unpack it";
         }
 
@@ -37,8 +40,27 @@ internal static partial class UserPath
             [_, ':', '\\', ..] => "; it is a Windows path: in WSL, C:\\ is /mnt/c/",
             _ when path.Contains('\\') => "; write / between folders, not \\",
             _ when path.Contains("://", StringComparison.Ordinal) => "; it is a URL: name a folder on this machine",
+            _ when HasOtherAccents(path) =>
+                "; its name is stored with other Unicode accents, as on macOS: copy it from ls, or rename the folder",
             _ => "",
         };
+    }
+
+    /// <summary>Returns true if the first missing folder of a path has a sibling that only looks the same.</summary>
+    private static bool HasOtherAccents(string path)
+    {
+        if (Ascii.IsValid(path) || System.IO.Path.GetDirectoryName(path) is not { } parent)
+        {
+            return false;
+        }
+
+        var siblings = new DirectoryInfo(parent == "" ? "." : parent);
+        var name = ImageReader.Latest.Normalize(System.IO.Path.GetFileName(path));
+        return siblings.Exists
+            ? siblings
+                .EnumerateDirectories("*", new EnumerationOptions())
+                .Any(one => ImageReader.Latest.Normalize(one.Name) == name)
+            : HasOtherAccents(parent);
     }
 
     [GeneratedRegex(@"\$(\{(?<name>\w+)\}|(?<name>\w+))")]

@@ -40,10 +40,10 @@ internal static class YamlEdits
         }
 
         var entries = old.Entries.ToList();
+        var positions = entries.Index().ToDictionary(entry => entry.Item.Key.Text, entry => entry.Index);
         foreach (var (key, value) in changed.Entries)
         {
-            var index = entries.FindIndex(entry => entry.Key.Text == key.Text);
-            if (index < 0)
+            if (!positions.TryGetValue(key.Text, out var index))
             {
                 entries.Add((key, value));
                 continue;

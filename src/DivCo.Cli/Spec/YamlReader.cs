@@ -10,9 +10,11 @@ namespace DivCo.Cli.Spec;
 /// </summary>
 internal sealed class YamlReader(Parser parser, List<Finding> findings)
 {
-    public const int MaxBytes = 1024 * 1024;
+    public const int MaxBytes = SweepLimits.MaxSpecBytes;
     public const int MaxDepth = 32;
-    public const int MaxNodes = 50_000;
+
+    /// <summary>A value takes at least two bytes, so only anchors can exceed this.</summary>
+    public const int MaxNodes = MaxBytes / 2;
 
     private const string FloatTag = "tag:yaml.org,2002:float";
 

@@ -46,6 +46,9 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
     /// <summary>Memory of the GPU that other programs hold. 0 if they hold little or none.</summary>
     public long TakenBytes { get; init; }
 
+    /// <summary>Number of the server's earlier devices on the same GPU.</summary>
+    public int PlaceOnGpu { get; init; }
+
     /// <summary>Number of CPU devices that the silo has. 0 for a GPU.</summary>
     public int SiloCores { get; init; }
 

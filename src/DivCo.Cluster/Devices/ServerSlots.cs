@@ -81,8 +81,9 @@ internal sealed class Slot(Device device, ServerSlots server)
 
     public bool IsOpen => Taker is null && !_isReserved;
 
-    /// <summary>Among free GPUs, those that other programs use come last.</summary>
-    public Cost GetCost(int priority) => Holder?.GetCost(this, priority) ?? new(Price.Free, device.TakenBytes);
+    /// <summary>Among free GPUs, those that other programs use come last. Each GPU gets one trial before any gets a second.</summary>
+    public Cost GetCost(int priority) =>
+        Holder?.GetCost(this, priority) ?? new(Price.Free, device.TakenBytes + device.PlaceOnGpu);
 
     public void GiveTo(Contender? taker)
     {

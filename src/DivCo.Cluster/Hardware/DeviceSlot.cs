@@ -17,6 +17,9 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
 {
     private const int IdDigits = 8;
 
+    /// <inheritdoc cref="Devices.Device.PlaceOnGpu"/>
+    public int PlaceOnGpu { get; init; }
+
     /// <summary>
     /// Finds the devices of this machine that the user chose with --devices. Queries GPUs and libtorch only if the choice depends on them.
     /// If the choice lists GPUs, all others are hidden from this process. Otherwise, free GPUs come first.
@@ -139,6 +142,9 @@ internal sealed record DeviceSlot(string Name, Gpu? Gpu)
         return new DeviceSlot(
             before == 0 ? name : string.Create(CultureInfo.InvariantCulture, $"{name}-{before + 1}"),
             gpu
-        );
+        )
+        {
+            PlaceOnGpu = before,
+        };
     }
 }

@@ -34,7 +34,7 @@ internal static class ChildUserRules
     {
         if (user is null)
         {
-            return $"this machine has no such user; create one: useradd --system --create-home {name}";
+            return $"this machine has no such user; create one: useradd --system --create-home {ShellText.Quote(name)}";
         }
 
         if (user.Id == 0 || user.Id == PrivateFolder.UserId())
@@ -60,12 +60,12 @@ internal static class ChildUserRules
         string?[] folders = [settings.Tls, options.Records, options.Results, AppContext.BaseDirectory];
         foreach (var path in Given([.. secrets, options.Records]).Where(user.CanRead))
         {
-            yield return $"this user can read {path}; to prevent that, run: chmod go= {path}";
+            yield return $"this user can read {path}; to prevent that, run: chmod go= {ShellText.Quote(path)}";
         }
 
         foreach (var path in Given([.. secrets, .. folders]).Where(user.CanWrite))
         {
-            yield return $"this user can change {path}; to prevent that, run: chmod go-w {path}";
+            yield return $"this user can change {path}; to prevent that, run: chmod go-w {ShellText.Quote(path)}";
         }
 
         if (!user.CanRead(ChildEnvironment.PackageFolder))

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Options;
 
@@ -18,14 +19,20 @@ internal sealed class PeerTrust(X509Certificate2Collection authorities)
 
     /// <summary>Returns the reason for rejecting a peer's certificate. Null if the certificate is accepted.</summary>
     /// <param name="purpose">The peer's role in this connection: server or client.</param>
-    public string? Validate(X509Certificate2? peer, Oid purpose, DateTimeOffset now)
+    /// <param name="intermediates">The other certificates that the peer has sent.</param>
+    public string? Validate(
+        X509Certificate2? peer,
+        IEnumerable<X509Certificate2> intermediates,
+        Oid purpose,
+        DateTimeOffset now
+    )
     {
         if (peer is null)
         {
             return "the peer sent no certificate";
         }
 
-        using var chain = CreateChain();
+        using var chain = CreateChain(intermediates);
         chain.ChainPolicy.VerificationTimeIgnored = false;
         chain.ChainPolicy.VerificationTime = now.LocalDateTime;
         chain.ChainPolicy.ApplicationPolicy.Add(purpose);
@@ -43,20 +50,18 @@ internal sealed class PeerTrust(X509Certificate2Collection authorities)
     /// Returns the trusted authority that issued a certificate, directly or through intermediate authorities. If none of them issued it, returns the
     /// top of the certificate's own chain.
     /// </summary>
-    public X509Certificate2 FindAuthority(X509Certificate2 certificate)
+    public X509Certificate2 FindAuthority(X509Certificate2 certificate, IEnumerable<X509Certificate2> intermediates)
     {
-        using var chain = CreateChain();
+        using var chain = CreateChain(intermediates);
         chain.Build(certificate);
         var root = chain.ChainElements[^1].Certificate;
         return authorities.FirstOrDefault(authority => authority.Thumbprint == root.Thumbprint) ?? root;
     }
 
-    private X509Chain CreateChain()
+    private X509Chain CreateChain(IEnumerable<X509Certificate2> intermediates)
     {
-        var chain = new X509Chain();
-        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-        chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
-        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
+        var chain = new X509Chain { ChainPolicy = ChainPolicy.TrustOnly(authorities) };
+        chain.ChainPolicy.ExtraStore.AddRange(intermediates.ToArray());
         chain.ChainPolicy.DisableCertificateDownloads = true;
         return chain;
     }

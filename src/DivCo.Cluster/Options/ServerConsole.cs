@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using DivCo.Board;
+using DivCo.Formats;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Logging.Console;
 
@@ -110,7 +111,7 @@ internal static class ServerConsole
             }
 
             textWriter.Write($"{time.GetUtcNow():yyyy-MM-ddTHH:mm:ss.fffZ} {FormatLevel(level)}: {category}[{id}] ");
-            textWriter.Write(text.TrimEnd().ReplaceLineEndings(" "));
+            textWriter.Write(HiddenCharacters.Escape(text.TrimEnd().ReplaceLineEndings(" ")));
             if (Activity.Current is { Recorded: true } span)
             {
                 textWriter.Write($" trace={span.TraceId}");

@@ -13,8 +13,11 @@ internal sealed class ServerSettings
 {
     public const string DefaultGroup = "default";
 
-    private const string Name40 = "must be 1 to 40 characters from a-z, 0-9 and -";
-    private const string NamePattern = "[a-z0-9](?:[a-z0-9-]{0,38}[a-z0-9])?";
+    /// <summary>The limit of a host name, and so of a pod's.</summary>
+    private const int MaxNameLength = 63;
+
+    private const string NameRule = "must be 1 to 63 characters from a-z, 0-9 and -";
+    private const string NamePattern = "[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?";
     private const string GroupSize = NamePattern + "=[0-9]{1,7}";
     private const string PortRange = "must be from 0 to 65535";
 
@@ -26,17 +29,17 @@ internal sealed class ServerSettings
 
     [
         Description(
-            "Name of this server: 1 to 40 characters from a-z, 0-9 and -; must stay the same after a restart (default: the host name)"
+            "Name of this server: 1 to 63 characters from a-z, 0-9 and -; must stay the same after a restart (default: the host name)"
         ),
-        Required(ErrorMessage = Name40),
-        RegularExpression(NamePattern, ErrorMessage = Name40)
+        Required(ErrorMessage = NameRule),
+        RegularExpression(NamePattern, ErrorMessage = NameRule)
     ]
     public string Name { get; init; } = DefaultName();
 
     [
         Description("Name of the cluster: servers with the same name and storage belong together"),
-        Required(ErrorMessage = Name40),
-        RegularExpression(NamePattern, ErrorMessage = Name40)
+        Required(ErrorMessage = NameRule),
+        RegularExpression(NamePattern, ErrorMessage = NameRule)
     ]
     public string Cluster { get; init; } = "divco";
 
@@ -49,8 +52,8 @@ internal sealed class ServerSettings
         Description(
             "Worker group of this server, which sweeps choose with resources.groups; give servers with the same GPUs and packages the same one"
         ),
-        Required(ErrorMessage = Name40),
-        RegularExpression(NamePattern, ErrorMessage = Name40)
+        Required(ErrorMessage = NameRule),
+        RegularExpression(NamePattern, ErrorMessage = NameRule)
     ]
     public string Group { get; init; } = DefaultGroup;
 
@@ -252,10 +255,10 @@ internal sealed class ServerSettings
     [Browsable(false)]
     public string? Leader { get; init; }
 
-    private static string DefaultName() =>
-        string.Concat(Environment.MachineName.ToLowerInvariant().Select(c => char.IsAsciiLetterOrDigit(c) ? c : '-'))
-            .Trim('-')
-            is { Length: > 0 and <= 40 } name
-            ? name
-            : "silo";
+    private static string DefaultName()
+    {
+        var host = Environment.MachineName.ToLowerInvariant().Take(MaxNameLength);
+        var name = string.Concat(host.Select(letter => char.IsAsciiLetterOrDigit(letter) ? letter : '-')).Trim('-');
+        return name == "" ? "silo" : name;
+    }
 }

@@ -30,20 +30,11 @@ internal sealed class TokenFile(
 
     public bool HasErrors { get; private init; }
 
-    /// <summary>Names the users whose team or limits are on their token's line, as earlier builds had them. Null if there are none.</summary>
-    public string? Warning { get; private init; }
-
     public static string[] Split(string line) =>
         line.Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
 
     /// <summary>Returns true for the line of a user or a team. The hash tells it from that of a token with the name user or team.</summary>
     public static bool HasLimits(string[] words) => words is [User or Team, _, ..] && !words.Any(AccessToken.IsHash);
-
-    /// <summary>Returns the words of a token's line that belong on its user's line.</summary>
-    public static string[] ListMisplaced(string[] words) =>
-        words is [[not '#', ..], _, var hash, .. var options] && AccessToken.IsHash(hash)
-            ? Array.FindAll(options, option => option.Split('=')[0] is Team or "max-priority" or "max-devices")
-            : [];
 
     /// <returns>The tokens of the valid lines, and the errors of the other lines.</returns>
     public static (TokenFile Tokens, IReadOnlyList<string> Errors) Parse(string name, IReadOnlyList<string> lines)
@@ -53,7 +44,6 @@ internal sealed class TokenFile(
         HashSet<string> names = [];
         HashSet<(string Kind, string? Name)> inDoubt = [];
         Dictionary<(string Kind, string Name), Limits> limits = [];
-        List<string> misplaced = [];
         foreach (var (number, line) in lines.Index())
         {
             var words = Split(line);
@@ -85,18 +75,13 @@ internal sealed class TokenFile(
         {
             Quotas = [.. ListQuotas(limits)],
             HasErrors = errors.Count > 0,
-            Warning = misplaced is [var first, ..]
-                ? $"the token file has the team or the limits of {string.Join(", ", misplaced)} on a token's line, so a new token would lose them; "
-                    + $"move them to a line such as 'user {first} team=vision max-devices=8'; 'divco token' does that whenever it writes the file"
-                : null,
         };
         return (file, errors);
 
         string? AddToken(string[] words)
         {
             var user = words[0];
-            var moved = ListMisplaced(words);
-            var (holder, fault) = ParseLine(Array.FindAll(words, word => !moved.Contains(word)));
+            var (holder, fault) = ParseLine(words);
             if (!names.Add(user) || holder is null)
             {
                 inDoubt.Add((User, user));
@@ -104,8 +89,8 @@ internal sealed class TokenFile(
             }
 
             tokens.Add((Encoding.ASCII.GetBytes(words[2]), holder));
-            misplaced.AddRange(moved is [] ? [] : [user]);
-            return AddLimits(User, user, moved);
+            limits.TryAdd((User, user), new Limits());
+            return null;
         }
 
         string? AddLimits(string kind, string owner, string[] options)

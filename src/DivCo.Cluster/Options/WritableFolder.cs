@@ -10,7 +10,10 @@ internal static class WritableFolder
     /// <summary>Returns a warning if a folder that should be private is open to other users. Empty if the folder is private or not used.</summary>
     public static IEnumerable<string> FindWarnings(string path) =>
         path != "" && (File.GetUnixFileMode(path) & ~(Owner | UnixFileMode.SetGroup)) is not 0
-            ? [$"other users can read {path} and lock servers out; to prevent this, run: chmod 700 {path}"]
+            ?
+            [
+                $"other users can read {path} and lock servers out; to prevent this, run: chmod 700 {ShellText.Quote(path)}",
+            ]
             : [];
 
     /// <summary>Creates the folder if it is missing. Doesn't test write access, so use it for folders that are only read.</summary>

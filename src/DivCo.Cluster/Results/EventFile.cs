@@ -15,9 +15,13 @@ namespace DivCo.Cluster.Results;
 internal sealed class EventFile
 #pragma warning restore CA1001
 {
+    private const int MaxWaitingBytes = 1 << 19;
+
     private readonly string _path;
     private readonly MemoryStream _records = new();
-    private bool _begun;
+
+    /// <summary>Number of bytes that this instance has written over the old file. Null once it has cut off the rest.</summary>
+    private long? _rewritten = 0;
 
     public EventFile(string folder)
     {
@@ -51,26 +55,29 @@ internal sealed class EventFile
         AddEvent(0, null, entry);
     }
 
-    /// <param name="claim">The right to write into the sweep's folder. Null to write without a check.</param>
-    public async Task Flush(SweepClaim? claim = null)
-    {
-        if (_records.Length == 0)
-        {
-            return;
-        }
+    /// <summary>Writes the events if many are waiting. Call <see cref="Flush"/> after the last one.</summary>
+    /// <inheritdoc cref="Flush" path="/param"/>
+    public Task FlushIfFull(SweepClaim? claim) =>
+        _records.Length < MaxWaitingBytes ? Task.CompletedTask : Write(claim, isLast: false);
 
+    /// <param name="claim">The right to write into the sweep's folder. Null to write without a check.</param>
+    public Task Flush(SweepClaim? claim = null) =>
+        _records.Length == 0 && _rewritten is null ? Task.CompletedTask : Write(claim, isLast: true);
+
+    private async Task Write(SweepClaim? claim, bool isLast)
+    {
         await claim.WriteAsync(_path, async pinned =>
         {
             Directory.CreateDirectory(Path.GetDirectoryName(pinned)!);
             await using var file = new FileStream(pinned, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
-            file.Position = _begun ? file.Length : 0;
+            file.Position = _rewritten ?? file.Length;
             _records.WriteTo(file);
-            if (!_begun)
+            if (isLast && _rewritten is not null)
             {
                 file.SetLength(file.Position);
             }
         });
-        _begun = true;
+        _rewritten = isLast ? null : _rewritten + _records.Length;
         _records.Position = 0;
         _records.SetLength(0);
         _records.Capacity = 0; // the sweep keeps this object after the trial has ended

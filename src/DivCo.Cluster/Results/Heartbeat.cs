@@ -18,7 +18,7 @@ internal sealed class Heartbeat(string path, TimeProvider time)
 
     private volatile Observation? _last;
 
-    public void Touch() => File.SetLastWriteTimeUtc(path, time.GetUtcNow().UtcDateTime);
+    public void Touch() => FileTime.Touch(path);
 
     /// <summary>Watches the file for five seconds, and returns true as soon as somebody touches it.</summary>
     public async Task<bool> Listen()

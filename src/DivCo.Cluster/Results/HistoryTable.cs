@@ -10,8 +10,10 @@ namespace DivCo.Cluster.Results;
 /// <summary>Writer of history.parquet: everything the trials reported during training, one row per trial and step.</summary>
 internal static class HistoryTable
 {
-    /// <summary>Rows per row group: enough to compress well, few enough to fit in memory.</summary>
-    private const int RowsOfGroup = 50_000;
+    /// <summary>Values per row group: enough to compress well, and 16 MB in memory, however many curves there are.</summary>
+    private const int ValuesOfGroup = 1_000_000;
+
+    private const int MaxRowsOfGroup = 50_000;
 
     private const string Prefix = "metrics.";
 
@@ -36,14 +38,21 @@ internal static class HistoryTable
         await AtomicFile.WriteAsync(folder.History, async file =>
         {
             await using var writer = await ParquetWriter.CreateAsync(new ParquetSchema(fields), file);
-            var rows = sweep
-                .Status.Trials.Select(trial => TrialId.Parse(trial.Id).Index)
-                .ToAsyncEnumerable()
-                .SelectMany(trial => ReadMetrics(folder, trial), (trial, line) => (trial, line));
-            await foreach (var group in rows.Chunk(RowsOfGroup).DefaultIfEmpty([]))
+            var group = new RowGroup(names, Math.Clamp(ValuesOfGroup / fields.Length, 1, MaxRowsOfGroup));
+            foreach (var trial in sweep.Status.Trials.Select(trial => TrialId.Parse(trial.Id).Index))
             {
-                await WriteGroup(writer, fields, names, group);
+                await foreach (var line in ReadMetrics(folder, trial))
+                {
+                    if (group.IsFull)
+                    {
+                        await group.MoveTo(writer, fields);
+                    }
+
+                    group.Add(trial, line);
+                }
             }
+
+            await group.MoveTo(writer, fields);
         });
     }
 
@@ -57,28 +66,42 @@ internal static class HistoryTable
         return new MetricsReader(path, afterStep: 0).Read(CancellationToken.None);
     }
 
-    private static async Task WriteGroup(
-        ParquetWriter writer,
-        DataField[] fields,
-        string[] names,
-        (int Trial, MetricsLine Line)[] rows
-    )
+    /// <summary>The columns of the rows that wait to be written. A parsed line takes several times their memory.</summary>
+    private sealed class RowGroup(string[] names, int capacity)
     {
-        using var group = writer.CreateRowGroup();
-        await group.WriteAsync<int>(fields[0], rows.Select(row => row.Trial).ToArray());
-        await group.WriteAsync<int>(fields[1], rows.Select(row => row.Line.Step).ToArray());
-        await group.WriteAsync<DateTime>(fields[2], rows.Select(row => row.Line.At?.UtcDateTime).ToArray());
-        for (var i = 0; i < names.Length; i++)
+        private readonly int[] _trials = new int[capacity];
+        private readonly int[] _steps = new int[capacity];
+        private readonly DateTime?[] _times = new DateTime?[capacity];
+        private readonly double?[][] _metrics = Array.ConvertAll(names, _ => new double?[capacity]);
+        private int _count;
+
+        public bool IsFull => _count == capacity;
+
+        public void Add(int trial, MetricsLine line)
         {
-            await group.WriteAsync<double>(
-                fields[3 + i],
-                rows.Select(row =>
-                        row.Line.Metrics.TryGetValue(names[i], out var value) && double.IsFinite(value)
-                            ? value
-                            : (double?)null
-                    )
-                    .ToArray()
-            );
+            _trials[_count] = trial;
+            _steps[_count] = line.Step;
+            _times[_count] = line.At?.UtcDateTime;
+            foreach (var (name, column) in names.Zip(_metrics))
+            {
+                column[_count] = line.Metrics.TryGetValue(name, out var value) && double.IsFinite(value) ? value : null;
+            }
+
+            _count++;
+        }
+
+        public async Task MoveTo(ParquetWriter writer, DataField[] fields)
+        {
+            using var group = writer.CreateRowGroup();
+            await group.WriteAsync<int>(fields[0], _trials.AsMemory(0, _count));
+            await group.WriteAsync<int>(fields[1], _steps.AsMemory(0, _count));
+            await group.WriteAsync<DateTime>(fields[2], _times.AsMemory(0, _count));
+            foreach (var (field, column) in fields.Skip(3).Zip(_metrics))
+            {
+                await group.WriteAsync<double>(field, column.AsMemory(0, _count));
+            }
+
+            _count = 0;
         }
     }
 }

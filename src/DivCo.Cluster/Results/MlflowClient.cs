@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Net;
-using System.Net.Http.Headers;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -8,16 +7,15 @@ using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
+using Polly;
+using Polly.Retry;
 
 namespace DivCo.Cluster.Results;
 
 /// <summary>Client that copies trials to an MLflow tracking server. A sweep becomes an experiment, a trial becomes a run.</summary>
-internal sealed class MlflowClient(HttpClient http)
+/// <param name="firstPause">The time before the first retry of a request. It doubles for each further one.</param>
+internal sealed class MlflowClient(HttpClient http, TimeSpan firstPause)
 {
-    /// <summary>Limits of one log-batch request in MLflow's REST API.</summary>
-    private const int MaxMetrics = 1000,
-        MaxParameters = 100;
-
     private const string TrialTag = "divco.trial";
 
     /// <summary>A trial that goes on after a change keeps its id. It needs another run, because MLflow can't change parameters.</summary>
@@ -25,8 +23,26 @@ internal sealed class MlflowClient(HttpClient http)
 
     private readonly Dictionary<string, string> _experiments = [];
 
+    private readonly ResiliencePipeline<HttpResponseMessage> _retries =
+        new ResiliencePipelineBuilder<HttpResponseMessage>()
+            .AddRetry(
+                new RetryStrategyOptions<HttpResponseMessage>
+                {
+                    ShouldHandle = new PredicateBuilder<HttpResponseMessage>()
+                        .Handle<HttpRequestException>()
+                        .HandleResult(answer => MlflowRules.IsTransient(answer.StatusCode)),
+                    MaxRetryAttempts = 3, // a user waits for the last write
+                    BackoffType = DelayBackoffType.Exponential,
+                    Delay = firstPause,
+                }
+            )
+            .Build();
+
+    /// <summary>The first refusal of metrics, parameters or a picture, which were then left out. Null if there was none.</summary>
+    public string? Refusal { get; private set; }
+
     /// <summary>
-    /// Creates a client for the server in MLFLOW_TRACKING_URI, with the credentials from MLflow's own environment variables.
+    /// Creates a client for the server in MLFLOW_TRACKING_URI, with the credentials that MLflow's own client would use.
     /// Null if the variable is unset. If it doesn't hold an HTTP address, each call of the client fails.
     /// </summary>
     public static MlflowClient? FromEnvironment()
@@ -43,27 +59,11 @@ internal sealed class MlflowClient(HttpClient http)
             Timeout = TimeSpan.FromSeconds(10),
             MaxResponseContentBufferSize = 16 << 20,
         };
-        http.DefaultRequestHeaders.Authorization = ReadCredentials();
-        return new MlflowClient(http);
-    }
-
-    private static AuthenticationHeaderValue? ReadCredentials()
-    {
-        if (Environment.GetEnvironmentVariable("MLFLOW_TRACKING_TOKEN") is { Length: > 0 } token)
-        {
-            return new AuthenticationHeaderValue("Bearer", token);
-        }
-
-        if (Environment.GetEnvironmentVariable("MLFLOW_TRACKING_USERNAME") is { Length: > 0 } name)
-        {
-            var password = Environment.GetEnvironmentVariable("MLFLOW_TRACKING_PASSWORD");
-            return new AuthenticationHeaderValue(
-                "Basic",
-                Convert.ToBase64String(Encoding.UTF8.GetBytes($"{name}:{password}"))
-            );
-        }
-
-        return null;
+        http.DefaultRequestHeaders.Authorization = MlflowRules.FindCredentials(
+            address,
+            Environment.GetEnvironmentVariable
+        );
+        return new MlflowClient(http, firstPause: TimeSpan.FromSeconds(0.5));
     }
 
     /// <summary>Creates a trial's run, or finds the one that an earlier process created, and sends the settings that it lacks.</summary>
@@ -78,27 +78,23 @@ internal sealed class MlflowClient(HttpClient http)
 
         // MLflow refuses to change a parameter, and a later release may have other defaults.
         var parameters = settings
-            .ExceptBy(run["data"]?["params"]?.AsArray().Select(one => (string?)one?["key"]) ?? [], one => one.Path)
             .Select(one => new
             {
-                key = one.Path,
-                value = Convert.ToString(TrialExport.ToObject(one.Value), CultureInfo.InvariantCulture),
-            });
-        foreach (var batch in parameters.Chunk(MaxParameters))
+                key = MlflowRules.ToKey(one.Path),
+                value = MlflowRules.ToValue(
+                    Convert.ToString(TrialExport.ToObject(one.Value), CultureInfo.InvariantCulture)!
+                ),
+            })
+            .ExceptBy(run["data"]?["params"]?.AsArray().Select(one => (string?)one?["key"]) ?? [], one => one.key);
+        foreach (var batch in parameters.Chunk(MlflowRules.MaxParameters))
         {
-            await Post("runs/log-batch", new { run_id = id, @params = batch });
+            await SkipIfRefused(
+                $"parameters of {trial.Id}",
+                Post("runs/log-batch", new { run_id = id, @params = batch })
+            );
         }
 
         return new MlflowRun(id, (string?)run["info"]?["artifact_uri"] ?? "");
-    }
-
-    /// <summary>Returns a metric's name within MLflow's rules. It would refuse all metrics of a request because of one name.</summary>
-    private static string ToKey(string metric)
-    {
-        const int MaxLength = 250;
-        return string.Concat(metric.Take(MaxLength).Select(letter => IsAllowed(letter) ? letter : '_'));
-
-        static bool IsAllowed(char letter) => char.IsLetterOrDigit(letter) || letter is '_' or '-' or '.' or ' ' or '/';
     }
 
     /// <summary>Sends a trial's new metrics and its state. Omits NaN and infinity: MLflow refuses a NaN that is sent a second time.</summary>
@@ -108,15 +104,18 @@ internal sealed class MlflowClient(HttpClient http)
             line.Metrics.Where(metric => double.IsFinite(metric.Value))
                 .Select(metric => new
                 {
-                    key = ToKey(metric.Key),
+                    key = MlflowRules.ToKey(metric.Key),
                     value = metric.Value,
                     timestamp = (line.At ?? DateTimeOffset.UnixEpoch).ToUnixTimeMilliseconds(),
                     step = line.Step,
                 })
         );
-        foreach (var batch in metrics.Chunk(MaxMetrics))
+        foreach (var batch in metrics.Chunk(MlflowRules.MaxMetrics))
         {
-            await Post("runs/log-batch", new { run_id = run.Id, metrics = batch });
+            await SkipIfRefused(
+                $"metrics of {trial.Id}",
+                Post("runs/log-batch", new { run_id = run.Id, metrics = batch })
+            );
         }
 
         var status = trial.State switch
@@ -152,7 +151,19 @@ internal sealed class MlflowClient(HttpClient http)
 
         using var content = new ByteArrayContent(await File.ReadAllBytesAsync(file));
         var path = $"mlflow-artifacts/artifacts{folder.AbsolutePath}/samples/{Path.GetFileName(file)}";
-        await Call(HttpMethod.Put, path, content);
+        await SkipIfRefused($"the picture {file}", Call(HttpMethod.Put, path, content));
+    }
+
+    private async Task SkipIfRefused(string what, Task request)
+    {
+        try
+        {
+            await request;
+        }
+        catch (HttpRequestException e) when (MlflowRules.IsRefusal(e))
+        {
+            Refusal ??= $"it has refused {what}: {e.Message}";
+        }
     }
 
     private async Task<JsonNode> Create(Trial trial, string experiment)
@@ -201,12 +212,14 @@ internal sealed class MlflowClient(HttpClient http)
             ?? throw new HttpRequestException(
                 "MLFLOW_TRACKING_URI doesn't start with http:// or https://; run 'mlflow server', and use its address"
             );
-        using var request = new HttpRequestMessage(method, new Uri(server, $"api/2.0/{path}")) { Content = content };
+        var address = new Uri(server, $"api/2.0/{path}");
         try
         {
-            using var answer = await http.SendAsync(request);
+            using var answer = await _retries.ExecuteAsync(async cancel =>
+                await http.SendAsync(new HttpRequestMessage(method, address) { Content = content }, cancel)
+            );
             var text = await answer.Content.ReadAsStringAsync();
-            var start = string.Concat(text.Take(300).Where(letter => !char.IsControl(letter)));
+            var start = string.Concat(text.Take(300)).ReplaceLineEndings(" ");
             return answer.IsSuccessStatusCode
                 ? JsonNode.Parse(text)
                 : throw new HttpRequestException(

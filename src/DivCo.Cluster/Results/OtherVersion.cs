@@ -12,16 +12,15 @@ internal static class OtherVersion
     /// <summary>Returns a message if a sweep is from another version. Null if it isn't, or if its decisions are missing or damaged.</summary>
     public static string? Explain(SweepFolder sweep) =>
         FindUnknownSetting(sweep) is { } setting
-            ? $"{sweep.Id} is from another version of divco ({HiddenCharacters.Reveal(Violation.Shorten(setting))}); "
-                + $"continue it with that version, or get its weights with: divco export {sweep.Root}"
+            ? $"{sweep.Id} is from another version of divco ({Violation.Shorten(setting)}); "
+                + $"continue it with that version, or get its weights with: divco export {ShellText.Quote(sweep.Root)}"
             : null;
 
     private static string? FindUnknownSetting(SweepFolder sweep)
     {
         try
         {
-            var lines = File.ReadLines(sweep.Resolve(sweep.Decisions));
-            var first = lines.FirstOrDefault("{}");
+            var first = File.ReadLines(sweep.Resolve(sweep.Decisions)).FirstOrDefault("{}");
             var json = UntrustedJson.Parse(() => JsonNode.Parse(first)?["sweep"]?["spec"]?.ToJsonString() ?? "{}");
             var spec = ResultsJson.Read<SweepSpec>(json);
             if (spec.Parameters.Keys.FirstOrDefault(path => ParameterPath.Find(path) is null) is { } unknown)
@@ -34,20 +33,12 @@ internal static class OtherVersion
                 return $"Unknown method: {spec.Method}";
             }
 
-            return UntrustedJson.Parse(() => FindStrictError(json)) ?? FindHandPickedTrials(lines);
+            return UntrustedJson.Parse(() => FindStrictError(json));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
         {
             return null;
         }
-    }
-
-    /// <summary>Finds trials that no search has chosen. Reading skips their marks, so one that continues another trial would start again at step 0.</summary>
-    private static string? FindHandPickedTrials(IEnumerable<string> lines)
-    {
-        string[] marks = ["\"is_added_by_user\":true", "\"requested_trials\":[{"];
-        var isMarked = lines.Any(line => marks.Any(mark => line.Contains(mark, StringComparison.Ordinal)));
-        return isMarked ? "it has trials that a user has added" : null;
     }
 
     private static string? FindStrictError(string json)

@@ -130,6 +130,20 @@ public sealed class ResultsReader(string folder) : CallInvoker
         }
     }
 
+    /// <summary>Adds the calls to the sweeps of a list. A damaged one is left out, so that it doesn't hide the other sweeps.</summary>
+    internal static IEnumerable<Sweep> AddCalls(IEnumerable<Sweep> sweeps, ResultsLayout layout) =>
+        sweeps.Select(sweep =>
+        {
+            try
+            {
+                return AddCall(sweep, layout.GetSweep(sweep.Id));
+            }
+            catch (RpcException)
+            {
+                return sweep;
+            }
+        });
+
     /// <summary>Returns a sweep without its trials. Null if the folder has none with this id.</summary>
     internal Sweep? FindSweep(string id) => Ids(folder).Contains(id) ? Show(Read(id), withTrials: false) : null;
 
@@ -179,7 +193,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
 
         return new()
         {
-            Sweeps = { listed },
+            Sweeps = { request.WithCalls ? AddCalls(listed, _layout) : listed },
             Warnings = { _layout.DescribeMisnamedSweeps(), sweeps.Select(one => one.Warning).OfType<string>() },
         };
     }
@@ -302,16 +316,19 @@ public sealed class ResultsReader(string folder) : CallInvoker
             return new Trial(written)
             {
                 Checkpoint = null,
+                BestCheckpoint = null,
                 Sample = "",
                 Reason = $"{written.Reason}; {e.Message}",
             };
         }
 
-        var newest = ListCheckpoints(written, found).LastOrDefault();
+        var listed = ListCheckpoints(written, found);
+        var newest = listed.LastOrDefault();
         var isOnDisk = found.Intact.Any(entry => entry.StateSha256 == newest?.StateSha256);
         return new Trial(written)
         {
             Checkpoint = isOnDisk ? newest : null,
+            BestCheckpoint = listed.SkipLast(1).LastOrDefault(one => one.IsBest),
             Deleted = isDeleted,
             Sample = isDeleted ? "" : written.Sample,
             Warning = isDeleted ? DeletedWarning : written.Warning,
@@ -323,7 +340,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
     }
 
     /// <summary>
-    /// The list of a finished trial ends with its recorded checkpoint, as that of a server does. If that one is damaged, gone or replaced, opening
+    /// The list of a finished trial has its recorded best and last checkpoint, as that of a server does. If one is damaged, gone or replaced, opening
     /// it fails, and no reader gets other weights in its place.
     /// </summary>
     private List<Checkpoint> ListCheckpoints(Trial trial, FoundCheckpoints found)
@@ -335,15 +352,47 @@ public sealed class ResultsReader(string folder) : CallInvoker
             onDisk.ForEach(checkpoint => checkpoint.HasEarlierMetrics = checkpoint.Step <= change.Step);
         }
 
-        if (trial is not { State: State.Succeeded, Checkpoint: { } recorded } || IsDeleted(id))
+        if (IsDeleted(id))
         {
             return onDisk;
         }
 
-        var path = GetFolders(id).GetCheckpoint(CheckpointName.Format(recorded.Step, recorded.Epoch));
-        var last = onDisk.Find(one => one.StateSha256 == recorded.StateSha256)
-            ?? new(recorded) { TrialId = trial.Id, Path = path };
-        return [.. onDisk.Where(one => one.Step < last.Step), last];
+        var listed = onDisk;
+        if (trial is { State: State.Succeeded, Checkpoint: { } last })
+        {
+            listed = [.. listed.Where(one => one.Step < last.Step), FindRecorded(last)];
+        }
+
+        if (!InterruptedSweep.IsLive(trial) && trial is { State: not State.Interrupted, BestCheckpoint: { } best })
+        {
+            listed =
+            [
+                .. listed.Where(one => one.Step != best.Step).Append(FindRecorded(best)).OrderBy(one => one.Step),
+            ];
+        }
+
+        FindBest(trial, listed)?.IsBest = true;
+        return listed;
+
+        Checkpoint FindRecorded(Checkpoint recorded)
+        {
+            var path = GetFolders(id).GetCheckpoint(CheckpointName.Format(recorded.Step, recorded.Epoch));
+            return onDisk.Find(one => one.StateSha256 == recorded.StateSha256)
+                ?? new(recorded) { TrialId = trial.Id, Path = path };
+        }
+    }
+
+    /// <summary>Returns the checkpoint of a trial's best step. After a kill, sweep.json may not know yet that a later one has replaced it.</summary>
+    private Checkpoint? FindBest(Trial trial, List<Checkpoint> listed)
+    {
+        if (!trial.HasBestStep)
+        {
+            return null;
+        }
+
+        var goal = Read(TrialId.Parse(trial.Id).Sweep).Spec?.Goal.FirstOrDefault();
+        return listed.Find(one => one.Step == trial.BestStep)
+            ?? CheckpointAddress.FindBest(listed.Where(one => one.Step > trial.BestStep), goal);
     }
 
     private bool IsDeleted(TrialId id) => _layout.GetSweep(id.Sweep).IsDeleted(id.Index);

@@ -25,6 +25,9 @@ internal sealed class SweepFiles(
     /// </summary>
     private const int PauseOfWork = 20;
 
+    /// <summary>If MLflow answers with errors for more trials than this, it's out of order, and the others wait for the next write.</summary>
+    private const int MaxFailedTrials = 2;
+
     private static readonly TimeSpan _leastPause = TimeSpan.FromSeconds(5);
 
     /// <summary>Time that a user waits for the last write. It's shorter than Orleans' timeout for a call.</summary>
@@ -37,6 +40,7 @@ internal sealed class SweepFiles(
     private long? _wrote;
     private ulong? _ended;
     private ulong? _complete;
+    private string? _refusedTrial;
 
     /// <summary>Reason why the latest write failed, for users. Empty if it succeeded.</summary>
     public string Warning { get; private set; } = "";
@@ -149,6 +153,7 @@ internal sealed class SweepFiles(
     private async Task Write(Sweep sweep, bool hasEnded)
     {
         var start = time.GetTimestamp();
+        TimeSpan? work = null;
         try
         {
             foreach (var trial in sweep.Status.Trials.Where(trial => !History(sweep, trial).IsUpToDate(trial)))
@@ -176,18 +181,11 @@ internal sealed class SweepFiles(
                 _ended = ended;
             }
 
-            // MLflow comes last, so an unreachable server doesn't block the files. Likewise, refused pictures don't block any metrics.
+            // MLflow comes last, so an unreachable server doesn't block the files. Nor do its retries count as work.
+            work = time.GetElapsedTime(start);
             if (mlflow is not null)
             {
-                foreach (var trial in sweep.Status.Trials)
-                {
-                    await History(sweep, trial).Send(trial, mlflow);
-                }
-
-                foreach (var history in _histories.Values)
-                {
-                    await history.SendPictures(mlflow);
-                }
+                await SendToMlflow(sweep, mlflow);
             }
 
             Warning = "";
@@ -202,8 +200,40 @@ internal sealed class SweepFiles(
         }
 
         _wrote = time.GetTimestamp();
-        var least = time.GetElapsedTime(start) * PauseOfWork;
+        var least = (work ?? time.GetElapsedTime(start)) * PauseOfWork;
         _pause = least > _leastPause ? least : _leastPause;
+    }
+
+    /// <summary>Sends each trial, even if MLflow fails for another one. Pictures come last, so that they don't block any metrics.</summary>
+    /// <exception cref="HttpRequestException">MLflow lacks something.</exception>
+    private async Task SendToMlflow(Sweep sweep, MlflowClient client)
+    {
+        List<HttpRequestException> failures = [];
+        foreach (var trial in sweep.Status.Trials)
+        {
+            try
+            {
+                await History(sweep, trial).Send(trial, client);
+            }
+            catch (HttpRequestException e) when (MlflowRules.IsRefusal(e))
+            {
+                _refusedTrial ??= $"it has refused {trial.Id}: {e.Message}";
+            }
+            catch (HttpRequestException e) when (e.StatusCode is not null && failures.Count < MaxFailedTrials)
+            {
+                failures.Add(e);
+            }
+        }
+
+        foreach (var history in _histories.Values)
+        {
+            await history.SendPictures(client);
+        }
+
+        if ((failures.FirstOrDefault()?.Message ?? _refusedTrial ?? client.Refusal) is { } reason)
+        {
+            throw new HttpRequestException(reason);
+        }
     }
 
     /// <summary>Writes a file part by part, so that the text of a large sweep is never in memory as a whole.</summary>

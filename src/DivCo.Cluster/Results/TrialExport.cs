@@ -59,6 +59,8 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             {
                 _values[line.Step] = value;
             }
+
+            await _scalars.FlushIfFull(claim);
         }
 
         await _scalars.Flush(claim);
@@ -70,7 +72,22 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
     /// Sends the lines that MLflow doesn't have yet. Reads the lines from the trial's file again, instead of keeping them in memory, because MLflow
     /// may be unreachable for days.
     /// </summary>
+    /// <exception cref="HttpRequestException">MLflow lacks some lines. After a refusal, only the trial's next revision is sent again.</exception>
     public async Task Send(Trial trial, MlflowClient mlflow)
+    {
+        try
+        {
+            await SendLines(trial, mlflow);
+            _sent = trial.Revision;
+        }
+        catch (HttpRequestException e) when (MlflowRules.IsRefusal(e))
+        {
+            _sent = trial.Revision;
+            throw;
+        }
+    }
+
+    private async Task SendLines(Trial trial, MlflowClient mlflow)
     {
         // MLflow can't change the start time of a run, so a trial gets its run when it starts.
         for (var isMore = _sent != trial.Revision && (trial.StartedAt ?? trial.EndedAt) is not null; isMore; )
@@ -84,8 +101,6 @@ internal sealed class TrialExport(SweepSpec spec, TrialFolders folders, string e
             _unsent = next;
             isMore = lines.Count == MaxLines;
         }
-
-        _sent = trial.Revision;
     }
 
     /// <summary>Sends the pictures that MLflow doesn't have yet. Call <see cref="Send"/> first.</summary>

@@ -72,7 +72,7 @@ internal sealed partial class UploadFolder(string results, TimeProvider time)
             return false;
         }
 
-        File.SetLastWriteTimeUtc(path, time.GetUtcNow().UtcDateTime);
+        FileTime.Touch(path);
         return await UploadContent
             .ListPacks(path)
             .ToAsyncEnumerable()

@@ -55,7 +55,11 @@ internal static class BoardHosting
                         pages.MapBoard(
                             call => Login.AsUser(call, api),
                             sessions,
-                            allowedHosts: options.Settings.AllowedHosts
+                            new()
+                            {
+                                AllowedHosts = options.Settings.AllowedHosts,
+                                HasTokens = options.Tokens is not null,
+                            }
                         )
                     )
         );

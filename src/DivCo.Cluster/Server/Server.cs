@@ -39,12 +39,12 @@ internal static class Server
         }
         catch (Exception e) when (FindEnvironmentError(e) is { } reason)
         {
-            await Console.Error.WriteLineAsync($"divco: {reason}");
+            await Console.Error.WriteLineAsync(HiddenCharacters.Reveal($"divco: {reason}"));
             return 2;
         }
         catch (Exception e)
         {
-            await Console.Error.WriteLineAsync($"divco: {e}");
+            await Console.Error.WriteLineAsync(HiddenCharacters.Escape($"divco: {e}"));
             return 1;
         }
     }
@@ -88,7 +88,7 @@ internal static class Server
         )
         {
             throw new FolderStoreException(
-                $"the disk of {options.Records} is full; free some space, for example with 'divco delete SWEEP --results {options.Results}'"
+                $"the disk of {options.Records} is full; free some space, for example with: divco delete SWEEP --results {ShellText.Quote(options.Results)}"
             );
         }
 

@@ -187,9 +187,8 @@ internal static class ServerEndpoints
             return;
         }
 
-        listen.UseLoggedTls("API", () =>
-            listen.UseHttps(https => https.ServerCertificateSelector = (_, _) => certificates.Api)
-        );
+        var tls = new TlsHandshakeCallbackOptions { OnConnection = _ => new(certificates.ForApi()) };
+        listen.UseLoggedTls("API", () => listen.UseHttps(tls));
     }
 
     private static void ServeExchange(this ListenOptions listen, ServerCertificates? certificates)

@@ -14,13 +14,15 @@ internal static class CheckpointLedger
     /// <summary>Adds a trial's new checkpoints to its ledger. Drops those that neither keep_last nor keep_best retains, once they have their metrics.</summary>
     /// <param name="ledger">The checkpoints that are kept so far, oldest first.</param>
     /// <param name="changes">The trial's changes of code or data. Each version of a loop keeps its own best checkpoints.</param>
+    /// <param name="candidates">The result of <see cref="TrialResult.ListCandidates"/>. These steps stay too.</param>
     /// <returns>The new ledger and the dropped checkpoints. Save the new ledger before you delete the dropped checkpoints.</returns>
     public static (IReadOnlyList<CheckpointEntry> Ledger, IReadOnlyList<CheckpointEntry> Dropped) Update(
         IReadOnlyList<CheckpointEntry> ledger,
         IReadOnlyList<CheckpointEntry> proposals,
         SweepSpec spec,
         TrialSpec trial,
-        IReadOnlyList<InputChange>? changes = null
+        IReadOnlyList<InputChange>? changes = null,
+        IReadOnlySet<int>? candidates = null
     )
     {
         var all = ledger.ToDictionary(entry => entry.Name);
@@ -34,16 +36,18 @@ internal static class CheckpointLedger
 
         var taken = CheckpointEntry.ToHistory(all.Values);
 
-        // A checkpoint for recovery stays only while it's the newest, and takes the place of no other.
+        // A checkpoint between two regular ones stays only while it's the newest, and takes the place of no other.
         var measured = taken.FindAll(entry => !entry.IsForRecovery(trial));
-        var last = measured.TakeLast(trial.Checkpoint.KeepLast).Concat(taken.TakeLast(1));
-        var best = taken
+        var regular = taken.FindAll(entry => entry.IsRegular(trial));
+        var last = regular.TakeLast(trial.Checkpoint.KeepLast).Concat(taken.TakeLast(1));
+        var best = regular
             .Where(entry => entry.HasMetrics && GetMetricValue(entry, spec) is not null)
             .OrderBy(entry => TrialScores.ToScore(spec.Goal[0], GetMetricValue(entry, spec)!.Value))
-            .GroupBy(entry => CountLaterChanges(spec, changes ?? [], entry))
+            .ThenByDescending(entry => entry.Step)
+            .GroupBy(entry => CountLaterChanges(spec, changes ?? [], entry.Step))
             .SelectMany(version => version.Take(trial.Checkpoint.KeepBest));
         var kept = last.Concat(best)
-            .Concat(taken.Where(entry => entry.AwaitsMetrics(trial)))
+            .Concat(taken.Where(entry => entry.AwaitsMetrics(trial) || candidates?.Contains(entry.Step) == true))
             .Select(entry => entry.Name)
             .ToHashSet();
 
@@ -63,17 +67,9 @@ internal static class CheckpointLedger
         );
     }
 
-    /// <summary>Counts the changes of code or data since a checkpoint got its metrics. A built-in task measures again after each, so it has none.</summary>
-    public static int CountLaterChanges(SweepSpec spec, IReadOnlyList<InputChange> changes, CheckpointEntry entry) =>
-        TrainingWay.Of(spec).MeasuresCheckpoints ? 0 : changes.Count(change => change.Step >= entry.Step);
-
-    /// <summary>
-    /// Returns the trial's latest value of the sweep's metric. Null if the trial has no value yet, or if the value is NaN or infinite.
-    /// </summary>
-    public static double? GetMetricValue(TrialRecord trial, SweepSpec spec) =>
-        TrialScores.GetLatestValues(trial, [spec.Goal[0]])?.Values[0] is { } value && double.IsFinite(value)
-            ? value
-            : null;
+    /// <summary>Counts the changes of code or data since a step got its metrics. A built-in task measures again after each, so it has none.</summary>
+    public static int CountLaterChanges(SweepSpec spec, IReadOnlyList<InputChange> changes, int step) =>
+        TrainingWay.Of(spec).MeasuresCheckpoints ? 0 : changes.Count(change => change.Step >= step);
 
     private static double? GetMetricValue(CheckpointEntry entry, SweepSpec spec) =>
         Estimate.Read(entry.Metrics, spec.Goal[0].Name).Value is var value && double.IsFinite(value) ? value : null;

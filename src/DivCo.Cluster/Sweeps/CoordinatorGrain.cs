@@ -113,7 +113,7 @@ internal sealed class CoordinatorGrain(
             return new SweepChange(null, $"{Id} can't be continued: {refusal}");
         }
 
-        var call = submission.ParseCall()!;
+        var call = submission.ParseCall();
         if (await _trust.FindRefusal(State with { Spec = submission.Spec }, call) is { } distrust)
         {
             return new SweepChange(null, $"{Id}: {distrust}");
@@ -216,10 +216,16 @@ internal sealed class CoordinatorGrain(
     {
         await RequireFolder();
         await _submissions.SavePlaces(given);
-        int? priority = request.HasPriority ? request.Priority : null;
-        return await Change(null, requester, new RequestId(nameof(Extend), request.RequestId), state =>
-            SweepExtension.Extend(state, request.Spec, request.MoreTrials, request.Limits, priority, request.Confirm)
+        var kept = await Lengthen(request, requester);
+        if (kept.Refusal is not null)
+        {
+            return kept;
+        }
+
+        var change = await Change(null, requester, new RequestId(nameof(Extend), request.RequestId), state =>
+            SweepExtension.Extend(state, request)
         );
+        return change with { Notice = kept.Notice };
     }
 
     public async Task<SweepChange> Delete()
@@ -270,6 +276,36 @@ internal sealed class CoordinatorGrain(
             await _record.CompleteCopy();
             await _timer.Stop();
         }
+    }
+
+    /// <summary>Gives the trials the steps or the epochs of an extension, unless they have those already.</summary>
+    private async Task<SweepChange> Lengthen(ExtendRequest request, Requester requester)
+    {
+        if (
+            State.Spec is null
+            || request.Spec is null
+            || LongerTraining.Find(State.Spec, request.Spec) is not { } longer
+        )
+        {
+            return new SweepChange(null);
+        }
+
+        if (
+            LongerTraining.FindRefusal(State, longer, state => SweepExtension.Extend(state, request).Refusal) is
+            { } refusal
+        )
+        {
+            return new SweepChange(null, refusal);
+        }
+
+        var folder = Folder;
+        var call = await Task.Run(() => SweepCall.Read(folder));
+        var submission = new Submission(
+            longer,
+            requester,
+            call is null ? null : (call with { HasChanged = false }).Encode()
+        );
+        return await KeepTrials(submission, State.SubmittedAt);
     }
 
     private async Task<Sweep?> Read(bool withTrials, ulong changedAfter)

@@ -76,8 +76,11 @@ public sealed record CoordinatorState
     /// <summary>True until all <see cref="KeptTrials"/> have passed their check.</summary>
     public bool ChecksKeptTrials { get; init; }
 
-    /// <summary>The <see cref="Formats.MetricNames.Version"/> with which the sweep began. 0 if that build didn't note it.</summary>
+    /// <summary>The <see cref="Formats.MetricNames.Version"/> with which the sweep began.</summary>
     public int MetricsVersion { get; init; }
+
+    /// <summary>False for a stored sweep that has ranked each trial by its last measurement. It keeps that ranking.</summary>
+    public bool RanksByBest { get; init; }
 }
 
 /// <summary>A checkpoint that the sweep no longer keeps. Its folder has to be deleted.</summary>

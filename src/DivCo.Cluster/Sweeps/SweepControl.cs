@@ -139,9 +139,8 @@ internal static class SweepControl
     {
         var checkpoints = state.Trials.SelectMany(trial => trial.Checkpoints);
         var areOutdated =
-            state.MetricsVersion != MetricNames.Version
-            && TrainingWay.Of(state.Spec).MeasuresCheckpoints
-            && checkpoints.Any(entry => MetricNames.AreOutdated(state.MetricsVersion, entry.Metrics.Keys, state.Spec!));
+            TrainingWay.Of(state.Spec).MeasuresCheckpoints
+            && checkpoints.Any(entry => MetricNames.AreOutdated(state.MetricsVersion, entry.Metrics.Keys));
         return areOutdated
             ? $"the sweep began with another definition of the metrics than this build's version {MetricNames.Version}, so its values can't be ranked against new ones; "
                 + $"to measure its checkpoints again and go on, repeat its command with resume=\"{id}\" (--resume-id {id})"
@@ -205,6 +204,7 @@ internal static class SweepControl
                 Run = trial.Run + 1,
                 Stop = false,
                 Halt = TrialHalt.None,
+                PrunedAt = null,
                 Phase = TrialPhase.Queued,
                 Reason = reason,
                 Report = trial.Report with { Conflict = TrialConflict.None },

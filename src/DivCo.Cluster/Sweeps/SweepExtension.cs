@@ -6,7 +6,7 @@ using DivCo.Sweeps.Settings;
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// Changes to an existing sweep: a higher number of trials, other parameter values or limits.
+/// Changes to an existing sweep: a higher number of trials, other parameter values, further parameters or other limits.
 /// Refuses changes that would make new trials incomparable with existing ones. Pure functions.
 /// </summary>
 internal static class SweepExtension
@@ -32,11 +32,14 @@ internal static class SweepExtension
             );
         }
 
+        // A default that depends on a new parameter leaves the spec. CheckExistingTrials finds out whether that changes a trial.
+        var isWider = spec.Parameters.Keys.Except(old.Parameters.Keys).Any();
         foreach (
             var path in ParameterPath
                 .In(old.Trial, spec.Trial)
                 .Where(path => !old.Parameters.ContainsKey(path) && !spec.Parameters.ContainsKey(path))
                 .Where(path => !EpochFields.IsComputed(spec, path))
+                .Where(path => !isWider || ParameterPath.Get(spec.Trial, path) is not null)
         )
         {
             if (!Equals(ParameterPath.Get(old.Trial, path), ParameterPath.Get(spec.Trial, path)))
@@ -49,18 +52,11 @@ internal static class SweepExtension
             }
         }
 
-        foreach (
-            var path in old
-                .Parameters.Keys.Union(spec.Parameters.Keys)
-                .Where(path => old.Parameters.ContainsKey(path) != spec.Parameters.ContainsKey(path))
-                .Order(StringComparer.Ordinal)
-        )
+        foreach (var path in old.Parameters.Keys.Except(spec.Parameters.Keys).Order(StringComparer.Ordinal))
         {
             yield return new(
                 $"parameters.{path}",
-                old.Parameters.ContainsKey(path)
-                    ? "is searched by this sweep and can't be removed; to use the same value in all new trials, set values: [VALUE]"
-                    : "isn't searched by this sweep; submit a new sweep to search it"
+                "is searched by this sweep and can't be removed; to use the same value in all new trials, set values: [VALUE]"
             );
         }
 
@@ -71,6 +67,13 @@ internal static class SweepExtension
                 $"{spec.Limits.MaxTrials} is less than the {TrialSearch.CountSearched(state)} trials that the sweep already has"
             );
         }
+    }
+
+    /// <summary>Returns the sweep after a request whose spec is complete and valid, or the reason for refusing it.</summary>
+    public static (CoordinatorState? State, string? Refusal) Extend(CoordinatorState state, ExtendRequest request)
+    {
+        int? priority = request.HasPriority ? request.Priority : null;
+        return Extend(state, request.Spec, request.MoreTrials, request.Limits, priority, request.Confirm);
     }
 
     /// <summary>Returns the sweep with its new spec, or the reason for refusing it.</summary>
@@ -108,18 +111,27 @@ internal static class SweepExtension
             next.Resources.Priority = given;
         }
 
-        next.Limits.MaxTrials += moreTrials + CountOutside(state, next);
+        var widened = state.With(
+            from trial in state.Trials
+            let parameters = FixedValues.AddTo(trial.Parameters, state.Spec!, next)
+            where !ReferenceEquals(parameters, trial.Parameters)
+            select trial with
+            {
+                Parameters = parameters,
+            }
+        );
+        next.Limits.MaxTrials += moreTrials + CountOutside(widened, next);
         var refusal = SweepControl.FindResumeRefusal(state with { Spec = next }, null)
             ?? Join(SweepSpecRules.Check(ResolvedSpec.Of(next)).Concat(Check(state, next)))
             ?? CheckFailureLimit(state, next)
-            ?? (moreTrials > 0 ? CheckSearchEnd(state, next) ?? CheckExhausted(state, next) : null)
-            ?? CheckExistingTrials(state, next);
+            ?? (moreTrials > 0 ? CheckSearchEnd(state, next) ?? CheckExhausted(widened, next) : null)
+            ?? CheckExistingTrials(widened, next);
         if (refusal is not null)
         {
             return (null, refusal);
         }
 
-        var reopened = SweepControl.Reopen(state with { Spec = next }, "extended");
+        var reopened = SweepControl.Reopen(widened with { Spec = next }, "extended");
         return (Confirmation.CountRetest(state, reopened), null);
     }
 
@@ -142,7 +154,7 @@ internal static class SweepExtension
         spec.EarlyTerminate is { HasPatience: true } rule ? new(rule) { Type = "", Eta = 0 } : null;
 
     private static string? CheckExhausted(CoordinatorState state, SweepSpec spec) =>
-        TriedCombinations.Find(state with { Spec = spec })?.AreExhausted == true
+        TriedCombinations.Find(state with { Spec = spec }).AreExhausted
             ? "every combination of the searched values has been trained, and the same settings give the same weights; add values in the sweep file, or add seed to the searched parameters"
             : null;
 

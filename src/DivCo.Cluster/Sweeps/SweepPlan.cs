@@ -1,7 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
-using DivCo.Sweeps.Search;
 using DivCo.Sweeps.Settings;
 using Struct = Google.Protobuf.WellKnownTypes.Struct;
 
@@ -21,6 +20,7 @@ internal static class SweepPlan
             Reason = "submitted",
             Trace = trace,
             MetricsVersion = MetricNames.Version,
+            RanksByBest = true,
         };
 
     /// <summary>Updates the sweep with the reports of its trials. Ignores reports about an earlier run, or for an earlier sweep with this id.</summary>
@@ -49,19 +49,11 @@ internal static class SweepPlan
                 }
 
                 var resolved = Resolve(state.Spec!, trial);
-                var (ledger, dropped) = CheckpointLedger.Update(
-                    trial.Checkpoints,
-                    report.Proposals,
-                    state.Spec!,
-                    resolved,
-                    trial.Changes
-                );
-                toDelete.AddRange(dropped.Select(entry => new DroppedCheckpoint(trial.Index, entry.Name)));
 
                 // Stop a trial only when its collapse is found. If a user resumes it, it continues.
                 var collapse = trial.Collapse.Add(report.Proposals, resolved).AddEnd(report);
                 var hasJustCollapsed = trial.Collapse.Found is null && collapse.Found is not null;
-                return TimeLimits.CountTrainingTime(trial, report) with
+                var updated = TimeLimits.CountTrainingTime(trial, report) with
                 {
                     Stop = trial.Stop || (hasJustCollapsed && state.Spec!.OnCollapse == SweepSpecRules.StopOnCollapse),
                     Phase =
@@ -73,20 +65,24 @@ internal static class SweepPlan
                             ? trial.StoppingReason
                             : report.Reason,
                     Resolved = resolved,
-                    Values = MergeValues(state.Spec!, resolved, trial.Values, report.Proposals),
                     Report = report with
                     {
                         Identity = null,
                         Proposals = [],
                         Warning = report.Warning ?? trial.Report.Warning,
                         Times = report.Times ?? trial.Report.Times,
+                        ValidationMetrics = report.ValidationMetrics is [_, ..] names
+                            ? names
+                            : trial.Report.ValidationMetrics,
                     },
                     Step = report.Step,
-                    Checkpoints = ledger,
                     Collapse = collapse,
                     StartedAt = trial.StartedAt ?? report.StartedAt,
                     EndedAt = report.EndedAt,
                 };
+                var (recorded, dropped) = AddCheckpoints(state, updated, report.Proposals);
+                toDelete.AddRange(dropped);
+                return recorded;
             })
             .Select(KeptTrials.PauseIfChecked)
             .ToList();
@@ -108,20 +104,8 @@ internal static class SweepPlan
         var trial = state.Trials[index];
         var resolved = Resolve(state.Spec!, state.Trials[index]);
         var own = unlisted.Where(entry => entry.Step <= resolved.Steps).ToList();
-        var (ledger, dropped) = CheckpointLedger.Update(trial.Checkpoints, own, state.Spec!, resolved, trial.Changes);
-        return state.With([
-            trial with
-            {
-                Checkpoints = ledger,
-                Values = MergeValues(state.Spec!, resolved, trial.Values, ledger),
-            },
-        ]) with
-        {
-            CheckpointsToDelete =
-            [
-                .. state.CheckpointsToDelete.Union(dropped.Select(entry => new DroppedCheckpoint(index, entry.Name))),
-            ],
-        };
+        var (recorded, dropped) = AddCheckpoints(state, trial, own);
+        return state.With([recorded]) with { CheckpointsToDelete = [.. state.CheckpointsToDelete.Union(dropped)] };
     }
 
     /// <summary>
@@ -326,12 +310,14 @@ internal static class SweepPlan
 
     private static bool IsDecision(TrialRecord before, TrialRecord after) =>
         before.Run != after.Run
+        || before.Parameters.Fields.Count != after.Parameters.Fields.Count
         || before.Stop != after.Stop
         || before.Phase != after.Phase
         || before.Reason != after.Reason
         || before.Report.Epoch != after.Report.Epoch
         || before.LastCheckedStep != after.LastCheckedStep
         || before.Halt != after.Halt
+        || before.PrunedAt != after.PrunedAt
         || before.PauseStep != after.PauseStep
         || before.IsDeleted != after.IsDeleted
         || before.Former != after.Former
@@ -344,45 +330,29 @@ internal static class SweepPlan
         || before.Checkpoints.Count(entry => entry.IsInexact) != after.Checkpoints.Count(entry => entry.IsInexact)
         || before.Checkpoints.Sum(entry => entry.Metrics.Count) != after.Checkpoints.Sum(entry => entry.Metrics.Count);
 
-    /// <summary>
-    /// Adds the metric values of new checkpoints to the known ones. If the trial repeats
-    /// steps after it was resumed, the values are the same, so these steps are skipped.
-    /// </summary>
-    public static IReadOnlyList<StepValues> MergeValues(
-        SweepSpec spec,
-        TrialSpec trial,
-        IReadOnlyList<StepValues> known,
+    /// <summary>Returns the trial with new checkpoints and their values, and the checkpoints that it no longer keeps.</summary>
+    private static (TrialRecord Trial, IEnumerable<DroppedCheckpoint> Dropped) AddCheckpoints(
+        CoordinatorState state,
+        TrialRecord trial,
         IReadOnlyList<CheckpointEntry> proposals
     )
     {
-        var metrics = spec.Goal;
-        var judged = proposals
-            .Where(proposal => proposal.HasMetrics)
-            .Where(proposal =>
-                proposal.IsUnmeasured || metrics.All(metric => proposal.Metrics.ContainsKey(metric.Name))
-            )
-            .OrderBy(proposal => proposal.Step)
-            .Select(proposal => new StepValues(
-                proposal.Step,
-                [.. metrics.Select(metric => proposal.Metrics.GetValueOrDefault(metric.Name, double.NaN))]
-            ))
-            .ToList();
-
-        // A later run may measure the checkpoint that an earlier one has given up.
-        if (known is [.., var last] && HasGap(last) && judged.Exists(one => one.Step == last.Step && !HasGap(one)))
-        {
-            known = [.. known.SkipLast(1)];
-        }
-
-        var news = judged.FindAll(values => known.Count == 0 || values.Step > known[^1].Step);
-        if (news.Count == 0)
-        {
-            return known;
-        }
-
-        return StoppingRules.ComparesTrials(spec) ? CurveThinning.Apply(spec, trial, [.. known, .. news]) : [news[^1]];
-
-        static bool HasGap(StepValues step) => step.Values.Any(double.IsNaN);
+        trial = TrialCurve.Add(state, trial, proposals);
+        var (ledger, dropped) = CheckpointLedger.Update(
+            trial.Checkpoints,
+            proposals,
+            state.Spec!,
+            Resolve(state.Spec!, trial),
+            trial.Changes,
+            TrialResult.ListCandidates(state, trial)
+        );
+        return (
+            trial with
+            {
+                Checkpoints = ledger,
+            },
+            dropped.Select(one => new DroppedCheckpoint(trial.Index, one.Name))
+        );
     }
 
     private static CoordinatorState End(CoordinatorState state, int total)
@@ -464,7 +434,7 @@ internal static class SweepPlan
             from setting in parameters.Fields.OrderBy(setting => setting.Key, StringComparer.Ordinal)
             let value = setting.Value
             let name = ArgumentValue.ShortenPath(setting.Key, parameters.Fields.Keys)
-            select $"{name}={(value.HasNumberValue ? $"{value.NumberValue:g4}" : ArgumentValue.Show(value))}";
+            select $"{name}={(value.HasNumberValue ? ValueDigits.FormatSetting(value.NumberValue) : ArgumentValue.Show(value))}";
         return LiveGauge.Shorten(string.Join(' ', settings));
     }
 

@@ -62,8 +62,8 @@ public sealed record TrialRecord
     public string SearchReason { get; init; } = "";
 
     /// <summary>
-    /// Values of the metrics that the sweep optimizes, at each checkpoint of the trial,
-    /// oldest first. If the sweep has no stopping rule, only the latest values are kept.
+    /// Values of the metrics that the sweep optimizes, at each checkpoint of the trial, oldest first.
+    /// <see cref="TrialCurve"/> leaves out those that nobody needs, and <see cref="TrialResult"/> chooses the one that counts.
     /// </summary>
     public IReadOnlyList<StepValues> Values { get; init; } = [];
 
@@ -72,6 +72,9 @@ public sealed record TrialRecord
 
     /// <summary>Step of the last checkpoint that the stopping rule has evaluated. <see cref="NeverCheck"/> exempts the trial from the rule.</summary>
     public int LastCheckedStep { get; init; }
+
+    /// <summary>Step of the values for which the stopping rule has halted the trial. Null if it hasn't, or if the trial was resumed since.</summary>
+    public int? PrunedAt { get; init; }
 
     /// <summary>Why the trial is halted before its last step.</summary>
     public TrialHalt Halt { get; init; }

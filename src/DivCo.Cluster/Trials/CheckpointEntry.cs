@@ -43,7 +43,14 @@ public sealed record CheckpointEntry(
     /// <summary>True if the step's samples or metrics kept failing. Rules judge the checkpoint as if its missing metrics were NaN.</summary>
     public bool IsUnmeasured { get; init; }
 
-    /// <summary>Returns true if the clock or a shutdown has chosen this step, so that it gets no metrics.</summary>
+    /// <summary>True unless the step has ended with one of a loop's regular validations.</summary>
+    public bool IsUnvalidated { get; init; }
+
+    /// <summary>Returns true if the trial saves this step however long it trains, and whenever it's interrupted.</summary>
+    public bool IsRegular(TrialSpec trial) =>
+        !IsForRecovery(trial) && (!IsUnvalidated || Step % trial.Checkpoint.Every == 0);
+
+    /// <summary>Returns true if the clock, a stop or a shutdown has chosen this step, so that it gets no metrics.</summary>
     public bool IsForRecovery(TrialSpec trial) => !HasMetrics && !CheckpointSteps.Contain(trial, Step);
 
     /// <summary>Returns true if the trial will still add metrics: those of the sample images, or those of an evaluation that is due at this step.</summary>
@@ -120,6 +127,7 @@ public sealed record CheckpointEntry(
         )
         {
             HasMetrics = written.HasSampleMetrics,
+            IsUnvalidated = written.Manifest.Validation?.Step != written.Manifest.Step,
             BadRows = written.Samples?.BadRows is { Count: > 0 } rows
                 ? $"has a checkpoint whose {BadRowText.Describe(rows)}"
                 : null,

@@ -462,6 +462,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             facts.Preparation?.InputFormat
         )
         {
+            ReaderVersion = facts.Preparation?.Reader.Version ?? 0,
             PixelsSha256 = facts.PixelsSha256,
             Skips = facts.Skips,
             Timeline = facts.Timeline,

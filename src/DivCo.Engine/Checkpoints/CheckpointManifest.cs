@@ -34,7 +34,7 @@ public sealed record CheckpointFile(string Sha256, long Bytes);
 /// </param>
 /// <param name="DatasetSha256">SHA-256 of the training data. </param>
 /// <param name="ClassNames">Names of the classes, in order. Absent for data sets without classes.</param>
-/// <param name="Build">The <see cref="CurrentBuild"/> that has trained the state. Absent if that build was older than this member.</param>
+/// <param name="Build">The <see cref="CurrentBuild"/> that has trained the state.</param>
 /// <param name="Inexact">
 /// True if the trial went on with other hardware or after a failed proof, so training from the start wouldn't give the same bits.
 /// </param>
@@ -77,7 +77,20 @@ public sealed record CheckpointManifest(
     /// </summary>
     [JsonIgnore]
     public ImagePreparation? Preparation =>
-        LoadSize is { } size && Crop is { } crop ? new(size, crop, Format, InputFormat) : null;
+        LoadSize is { } size && Crop is { } crop
+            ? new(size, crop, Format, InputFormat) { Reader = new(ReaderVersion) }
+            : null;
+
+    /// <summary>The <see cref="ImageReader.Version"/> that has read an image folder.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int ReaderVersion { get; init; }
+
+    /// <summary>Returns a trial's settings with the reader that its images had in the training.</summary>
+    public TrainingConfig KeepReader(TrainingConfig config) =>
+        config with
+        {
+            Dataset = config.Dataset with { Reader = new(ReaderVersion) },
+        };
 
     /// <summary>The training data's <see cref="TrainedData.PixelsSha256"/>. Null if unknown.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]

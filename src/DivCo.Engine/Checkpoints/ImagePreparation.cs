@@ -12,4 +12,7 @@ public sealed record ImagePreparation(
     bool Crop,
     PixelFormat? Format = null,
     PixelFormat? InputFormat = null
-);
+)
+{
+    public ImageReader Reader { get; init; } = ImageReader.Latest;
+}

@@ -29,14 +29,12 @@ public sealed class BuildCheck(Replica replica, CheckpointFolder checkpoints, st
         Exception? cause = null
     )
     {
-        var build = manifest.Build is { Length: > 0 } known
-            ? $"the build {Violation.Shorten(known)}"
-            : "an earlier build";
+        var build = Violation.Shorten(manifest.Build ?? "");
         var message =
-            $"the trial can't continue exactly from step {manifest.Step}, which {build} has trained: {doubt}. Its checkpoints are kept. "
+            $"the trial can't continue exactly from step {manifest.Step}, which the build {build} has trained: {doubt}. Its checkpoints are kept. "
             + "You can go back to that build, go on as inexact with divco resume --inexact (inexact=True), "
             + $"or train on in a new sweep with {StartFields.Field}: {manifest.TrialId}@{manifest.Step}";
-        return new(HiddenCharacters.Reveal(message), cause) { IsFailedUpgrade = true };
+        return new(message, cause) { IsFailedUpgrade = true };
     }
 
     /// <summary>Returns why a checkpoint can't be continued exactly. Null if it can, if loading it will tell, or if the trial is inexact anyway.</summary>

@@ -18,5 +18,6 @@ public interface IStepRunner : IDisposable
     bool Run(Func<bool> stopRequested, CancellationToken abort);
 
     /// <summary>Like <see cref="Run"/>, but may go on until <paramref name="end"/> steps are complete. All ranks run equally many.</summary>
+    /// <remarks>After the trial's first step, a stop may return before any further one.</remarks>
     bool RunUntil(int end, Func<bool> stopRequested, CancellationToken abort) => Run(stopRequested, abort);
 }

@@ -19,6 +19,9 @@ internal sealed class RunCheckpoints(
     /// <summary>Number of checkpoints whose results may be unfinished before the training waits, so that checkpoints don't pile up on disk.</summary>
     private const int ResultsBacklog = 2;
 
+    /// <summary>The newest step that has a checkpoint. A stop before the next step needs no other.</summary>
+    private int? _savedStep;
+
     /// <summary>Total time that the steps have waited for checkpoints and their results.</summary>
     public TimeSpan Waited => recorder?.Waited + results?.Waited ?? TimeSpan.Zero;
 
@@ -53,9 +56,10 @@ internal sealed class RunCheckpoints(
     /// </summary>
     public void CompleteEarlierRuns()
     {
-        if (run.IsFirstRank)
+        var isSaved = run.IsFirstRank && CompleteAll(FindCheckpoints(run));
+        if (Replica.Updates > 0 && exchange.Gather([Convert.ToByte(isSaved)])[0][0] != 0)
         {
-            CompleteAll(FindCheckpoints(run));
+            _savedStep = Replica.Step;
         }
 
         measurement.EndCompletion();
@@ -72,9 +76,15 @@ internal sealed class RunCheckpoints(
         if (due.Checkpoint)
         {
             Prepare();
-            var saved = recorder?.Save(metrics.ReadLatest(), abort);
+            var isNew = Replica.Step != _savedStep;
+            var saved = isNew ? recorder?.Save(metrics.ReadLatest(), abort) : null;
             Replica.UnsavedTime = TimeSpan.Zero;
-            Measure(saved, due.IsLast);
+            _savedStep = Replica.Step;
+            if (isNew)
+            {
+                Measure(saved, due);
+            }
+
             exchange.WaitForResults(ResultsBacklog, abort);
         }
         else if (due.Recovery)
@@ -104,16 +114,16 @@ internal sealed class RunCheckpoints(
         };
     }
 
-    private void Measure(Task<WrittenCheckpoint?>? saved, bool isLast)
+    private void Measure(Task<WrittenCheckpoint?>? saved, DueWork due)
     {
-        if (Replica.Step <= run.UnmeasuredUntil)
+        if (!due.Measurement || Replica.Step <= run.UnmeasuredUntil)
         {
             results?.ReportWithoutSamples(saved!);
             return;
         }
 
         using var measuring = new MeasuringScope(Replica.Step);
-        measurement.Measure(saved, isLast);
+        measurement.Measure(saved, isLast: due.End == RunEnd.Close);
     }
 
     // A state that has diverged isn't saved. It ends the trial only at a fixed step, so that every run fails in the same way.
@@ -125,6 +135,7 @@ internal sealed class RunCheckpoints(
         if (!hasDiverged)
         {
             Prepare();
+            _savedStep = Replica.Step;
             results?.ReportWithoutSamples(recorder!.Save(metrics.ReadLatest(), abort));
         }
     }
@@ -135,7 +146,8 @@ internal sealed class RunCheckpoints(
         run.Halt?.Release();
     }
 
-    private void CompleteAll(List<WrittenCheckpoint> found)
+    /// <summary>Returns true if the current state has a checkpoint now.</summary>
+    private bool CompleteAll(List<WrittenCheckpoint> found)
     {
         var saved = SaveIfMissing(found);
         foreach (var checkpoint in found.Where(one => saved is null || one.Manifest.Step < Replica.Step))
@@ -147,6 +159,8 @@ internal sealed class RunCheckpoints(
         {
             Complete(saved, Replica.Step, found: null);
         }
+
+        return saved is not null || found.Exists(one => one.Manifest.Step == Replica.Step);
     }
 
     /// <summary>Returns null if the current state needs no checkpoint, or has one.</summary>
@@ -172,7 +186,7 @@ internal sealed class RunCheckpoints(
 
     private void Complete(Task<WrittenCheckpoint?> saved, int step, WrittenCheckpoint? found)
     {
-        var isRegular = step == run.LastStep || step % Replica.Config.CheckpointEvery == 0;
+        var isRegular = step == Replica.Config.Steps || step % Replica.Config.CheckpointEvery == 0;
         if (isRegular && step > run.UnmeasuredUntil)
         {
             measurement.Complete(saved, step, found);

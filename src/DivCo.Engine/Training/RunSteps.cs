@@ -6,14 +6,16 @@ internal sealed class RunSteps(
     IStepRunner runner,
     ReportedMetrics metrics,
     RecoveryClock clock,
+    PauseExchange exchange,
     CancellationToken abort
 )
 {
     private bool _isStopped;
+    private int _reportedStep = run.Replica.Step;
 
     public bool HaveEnded => _isStopped || run.Replica.Step >= run.LastStep;
 
-    /// <summary>Trains at least one step, and at most until any work is due. Returns the work that follows.</summary>
+    /// <summary>Trains at most until any work is due, and returns that work. Only a stop may come before the first step.</summary>
     public DueWork TrainNext()
     {
         // Don't train steps whose results couldn't be saved. The other ranks wait for rank 0.
@@ -30,15 +32,32 @@ internal sealed class RunSteps(
         _isStopped = runner.RunUntil(end, run.StopRequested, abort);
 
         var wantsRecovery = clock.EndStep();
-        var due = DueWork.After(
-            run.Replica.Step,
-            run.Replica.Config,
-            isLast: HaveEnded,
-            run.Replica.IsValidated,
-            wantsRecovery
-        );
-        metrics.EndStep(due.Reading || due.Recovery, steps: run.Replica.Step - first);
+        var step = run.Replica.Step;
+        var due = DueWork.After(step, run.Replica.Config, FindEnd(), run.Replica.IsValidated, wantsRecovery);
+        due = due with { Report = due.Report && step > _reportedStep };
+        _reportedStep = due.Report ? step : _reportedStep;
+        if (step > first)
+        {
+            metrics.EndStep(due.Reading || due.Recovery, steps: step - first);
+        }
+
         run.StepFlag.EndStep();
         return due;
+    }
+
+    /// <summary>Only rank 0 knows the reason for a stop, because the others may not have got it yet.</summary>
+    private RunEnd FindEnd()
+    {
+        if (run.Replica.Step >= run.Replica.Config.Steps)
+        {
+            return RunEnd.Close;
+        }
+
+        if (_isStopped && exchange.Gather([Convert.ToByte(run.IsOutOfTime())])[0][0] != 0)
+        {
+            return RunEnd.Close;
+        }
+
+        return HaveEnded ? RunEnd.Stop : RunEnd.None;
     }
 }

@@ -17,8 +17,8 @@ namespace DivCo.Engine.Training;
 /// </para>
 /// <para>
 /// Rank 0 saves the weights right after the step that they belong to. A <see cref="RunMeasurement"/> then adds the picture and the metrics.
-/// If a run ends before that, the next run computes what's missing. A checkpoint of the <see cref="RecoveryClock"/> gets no metrics
-/// and no audit, so no result depends on the time.
+/// If a run ends before that, the next run computes what's missing. A checkpoint of a stop or of the <see cref="RecoveryClock"/> gets no
+/// metrics and no audit, so no result depends on the time.
 /// </para>
 /// </remarks>
 public static class TrainingLoop
@@ -104,7 +104,7 @@ public static class TrainingLoop
             () => runner.HiddenExchange,
             () => checkpoints.Waited
         );
-        var steps = new RunSteps(run, runner, metrics, new RecoveryClock(run, exchange), abort);
+        var steps = new RunSteps(run, runner, metrics, new RecoveryClock(run, exchange), exchange, abort);
         var reports = new RunReports(run, metrics);
         var checks = new RunChecks(run, checkpoints, exchange, abort);
         var patience = new RunPatience(run, exchange, abort);

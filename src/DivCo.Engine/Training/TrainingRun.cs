@@ -95,6 +95,9 @@ public sealed record TrainingRun
     /// </summary>
     public required Func<bool> StopRequested { get; init; }
 
+    /// <summary>Returns true if a time limit is the reason for the requested stop. Unlike other stops, that one measures the state.</summary>
+    public Func<bool> IsOutOfTime { get; init; } = () => false;
+
     /// <summary>The source of the token that aborts the run. Null if nobody continues from an aborted run.</summary>
     public HaltGate? Halt { get; init; }
 

@@ -26,7 +26,7 @@ public static class FolderBounds
     public static string RequireRegular(string path) =>
         IsSpecial(path)
             ? throw new OutsideFolderException(
-                $"{HiddenCharacters.Reveal(path)} is a pipe, a socket or a device; remove it, or restore the regular file"
+                $"{path} is a pipe, a socket or a device; remove it, or restore the regular file"
             )
             : path;
 
@@ -78,6 +78,6 @@ public static class FolderBounds
 
     private static OutsideFolderException CreateRefusal(string link, string folder) =>
         new(
-            $"{HiddenCharacters.Reveal(link)} is a link, and divco follows no links in {folder}; remove the link, or replace it with a copy of its target"
+            $"{link} is a link, and divco follows no links in {folder}; remove the link, or replace it with a copy of its target"
         );
 }

@@ -80,7 +80,7 @@ public sealed record ResultsLayout(string Root)
     public IEnumerable<string> DescribeMisnamedSweeps() =>
         from folder in ListFolders()
         where !SweepId.IsValid(folder.Id) && !folder.Id.StartsWith('.') && File.Exists(folder.SpecPath)
-        select $"the sweep in {HiddenCharacters.Reveal(folder.Root)} isn't listed, because the folder's name is no id; rename it to {SweepId.Allowed}";
+        select $"the sweep in {folder.Root} isn't listed, because the folder's name is no id; rename it to {SweepId.Allowed}";
 
     private IEnumerable<SweepFolder> ListFolders() =>
         from path in Directory.Exists(Root) ? Directory.GetDirectories(Root) : []

@@ -185,7 +185,7 @@ public sealed partial record SweepFolder(string Root)
         if (File.Exists(SpecPath))
         {
             var stored = ReadSpec();
-            return stored == SweepDocument.Write(spec)
+            return SweepDocument.Matches(stored, spec)
                 ? null
                 : $"{Root} has a sweep with another spec ({SpecPath}): {SweepDocument.DescribeDifference(stored, spec)}";
         }

@@ -72,7 +72,7 @@ public static class UntrustedJson
     {
         var lacksPlace =
             e is JsonException { Path: not null } && !e.Message.Contains("Path: ", StringComparison.Ordinal);
-        return HiddenCharacters.Reveal(lacksPlace ? $"{e.Message} (at {((JsonException)e).Path})" : e.Message);
+        return lacksPlace ? $"{e.Message} (at {((JsonException)e).Path})" : e.Message;
     }
 
     private static void RefuseNulls(JsonTypeInfo type)

@@ -11,6 +11,6 @@ public static class BadRowText
             from metric in badRows.OrderBy(one => one.Key, StringComparer.Ordinal)
             group Violation.Shorten(metric.Key) by metric.Value into row
             let verb = CountText.Verb(row.Count(), "isn't", "aren't")
-            select $"{CountText.List([.. row])} {verb} finite, first for {HiddenCharacters.Reveal(row.Key)}"
+            select $"{CountText.List([.. row])} {verb} finite, first for {row.Key}"
         );
 }

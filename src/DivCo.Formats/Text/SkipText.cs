@@ -13,7 +13,7 @@ public static class SkipText
     {
         var lines = skip.Explanation.Split('\n', StringSplitOptions.RemoveEmptyEntries);
         var isNew = lines.Length > 0 && !shown.Contains(lines[0], StringComparison.Ordinal);
-        return HiddenCharacters.Reveal(isNew ? string.Join("\n  ", lines) : Summarize(skip));
+        return isNew ? string.Join("\n  ", lines) : Summarize(skip);
     }
 
     /// <summary>Returns how many updates a trial has skipped. A skip is listed before the next report counts it.</summary>

@@ -189,7 +189,7 @@ public sealed partial record PythonStepExport(
             );
         var leftOut =
             frozen.Count > 0
-                ? $" The large frozen tensors of {string.Join(", ", frozen)} are left out; `{FactsFile}` lists them."
+                ? $" The large frozen tensors of {string.Join(", ", frozen.Select(MarkdownText.Escape))} are left out; `{FactsFile}` lists them."
                 : "";
         var state = names.Contains(StateFile)
             ? $" These files lack the declared and the extra state, which is in `{StateFile}.safetensors`; a network with `get_extra_state` needs `strict=False`."

@@ -82,13 +82,14 @@ internal sealed class ShardGroup : IDisposable
 
     /// <summary>Sends each shard its request, and returns the answers of all shards. All ranks must call it.</summary>
     /// <param name="beforeCollective">Called each time before this rank waits for the others.</param>
+    /// <param name="span">Lets any rank end the request early. Null if it has no span.</param>
     /// <exception cref="ChildException">A child has failed, or the shards disagree on a collective.</exception>
     /// <exception cref="PeerLostException">Another rank is lost.</exception>
-    public T[] CallAll<T>(Func<int, ChildRequest<T>> requestOf, Action? beforeCollective = null)
+    public T[] CallAll<T>(Func<int, ChildRequest<T>> requestOf, Action? beforeCollective = null, StepSpan? span = null)
         where T : class =>
         Seat is null
-            ? [_children[0].Call(requestOf(0))]
-            : RequireAnswers(Run<T>(requestOf, beforeCollective, span: null));
+            ? [_children[0].Call(requestOf(0), span is null ? null : span.Poll)]
+            : RequireAnswers(Run<T>(requestOf, beforeCollective, span));
 
     /// <summary>Like <see cref="CallAll{T}"/>, for the request of a span. If any rank wants to end it, all shards end after the same step.</summary>
     /// <inheritdoc cref="CallAll{T}" path="/exception"/>
@@ -96,9 +97,7 @@ internal sealed class ShardGroup : IDisposable
     {
         try
         {
-            return Seat is null
-                ? [_children[0].Call(request, span.Poll)]
-                : RequireAnswers(Run<TrainedSteps>(_ => request, beforeCollective: null, span));
+            return CallAll(_ => request, span: span);
         }
         catch
         {

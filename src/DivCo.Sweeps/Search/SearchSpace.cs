@@ -74,8 +74,16 @@ public sealed class SearchSpace
         return values;
     }
 
+    /// <summary>Returns the parameters of a random trial. Each attempt gives another one.</summary>
+    public IReadOnlyDictionary<string, Value> DrawValues(Draws draws, int attempt) =>
+        ValuesAt([
+            .. Dimensions.Select(
+                (dimension, j) => dimension.CoordinateFrom(draws.Uniform((attempt * Dimensions.Count) + j))
+            ),
+        ]);
+
     /// <summary>Replaces the values of a proposal with those that the user has given to the trial at this place.</summary>
-    public Proposal ApplyFirst(Proposal proposal, int place)
+    public Proposal ApplyFirst(Proposal proposal, ulong seed, int place)
     {
         var given = Dimensions.Where(dimension => dimension.FindFirst(place) is not null).ToList();
         if (given.Count == 0)
@@ -84,10 +92,10 @@ public sealed class SearchSpace
         }
 
         // The given values may use parameters that the proposal doesn't.
-        var values = Dimensions.ToDictionary(
-            dimension => dimension.Path,
-            dimension => proposal.Parameters.GetValueOrDefault(dimension.Path) ?? dimension.ValueAt(0.5)
-        );
+        var spread = QuasiRandomMethod.Coordinates(this, seed, place);
+        var values = Dimensions
+            .Zip(spread, (dimension, coordinate) => (dimension.Path, Value: dimension.ValueAt(coordinate)))
+            .ToDictionary(one => one.Path, one => proposal.Parameters.GetValueOrDefault(one.Path) ?? one.Value);
         given.ForEach(dimension => values[dimension.Path] = dimension.FindFirst(place)!);
         var used = _used?.Invoke(values);
         var paths = given.Select(one => one.Path).Where(path => used?.Contains(path) != false);

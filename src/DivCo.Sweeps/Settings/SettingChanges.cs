@@ -101,7 +101,8 @@ public static class SettingChanges
         {
             var before = old.Parameters.GetValueOrDefault(path);
             var now = next.Parameters.GetValueOrDefault(path);
-            yield return new($"parameters.{path}", before, now, KeepsTrials: Includes(now, before));
+            var keepsTrials = before is null ? FixedValues.IsWithin(old, path, now!) : Includes(now, before);
+            yield return new($"parameters.{path}", before, now, keepsTrials);
         }
 
         foreach (var path in SweepFields.Own.Select(field => field.Path))
@@ -132,9 +133,8 @@ public static class SettingChanges
             _ => _besideTraining.Contains(path.Split('.')[0]) || OptimizerFields.IsOfDecay(path),
         };
 
-    private static bool Includes(ParameterSpec? wide, ParameterSpec? narrow) =>
+    private static bool Includes(ParameterSpec? wide, ParameterSpec narrow) =>
         wide is not null
-        && narrow is not null
         && narrow.Values.All(wide.Values.Contains)
         && (wide.Distribution, wide.Step) == (narrow.Distribution, narrow.Step)
         && wide.Min <= narrow.Min

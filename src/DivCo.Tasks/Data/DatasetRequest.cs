@@ -59,6 +59,12 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
     /// <summary><c>dataset.validation</c> of an image-folder: the share of its images that are test images.</summary>
     public double Validation { get; init; }
 
+    /// <summary><c>dataset.hold_out</c> of an image-folder: true to have test images if possible, and to train on none of their copies.</summary>
+    public bool HoldsOut { get; init; }
+
+    /// <summary>The rules for the files of an image-folder.</summary>
+    public ImageReader Reader { get; init; } = ImageReader.Latest;
+
     /// <summary>Cache folder for the data set's pack. Null for <see cref="CacheFolder.Root"/>.</summary>
     public string? Cache { get; init; }
 
@@ -82,6 +88,7 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
             InputChannels = model.InputChannels,
             Kind = DatasetKinds.NeededBy(task),
             Path = dataset.Path,
+            Reader = dataset.Reader,
             LoadSize = dataset.LoadSize,
             Crop = dataset.Crop,
             HasPatches = dataset.HasPatches,
@@ -89,6 +96,7 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
             InputFormat = dataset.InputFormat,
             Patterns = dataset.Patterns,
             Validation = dataset.Validation,
+            HoldsOut = dataset.HoldsOut,
             Flip = dataset.Flip && split == Split.Train,
         };
 }

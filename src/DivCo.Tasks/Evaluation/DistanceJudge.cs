@@ -30,27 +30,20 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
     }
 
     /// <summary>Makes and describes the samples.</summary>
-    /// <param name="isLast">True for the checkpoint of a trial's last step.</param>
     /// <returns>A function that computes the metrics, and no longer needs the sampler.</returns>
-    public Func<MetricSet> Prepare(Sampler sampler, ulong seed, bool isLast = false)
+    public Func<MetricSet> Prepare(Sampler sampler, ulong seed)
     {
         var comparison = ChooseComparison(sampler);
-        var hasRounds = isLast && comparison is { Fit: FitKind.Label, Form.ArePhotos: true, IsRandom: true };
-        Direction[][] rounds =
-        [
-            .. from round in Enumerable.Range(0, hasRounds ? SampleCounts.LastRounds : 1)
-            select comparison.Names.Select((name, direction) => Generate(name, direction, round)).ToArray(),
-        ];
-        var directions = rounds.SelectMany(round => round);
+        var directions = comparison.Names.Select(Generate).ToArray();
         var badRow = directions.Select(one => FindBadRow(comparison, one)).FirstOrDefault(row => row is not null);
-        return () => Compare(comparison, rounds).Blame(badRow);
+        return () => Compare(comparison, directions).Blame(badRow);
 
-        Direction Generate(string name, int direction, int round)
+        Direction Generate(string name, int direction)
         {
             var sources = GetReference(sampler, comparison, comparison.GetSource(name));
             var samples = comparison.Classes is null
                 ? Repeat(comparison, sources, direction)
-                : Spread(comparison, sources, round);
+                : Spread(comparison, sources);
             var draws = samples.Select(sample => comparison.CreateDraw(sample.Condition, sample.Number));
             var images = sampler.Sample(draws, new(seed, [name])).Select(result => result[name].Values);
             return new(
@@ -76,7 +69,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
     }
 
     /// <summary>Spreads the samples evenly over real images. The first samples of all conditions come first.</summary>
-    private static Sample[] Spread(Comparison comparison, Reference sources, int round)
+    private static Sample[] Spread(Comparison comparison, Reference sources)
     {
         var count = SampleCounts.WithoutInputs;
         if (!comparison.IsRandom)
@@ -92,7 +85,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
             group source by comparison.GetCondition(direction: 0, sources.Rows[source]) into ofCondition
             from one in ofCondition.Index()
             orderby one.Index
-            select new Sample(ofCondition.Key, (round * count) + one.Index, one.Item),
+            select new Sample(ofCondition.Key, one.Index, one.Item),
         ];
     }
 
@@ -150,11 +143,10 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         return first is { } row ? comparison.Rows.Describe(row, comparison.Rows != training) : null;
     }
 
-    /// <param name="rounds">Independent sets of samples. Their metrics are averaged.</param>
-    private MetricSet Compare(Comparison comparison, Direction[][] rounds)
+    private MetricSet Compare(Comparison comparison, Direction[] directions)
     {
-        var metrics = ImageDistance.AverageReports(Array.ConvertAll(rounds, round => Measure(comparison, round)));
-        ImageDescription[] generated = [.. rounds.SelectMany(round => round).SelectMany(one => one.Generated)];
+        var metrics = Measure(comparison, directions);
+        ImageDescription[] generated = [.. directions.SelectMany(one => one.Generated)];
 
         // For the input of a training row, a copy of its target is the right answer.
         var mayCopy = comparison.Fit == FitKind.Target && comparison.Rows == training;
@@ -170,7 +162,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
         }
 
         var against = CountText.Format(
-            rounds[0].Sum(one => one.Real.Images.Length),
+            directions.Sum(one => one.Real.Images.Length),
             comparison.Rows == training ? "training image" : "validation image"
         );
         var net = comparison.Form.ArePhotos ? "ResNet18" : "fixed filters";

@@ -34,10 +34,8 @@ public sealed class Judge(DataRows training, DataRows? heldOut, CancellationToke
 
     /// <summary>Makes the samples for the default metric.</summary>
     /// <param name="seed">0 for the values of a checkpoint.</param>
-    /// <param name="isLast">True for the checkpoint of a trial's last step.</param>
     /// <exception cref="DatasetException">The rows are damaged.</exception>
-    public Func<MetricSet> PrepareMetrics(Sampler sampler, ulong seed, bool isLast = false) =>
-        _distance.Prepare(sampler, seed, isLast);
+    public Func<MetricSet> PrepareMetrics(Sampler sampler, ulong seed) => _distance.Prepare(sampler, seed);
 
     /// <summary>Computes the default metric of training images instead of generated ones. If they don't fit the conditions, there is only their realism.</summary>
     public MetricSet JudgeReal(Sampler sampler, ulong seed)

@@ -64,7 +64,11 @@ public sealed class LooseImages : LabelledImages
 
     private ImageSize FindUsualSize()
     {
-        var sizes = _files.Take(MeasuredFiles).Select(ImageDecoder.SizeOf).OfType<(int Width, int Height)>().ToList();
+        var sizes = _files
+            .Take(MeasuredFiles)
+            .Select(file => ImageDecoder.SizeOf(file, ImageReader.Latest))
+            .OfType<(int Width, int Height)>()
+            .ToList();
         if (sizes.Count == 0)
         {
             throw new DatasetException($"{Name} has no usable images; expected PNG, JPEG or WebP files");

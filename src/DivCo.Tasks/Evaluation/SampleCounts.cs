@@ -8,12 +8,6 @@ internal static class SampleCounts
     /// <summary>Number of samples for labels.</summary>
     public const int WithoutInputs = 160;
 
-    /// <summary>
-    /// The last checkpoint of photos in classes is judged this often, with other samples each time, because it decides the ranking. The mean has a
-    /// smaller error. Unlike one large set of samples, it has the same bias as the values of other checkpoints.
-    /// </summary>
-    public const int LastRounds = 6;
-
     /// <summary>The most inputs in each direction.</summary>
     public const int Inputs = 80;
 

@@ -32,7 +32,10 @@ public sealed class BuiltInSource
             throw new CheckpointException(CheckpointFault.Foreign, folder, $"isn't the checkpoint {origin}");
         }
 
-        OldClasses = [.. Manifest.ClassNames ?? []];
+        OldClasses =
+        [
+            .. (Manifest.ClassNames ?? []).Select((dataset.Preparation?.Reader ?? ImageReader.Latest).Normalize),
+        ];
         Classes = (dataset as LabelledImages)?.ClassNames ?? [];
         _shapes = CheckpointReader
             .ListTensors(folder, CheckpointReader.WeightsFile)

@@ -1,3 +1,4 @@
+using DivCo.Api.V1;
 using DivCo.Collectives.Shards;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Gan.Alternating;
@@ -27,7 +28,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         var model = config.Model;
         var weights = CountWeights(config);
         var averaged = config.GetOptimizer(TrainedNetworks.Generator).EmaDecay > 0 ? weights[0] : 0;
-        var contrasts = config.Terms.Any(term => term.Name == Objectives.Contrastive.Name);
+        var contrasts = config.Terms.Any(term => term.Name == Objectives.Contrastive.Name && term.Weight > 0);
         var secondCode = config.ExtraCode ? SecondCode.Judged : SecondCode.None;
         var grid = new ShardGrid(config.DataShards, config.NegativeShards);
         var images = new ShardLatents(config, grid, contrasts, secondCode).RowsAt(0, 0).Count;
@@ -44,10 +45,14 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
 
     /// <summary>Returns the estimate for a sweep's largest trial.</summary>
     /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
-    public static TrialMemory EstimateLargest(ResolvedSpec spec) =>
-        new FieldValues(spec.Complete)
-            .Corners.Select(trial => Estimate(TrainingConfig.Parse(trial, path => path)))
-            .MaxBy(memory => memory.GpuBytes)!;
+    public static TrialMemory EstimateLargest(ResolvedSpec spec) => FindLargest(spec.Complete).Memory;
+
+    /// <summary>Returns the trial of a sweep that has the highest estimate.</summary>
+    /// <inheritdoc cref="EstimateLargest" path="/exception"/>
+    public static (TrialSpec Trial, TrialMemory Memory) FindLargest(SweepSpec complete) =>
+        new FieldValues(complete)
+            .Corners.Select(trial => (Trial: trial, Memory: Estimate(TrainingConfig.Parse(trial, path => path))))
+            .MaxBy(corner => corner.Memory.GpuBytes);
 
     /// <param name="gpuBytes">Memory of the GPU. Null if the trial trains on the CPU.</param>
     /// <param name="hostBytes">Memory of the machine.</param>

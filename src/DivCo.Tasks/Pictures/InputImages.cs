@@ -108,7 +108,7 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
             isScaled && !dataset.HasPatches ? size : default(ImageSize?),
             dataset.Crop ?? true
         );
-        var image = ImageDecoder.Decode(ImageScan.ReadBytes(input.Path), format);
+        var image = ImageDecoder.Decode(ImageScan.ReadBytes(input.Path), format, ImageReader.Latest);
         if (input.Half is { } half)
         {
             if (image.Width % 2 != 0)
@@ -126,8 +126,8 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
 
     private static (int Width, int Height)? ReadSize(string path) =>
         ImageScan.HasContent(path)
-        && ImageDecoder.SizeOf(path) is var (width, height)
-        && (long)width * height <= ImageLimits.MaxPixels
+        && ImageDecoder.SizeOf(path, ImageReader.Latest) is var (width, height)
+        && (long)width * height <= ImageReader.Latest.MaxPixels
             ? (width, height)
             : null;
 

@@ -79,6 +79,9 @@ public sealed class ComputeDevice(Device device, string description)
     /// <summary>The memory that libtorch holds on this GPU for all trials of the process. 0 for the CPU.</summary>
     public long ReservedBytes => Gpu?.Allocator.ReservedBytes ?? 0;
 
+    /// <inheritdoc cref="GpuAllocator.PeakBytes"/>
+    public long PeakBytes => Gpu?.Allocator.PeakBytes ?? 0;
+
     /// <summary>Describes the OOM for users. Null unless the device <see cref="HasRunShort"/>.</summary>
     public string? OutOfMemory
     {

@@ -19,7 +19,7 @@ internal sealed unsafe class GpuAllocator(int gpu)
     private const int FailuresIndex = (9 * 12) + 1;
     private const int StatisticsCapacity = 512;
 
-    // The sixth array is reserved_bytes. Its first number is the current sum over all pools.
+    // The sixth array is reserved_bytes. Its first number is the current sum over all pools, and its second the highest sum so far.
     private const int ReservedIndex = 5 * 12;
 
     private static readonly Lazy<nint> _allocator = new(() =>
@@ -52,6 +52,9 @@ internal sealed unsafe class GpuAllocator(int gpu)
 
     /// <summary>The memory that libtorch holds on the GPU, in use or for reuse.</summary>
     public long ReservedBytes => ReadStatistic(ReservedIndex);
+
+    /// <summary>The highest value of <see cref="ReservedBytes"/> in this process.</summary>
+    public long PeakBytes => ReadStatistic(ReservedIndex + 1);
 
     private static nint* Methods => *(nint**)_allocator.Value;
 

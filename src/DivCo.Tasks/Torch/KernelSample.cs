@@ -19,7 +19,6 @@ internal sealed record KernelSample(long[][] Shapes, Func<Tensor[], Tensor> Comp
         Convolve(rows: 1, channels: 64, side: 32, maps: 64, kernel: 3, stride: 1),
         Convolve(rows: 16, channels: 128, side: 8, maps: 128, kernel: 1, stride: 1),
         ConvolveTransposed(rows: 8, channels: 128, side: 8, maps: 64),
-        // For one small image, a CPU multiplies matrices with MKL instead of calling oneDNN.
         Convolve(rows: 1, channels: 128, side: 8, maps: 128, kernel: 3, stride: 1),
         Linear(rows: 64, inputs: 1024, outputs: 256),
         Linear(rows: 16, inputs: 4096, outputs: 1),
@@ -60,6 +59,23 @@ internal sealed record KernelSample(long[][] Shapes, Func<Tensor[], Tensor> Comp
         ),
     ];
 
+    /// <summary>Adds our fused norm, and libtorch's convolutions, which a CPU uses for second derivatives.</summary>
+    public static IReadOnlyList<KernelSample> ForCpus { get; } =
+    [
+        .. All,
+        new(
+            [
+                [4, 24, 9, 9],
+                [24],
+                [24],
+            ],
+            x => Norms.Instance(x[0], x[1], x[2], Activation.LeakyRelu)
+        ),
+        ConvolveWithLibTorch(rows: 8, channels: 64, side: 16),
+        // For one small image, libtorch multiplies matrices with MKL instead of calling oneDNN.
+        ConvolveWithLibTorch(rows: 1, channels: 128, side: 8),
+    ];
+
     /// <summary>Layers of the same widths with fewer rows and pixels. In bfloat16, a CPU would need seconds for <see cref="All"/>.</summary>
     public static IReadOnlyList<KernelSample> Few { get; } =
     [
@@ -77,9 +93,15 @@ internal sealed record KernelSample(long[][] Shapes, Func<Tensor[], Tensor> Comp
                 [maps, channels, kernel, kernel],
                 [maps],
             ],
-            x => functional.conv2d(x[0], x[1], x[2], [stride, stride], [padding, padding])
+            x => Layers.Convolve(x[0], x[1], x[2], stride, padding)
         );
     }
+
+    private static KernelSample ConvolveWithLibTorch(long rows, long channels, long side) =>
+        Convolve(rows, channels, side, maps: 128, kernel: 3, stride: 1) with
+        {
+            Compute = x => functional.conv2d(x[0], x[1], x[2], [1, 1], [1, 1]),
+        };
 
     private static KernelSample ConvolveTransposed(long rows, long channels, long side, long maps) =>
         new(
@@ -88,7 +110,7 @@ internal sealed record KernelSample(long[][] Shapes, Func<Tensor[], Tensor> Comp
                 [channels, maps, 4, 4],
                 [maps],
             ],
-            x => functional.conv_transpose2d(x[0], x[1], x[2], [2, 2], [1, 1])
+            x => Layers.ConvolveTransposed(x[0], x[1], x[2], stride: 2, padding: 1)
         );
 
     private static KernelSample Linear(long rows, long inputs, long outputs) =>

@@ -9,8 +9,6 @@ namespace DivCo.Tasks.Torch;
 /// <summary>The layers of our networks, as functions of named parameters: LAYER.weight and LAYER.bias.</summary>
 internal static class Layers
 {
-    private const double Epsilon = 1e-5;
-
     /// <summary>
     /// The slope of most leaky ReLUs. The discriminators of DRIT (Lee et al., ECCV 2018) and the first layer of its content encoder use
     /// <see cref="SmallSlope"/> instead.
@@ -23,6 +21,11 @@ internal static class Layers
 
     private static readonly ConcurrentDictionary<(DeviceType Type, int Index, double Value), Tensor> _numbers = [];
     private static readonly ConcurrentDictionary<(DeviceType Type, int Index, string Values), Tensor> _vectors = [];
+
+    /// <summary><see cref="SumTaps"/> as a matrix, with which a CPU is much faster.</summary>
+    private static readonly Lazy<Tensor> _sumsOfTaps = new(() =>
+        SumTaps(ComputeDevice.Cpu.Zeros([9]).fill_(One).diag().view(9, 1, 3, 3)).flatten(1).DetachFromDisposeScope()
+    );
 
     public static Tensor Add(Tensor x, Tensor y) => x.add(y, One);
 
@@ -43,9 +46,13 @@ internal static class Layers
             stack([.. values.Select(value => Number(neighbour, value))]).DetachFromDisposeScope()
         );
 
-    /// <summary>Repeats all rows of a tensor as a block: 1, 2, 1, 2. Unlike libtorch's <c>repeat</c>, it launches only one kernel.</summary>
+    /// <summary>
+    /// Repeats all rows of a tensor as a block: 1, 2, 1, 2. Unlike libtorch's <c>repeat</c>, it launches only one kernel, and keeps channels last.
+    /// </summary>
     public static Tensor Repeat(Tensor rows, long times) =>
-        rows.unsqueeze(0).expand([times, .. rows.shape]).flatten(0, 1);
+        rows.dim() == 4 && !rows.is_contiguous() && ChannelsLast.Holds(rows)
+            ? Repeat(rows.permute(0, 2, 3, 1), times).permute(0, 3, 1, 2)
+            : rows.unsqueeze(0).expand([times, .. rows.Shape]).flatten(0, 1);
 
     /// <summary>
     /// Divides a sum by the number of its values. No gradient is computed for the number, because it doesn't depend on trained parameters. If the sum
@@ -56,11 +63,33 @@ internal static class Layers
     /// <summary>Appends latents [rows, latent dim] to feature maps. Each element of a latent becomes a map with this value in every pixel.</summary>
     public static Tensor AppendLatents(Tensor maps, Tensor latents)
     {
-        var rows = latents.shape[0];
-        var dim = latents.shape[1];
-        return dim == 0
-            ? maps
-            : cat([maps, latents.view(rows, dim, 1, 1).expand(rows, dim, maps.shape[2], maps.shape[3])], 1);
+        var rows = latents.Shape[0];
+        var dim = latents.Shape[1];
+        if (dim == 0)
+        {
+            return maps;
+        }
+
+        var planes = latents.view(rows, dim, 1, 1).expand(rows, dim, maps.Shape[2], maps.Shape[3]);
+        return cat([ChooseLayout(maps), ChooseLayout(planes)], 1);
+    }
+
+    /// <summary>Returns feature maps in the layout that the device's convolutions read and write. Joining or adding two layouts is slow.</summary>
+    public static Tensor ChooseLayout(Tensor maps) => OwnOperators.Suit(maps) ? ChannelsLast.Convert(maps) : maps;
+
+    /// <summary>Adds a mixture of given maps to each row of feature maps, in their own layout.</summary>
+    /// <param name="x">A convolution's result, [rows, C, H, W].</param>
+    /// <param name="shares">[rows, kinds].</param>
+    /// <param name="maps">[kinds, C, H, W].</param>
+    public static Tensor AddMixtures(Tensor x, Tensor shares, Tensor maps)
+    {
+        if (x.is_contiguous())
+        {
+            return addmm(x.flatten(1), shares, maps.flatten(1), 1, 1).view(x.Shape);
+        }
+
+        var pixels = AddMixtures(x.permute(0, 2, 3, 1).contiguous(), shares, maps.permute(0, 2, 3, 1));
+        return pixels.permute(0, 3, 1, 2);
     }
 
     public static Tensor LeakyRelu(Tensor x) => x.leaky_relu(Slope);
@@ -78,14 +107,45 @@ internal static class Layers
     ) =>
         LayerWatch.Note(
             layer,
-            functional.conv2d(
-                x,
-                parameters[$"{layer}.weight"],
-                parameters[$"{layer}.bias"],
-                [stride, stride],
-                [padding, padding]
-            )
+            Convolve(x, parameters[$"{layer}.weight"], parameters[$"{layer}.bias"], stride, padding)
         );
+
+    /// <summary>Applies a convolution, instance norm and an activation. It leaves out the layer's bias, which the norm would remove.</summary>
+    public static Tensor ConvolveAndNormalize(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        string layer,
+        Tensor x,
+        Activation activation,
+        int stride = 1,
+        int padding = 1
+    )
+    {
+        using var maps = Convolve(x, parameters[$"{layer}.weight"], bias: null, stride, padding);
+        return Norms.Instance(LayerWatch.Note(layer, maps), activation);
+    }
+
+    /// <summary>Applies a convolution with the device's kernel.</summary>
+    public static Tensor Convolve(Tensor x, Tensor weight, Tensor? bias, long stride = 1, long padding = 0) =>
+        OwnOperators.Suit(x)
+            ? ConvolutionOperator.Apply(x, weight, bias, stride, padding, extra: null)
+            : functional.conv2d(x, weight, bias, [stride, stride], [padding, padding]);
+
+    /// <summary>Applies a transposed convolution with the device's kernel.</summary>
+    /// <param name="extra">Number of further rows and columns of the result. Null for none.</param>
+    public static Tensor ConvolveTransposed(
+        Tensor x,
+        Tensor weight,
+        Tensor? bias,
+        long stride = 1,
+        long padding = 0,
+        long[]? extra = null
+    )
+    {
+        extra ??= [0, 0];
+        return OwnOperators.Suit(x)
+            ? ConvolutionOperator.Apply(x, weight, bias, stride, padding, extra)
+            : functional.conv_transpose2d(x, weight, bias, [stride, stride], [padding, padding], extra);
+    }
 
     /// <summary>Applies a convolution to an image that is padded with its reflection.</summary>
     /// <param name="reflect">Number of pixels to add on each side.</param>
@@ -110,7 +170,7 @@ internal static class Layers
     /// <summary>Pads a tensor with its reflection on both sides of one dimension.</summary>
     public static Tensor PadReflectedAlong(long dimension, Tensor x, int pixels)
     {
-        var size = x.shape[dimension];
+        var size = x.Shape[dimension];
         var middle = size - 2 - (2 * pixels);
         if (middle < 0)
         {
@@ -141,12 +201,12 @@ internal static class Layers
     ) =>
         LayerWatch.Note(
             layer,
-            functional.conv_transpose2d(
+            ConvolveTransposed(
                 x,
                 parameters[$"{layer}.weight"],
                 parameters[$"{layer}.bias"],
-                [2, 2],
-                [1, 1],
+                stride: 2,
+                padding: 1,
                 kernel == 3 ? [1, 1] : [size.Height % 2, size.Width % 2]
             )
         );
@@ -165,19 +225,19 @@ internal static class Layers
     )
     {
         var weight = parameters[$"{layer}.weight"];
-        var sums = functional.avg_pool2d(weight, [2, 2], [1, 1], [1, 1], false, true, divisor_override: 2);
+        var sums = OwnOperators.Suit(x)
+            ? weight.view(-1, 9).mm(_sumsOfTaps.Value).view(weight.Shape[0], -1, 4, 4)
+            : SumTaps(weight);
         var bias = parameters.GetValueOrDefault($"{layer}.bias");
-        var result = functional.conv_transpose2d(x, sums, bias, [2, 2], [1, 1], [size.Height % 2, size.Width % 2]);
+        var result = ConvolveTransposed(x, sums, bias, stride: 2, padding: 1, [size.Height % 2, size.Width % 2]);
         return LayerWatch.Note(layer, result);
     }
 
+    private static Tensor SumTaps(Tensor weight) =>
+        functional.avg_pool2d(weight, [2, 2], [1, 1], [1, 1], false, true, divisor_override: 2);
+
     public static Tensor Linear(IReadOnlyDictionary<string, Tensor> parameters, string layer, Tensor x) =>
         LayerWatch.Note(layer, functional.linear(x, parameters[$"{layer}.weight"], parameters[$"{layer}.bias"]));
-
-    /// <summary>
-    /// Applies instance norm without parameters. Each channel of each image gets mean 0 and biased variance 1, in training and in evaluation.
-    /// </summary>
-    public static Tensor Normalize(Tensor x) => functional.instance_norm(x, null, null, null, null, true, 0, Epsilon);
 
     /// <summary>Halves the size of images. Each output pixel is the mean of 3 x 3 input pixels. Positions outside the image are ignored.</summary>
     public static Tensor Halve(Tensor x) => functional.avg_pool2d(x, [3, 3], [2, 2], [1, 1], false, false);
@@ -191,7 +251,7 @@ internal static class Layers
     /// </summary>
     public static Tensor PoolToGrid(Tensor x, long cells)
     {
-        var sides = x.shape[2..];
+        var sides = x.Shape[2..];
         return functional.avg_pool2d(
             x,
             Array.ConvertAll(sides, side => (side / cells) + (side % cells)),
@@ -200,24 +260,23 @@ internal static class Layers
     }
 
     /// <summary>Returns height and width of images, [rows, C, H, W].</summary>
-    public static ImageSize SizeOf(Tensor x) => new((int)x.shape[2], (int)x.shape[3]);
-
-    /// <summary>Normalises each image by the mean and biased variance of all its channels, then applies a scale and a bias per channel.</summary>
-    public static Tensor LayerNorm(IReadOnlyDictionary<string, Tensor> parameters, string layer, Tensor x)
-    {
-        var normalised = LayerWatch.Note(layer, functional.layer_norm(x, x.shape[1..], null, null, Epsilon));
-        return Add(
-            normalised * parameters[$"{layer}.weight"].view(1, -1, 1, 1),
-            parameters[$"{layer}.bias"].view(1, -1, 1, 1)
-        );
-    }
+    public static ImageSize SizeOf(Tensor x) => new((int)x.Shape[2], (int)x.Shape[3]);
 
     /// <summary>
     /// Applies a residual block: x plus two 3 x 3 convolutions of it, each with instance norm, and a ReLU between them. No ReLU follows the sum.
     /// </summary>
     public static Tensor Residual(IReadOnlyDictionary<string, Tensor> parameters, string block, Tensor x)
     {
-        var inner = Normalize(ConvolveReflected(parameters, $"{block}.layer1", x, 1, 1)).relu();
-        return Add(x, Normalize(ConvolveReflected(parameters, $"{block}.layer2", inner, 1, 1)));
+        var inner = ConvolveAndNormalize(
+            parameters,
+            $"{block}.layer1",
+            PadReflected(x, 1),
+            Activation.Relu,
+            padding: 0
+        );
+        return Add(
+            x,
+            ConvolveAndNormalize(parameters, $"{block}.layer2", PadReflected(inner, 1), Activation.None, padding: 0)
+        );
     }
 }

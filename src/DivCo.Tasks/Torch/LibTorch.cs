@@ -36,7 +36,10 @@ internal static unsafe class LibTorch
     private static readonly delegate* unmanaged<nuint, ulong*> _new = (delegate* unmanaged<nuint, ulong*>)Symbol(
         "_Znwm"
     );
-    private static readonly ulong _version = ((delegate* unmanaged<ulong>)Symbol("aoti_torch_abi_version"))();
+    private static readonly nint _dataPointer = Symbol("aoti_torch_get_data_ptr");
+
+    /// <summary>The version of the C interface, which some of its functions ask for.</summary>
+    public static ulong Version { get; } = ((delegate* unmanaged<ulong>)Symbol("aoti_torch_abi_version"))();
 
     /// <exception cref="PlatformNotSupportedException">This libtorch doesn't export the symbol.</exception>
     public static nint Symbol(string name) =>
@@ -46,15 +49,20 @@ internal static unsafe class LibTorch
                 $"libtorch_cpu.so doesn't export {name}; use libtorch 2.10, the version that this build was made for."
             );
 
-    /// <summary>Calls an operator that returns nothing.</summary>
+    /// <summary>Calls an operator.</summary>
     /// <param name="name">A name like <c>aten::_fused_adam_</c>, with a zero byte at the end.</param>
     /// <param name="overload">The name of the overload, with a zero byte at the end.</param>
     /// <param name="arguments">
     /// All arguments in the operator's schema, created with <see cref="Argument"/>, <see cref="Optional"/>, <see cref="List"/> or <see cref="Number"/>.
     /// 0 stands for false or for an omitted optional argument. The call takes ownership of the arguments.
     /// </param>
+    /// <returns>The operator's stack, which starts with its results. The caller must <see cref="Take"/> them.</returns>
     /// <exception cref="ExternalException">The operator failed. libtorch has written the reason to stderr.</exception>
-    public static void Call(ReadOnlySpan<byte> name, ReadOnlySpan<byte> overload, params ReadOnlySpan<ulong> arguments)
+    public static ulong[] Call(
+        ReadOnlySpan<byte> name,
+        ReadOnlySpan<byte> overload,
+        params ReadOnlySpan<ulong> arguments
+    )
     {
         var stack = arguments.ToArray();
         fixed (byte* operatorName = name)
@@ -62,20 +70,31 @@ internal static unsafe class LibTorch
         fixed (ulong* values = stack)
         {
             Check(
-                _call(operatorName, overloadName, values, _version),
+                _call(operatorName, overloadName, values, Version),
                 System.Text.Encoding.ASCII.GetString(name.TrimEnd((byte)0))
             );
         }
+
+        return stack;
     }
 
+    /// <summary>Takes ownership of a tensor on an operator's stack.</summary>
+    public static Tensor Take(ulong value) => Tensor.UnsafeCreateTensor((nint)value);
+
     /// <summary>Converts a list of tensors to an argument for <see cref="Call"/>.</summary>
-    public static ulong List(params ReadOnlySpan<Tensor> tensors)
+    public static ulong List(params Tensor[] tensors) => CreateList(Array.ConvertAll(tensors, Argument));
+
+    /// <summary>Converts a list of integers to an argument for <see cref="Call"/>.</summary>
+    public static ulong Integers(params ReadOnlySpan<long> values) =>
+        CreateList(MemoryMarshal.Cast<long, ulong>(values));
+
+    private static ulong CreateList(ReadOnlySpan<ulong> items)
     {
         nint list;
-        Check(_newList((nuint)tensors.Length, &list), "a list of tensors");
-        foreach (var tensor in tensors)
+        Check(_newList((nuint)items.Length, &list), "a list");
+        foreach (var item in items)
         {
-            Check(_push(list, Argument(tensor)), "a list of tensors");
+            Check(_push(list, item), "a list");
         }
 
         return (ulong)list;
@@ -90,8 +109,13 @@ internal static unsafe class LibTorch
     }
 
     /// <summary>Converts a tensor to an optional argument for <see cref="Call"/>. libtorch frees its memory with C++'s <c>delete</c>.</summary>
-    public static ulong Optional(Tensor tensor)
+    public static ulong Optional(Tensor? tensor)
     {
+        if (tensor is null)
+        {
+            return 0;
+        }
+
         var value = _new(sizeof(ulong));
         *value = Argument(tensor);
         return (ulong)value;
@@ -122,6 +146,11 @@ internal static unsafe class LibTorch
         try
         {
             backward();
+        }
+        catch (ExternalException)
+        {
+            OwnOperators.ThrowIfFailed();
+            throw;
         }
         finally
         {
@@ -157,10 +186,7 @@ internal static unsafe class LibTorch
     public static nint Pointer(Tensor tensor)
     {
         nint address;
-        Check(
-            ((delegate* unmanaged<nint, nint*, int>)Symbol("aoti_torch_get_data_ptr"))(tensor.Handle, &address),
-            "a tensor's address"
-        );
+        Check(((delegate* unmanaged<nint, nint*, int>)_dataPointer)(tensor.Handle, &address), "a tensor's address");
         return address;
     }
 

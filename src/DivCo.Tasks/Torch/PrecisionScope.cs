@@ -26,6 +26,10 @@ internal sealed unsafe class PrecisionScope : IDisposable
     /// </summary>
     internal static long ReadsWhileHeld => Interlocked.Read(ref _readsWhileHeld);
 
+    /// <summary>True while this thread's layers compute in bfloat16.</summary>
+    [field: ThreadStatic]
+    public static bool IsCasting { get; private set; }
+
     private readonly DeviceType _device;
     private readonly bool _casts;
 
@@ -135,6 +139,7 @@ internal sealed unsafe class PrecisionScope : IDisposable
 
     private static void SetAutocast(DeviceType device, bool enabled)
     {
+        IsCasting = enabled;
         (
             (delegate* unmanaged<sbyte, sbyte, void>)
                 LibTorch.Symbol("_ZN2at8autocast18set_autocast_dtypeEN3c1010DeviceTypeENS1_10ScalarTypeE")

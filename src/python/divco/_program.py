@@ -1,6 +1,9 @@
 """Runs the program divco, which does all the work, and turns its answers into values and exceptions."""
 
+import contextlib
+import ctypes
 import dataclasses
+import functools
 import json
 import os
 import pathlib
@@ -10,7 +13,8 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from types import TracebackType
 from typing import IO, Any, NoReturn, cast
 
 Json = dict[str, Any]
@@ -192,16 +196,17 @@ def execute(
 
     # In its own session, the program gets no Ctrl-C.
     # With ours it would have two signals, and would quit without saving.
-    process = subprocess.Popen(
-        [sys.executable, "-I", "-S", __file__, *arguments, "--output", "json", "--message-format", "json"],
-        env=os.environ | caller,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        encoding="utf-8",
-        errors="replace",
-        start_new_session=True,
-    )
+    with _on_all_cores():
+        process = subprocess.Popen(
+            [sys.executable, "-I", "-S", __file__, *arguments, "--output", "json", "--message-format", "json"],
+            env=os.environ | caller,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            encoding="utf-8",
+            errors="replace",
+            start_new_session=True,
+        )
     answer = Answer()
     streams = {process.stdout, process.stderr}
     lines: queue.SimpleQueue[tuple[IO[str], str | None]] = queue.SimpleQueue()
@@ -230,13 +235,17 @@ def execute(
         threading.Thread(target=read, args=[stream], daemon=True).start()
     try:
         follow()
-    except BaseException:
+    except BaseException as reason:
+        if isinstance(reason, KeyboardInterrupt):
+            _hide_our_frames(reason)
         process.terminate()
         try:
             follow()
         finally:
             process.terminate()
             process.wait()
+            for error in answer.errors:  # such as a checkpoint that couldn't be saved
+                write_notice(error)
         raise
     finally:
         cast(IO[str], process.stdin).close()
@@ -244,6 +253,48 @@ def execute(
         for error in answer.errors:
             on_notice(error)
     return answer
+
+
+@contextlib.contextmanager
+def _on_all_cores() -> Iterator[None]:
+    """Lets this thread run on all of OpenMP's places. With OMP_PROC_BIND it has only one, which a child inherits."""
+    openmp = ctypes.CDLL(None)
+    bound = os.sched_getaffinity(0)
+    cores = set(bound)
+    if hasattr(openmp, "omp_get_num_places") and openmp.omp_get_proc_bind():
+        for place in range(openmp.omp_get_num_places()):
+            numbers = (ctypes.c_int * openmp.omp_get_place_num_procs(place))()
+            openmp.omp_get_place_proc_ids(place, numbers)
+            cores.update(numbers)
+    os.sched_setaffinity(0, cores)
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, bound)
+
+
+def _hide_our_frames(interrupt: KeyboardInterrupt) -> None:
+    """Makes the traceback of Ctrl-C end at the user's call, in a script and in a notebook."""
+    vars(interrupt)["_render_traceback_"] = lambda: ["KeyboardInterrupt"]  # IPython asks for this
+    _install_excepthook()
+
+
+@functools.cache
+def _install_excepthook() -> None:
+    show = sys.excepthook
+    package = os.path.dirname(__file__) + os.sep
+
+    def show_without_our_frames(kind: type[BaseException], error: BaseException, first: TracebackType | None) -> None:
+        entry = first if issubclass(kind, KeyboardInterrupt) else None
+        while entry and entry.tb_next:
+            if entry.tb_next.tb_frame.f_code.co_filename.startswith(package):
+                entry.tb_next = None
+                error.__suppress_context__ = True  # the first of two
+            else:
+                entry = entry.tb_next
+        show(kind, error, first)
+
+    sys.excepthook = show_without_our_frames
 
 
 def _read_message(line: str) -> Message:

@@ -12,7 +12,7 @@ __all__ = ["Data"]
 _WORKERS = 'divco.run(resources={"dataloader_workers": N})'
 
 
-@suggest(loaders=_WORKERS, num_workers=_WORKERS, dataloader_workers=_WORKERS)
+@suggest(num_workers=_WORKERS, dataloader_workers=_WORKERS)
 @dataclasses.dataclass(frozen=True)
 class Data:
     """The training data with their options. Give it to `divco.Loop`, or to `divco.run`.

@@ -245,7 +245,7 @@ public sealed class FittingTableTests
                             },
                             Parameters =
                             {
-                                ["lambda_contra"] = Value.ForNumber(0.123456),
+                                ["lambda_contra"] = Value.ForNumber(0.123456789012345),
                                 ["model.width"] = Value.ForNumber(64),
                             },
                         }),

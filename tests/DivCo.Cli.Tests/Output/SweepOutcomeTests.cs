@@ -36,6 +36,23 @@ public sealed class SweepOutcomeTests
     }
 
     [Fact]
+    public void A_trial_shows_its_best_value_with_its_variety_and_the_list_counts_what_it_leaves_out()
+    {
+        _sweep.Spec.Trial = new() { Task = "paired" };
+        var best = _sweep.Status.Trials[9];
+        best.MergeFrom(
+            new Trial
+            {
+                Value = 31.5,
+                BestStep = 40,
+                Step = 90,
+                Variety = 0.67,
+            }
+        );
+        Assert.Mentions(Write(), "psnr", "spread_ratio", "31.5", "0.67", "best at step 40", "tau=7", "7 more trials");
+    }
+
+    [Fact]
     public void Failures_and_warnings_are_never_left_out()
     {
         var trials = _sweep.Status.Trials;

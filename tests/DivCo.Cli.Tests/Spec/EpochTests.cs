@@ -63,7 +63,7 @@ public sealed class EpochTests
         var stored = ResolvedSpec.Of(new(file.Spec) { Goal = { new Metric { Name = "recent_loss" } } }).Complete;
 
         file = Resolve("epochs: 2, parameters: {arguments.n: [10, 30]}");
-        file = file.WithSpec(ExtendCommand.KeepFindings(file.Spec, stored));
+        file = file.WithSpec(StoredChoices.Keep(file.Spec, stored));
         Assert.Equal([20, 8], ListSteps(file, "arguments.n", 10, 30));
         var state = SweepPlan.Create(stored, DateTimeOffset.UnixEpoch);
         Assert.Empty(SweepExtension.Check(state, file.Resolved.Complete));

@@ -391,9 +391,11 @@ public sealed class SweepFileTests
         Assert.Contains("32 levels", Assert.Single(SweepFile.Parse("f", new string('[', 100_000)).Errors).Description);
         Assert.NotEmpty(SweepFile.Parse("f", string.Concat(Enumerable.Repeat("- ", 100_000))).Errors);
         Assert.Contains(
-            "50000 values",
+            $"{YamlReader.MaxNodes} values",
             Assert
-                .Single(SweepFile.Parse("f", "[" + string.Concat(Enumerable.Repeat("1,", 60_000)) + "]").Errors)
+                .Single(
+                    SweepFile.Parse("f", "[" + string.Concat(Enumerable.Repeat("1,", YamlReader.MaxNodes)) + "]").Errors
+                )
                 .Description
         );
     }

@@ -166,22 +166,17 @@ public sealed class QuotaTests
     }
 
     [Fact]
-    public void Limits_on_the_line_of_a_token_count_as_the_users_and_get_a_warning()
+    public void Each_user_and_each_team_has_a_quota()
     {
-        const string Limits = "team=lab max-priority=2 max-devices=3";
-        string[] others = ["team lab max-devices=8", CreateLine("ann")];
-        var (old, _) = TokenFile.Parse("tokens", [$"{CreateLine("bob")} {Limits}", .. others]);
-        var (moved, _) = TokenFile.Parse("tokens", [CreateLine("bob"), $"user bob {Limits}", .. others]);
+        string[] limits = ["user bob team=lab max-priority=2 max-devices=3", "team lab max-devices=8"];
+        var (file, _) = TokenFile.Parse("tokens", [CreateLine("bob"), .. limits, CreateLine("ann")]);
         Quota[] expected =
         [
             new("bob", new(["bob"])) { MaxPriority = 2, MaxDevices = 3 },
             new("ann", new(["ann"])) { MaxPriority = 0 },
             new("team lab", new(["bob"])) { MaxDevices = 8 },
         ];
-        Assert.Equal(expected, old.Quotas);
-        Assert.Equal(expected, moved.Quotas);
-        Assert.Mentions(old.Warning, "bob", "user bob");
-        Assert.Null(moved.Warning);
+        Assert.Equal(expected, file.Quotas);
     }
 
     [Theory]

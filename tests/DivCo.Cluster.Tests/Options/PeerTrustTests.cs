@@ -67,5 +67,5 @@ public sealed class PeerTrustTests : IDisposable
     }
 
     private string? Refusal(X509Certificate2? peer, Oid purpose) =>
-        new PeerTrust(_ours.Authorities).Validate(peer, purpose, TimeProvider.System.GetUtcNow());
+        new PeerTrust(_ours.Authorities).Validate(peer, [], purpose, TimeProvider.System.GetUtcNow());
 }

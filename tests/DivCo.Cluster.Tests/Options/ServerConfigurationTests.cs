@@ -59,7 +59,7 @@ public sealed class ServerConfigurationTests : IDisposable
             (string[])
                 [
                     "--api-port many: must be from 0 to 65535",
-                    "--name '': must be 1 to 40 characters from a-z, 0-9 and -",
+                    "--name '': must be 1 to 63 characters from a-z, 0-9 and -",
                     "--parent-pid 0: must be the id of a process",
                     "DIVCO_SERVER_ADMIN_PORT=-1: must be from 0 to 65535",
                     "DIVCO_SERVER_METRICS=perhaps: must be true or false",

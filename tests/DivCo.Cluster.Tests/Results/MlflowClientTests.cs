@@ -1,3 +1,6 @@
+using System.Net;
+using System.Text;
+using System.Text.Json.Nodes;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
@@ -62,7 +65,7 @@ public sealed class MlflowClientTests
             new(
                 id,
                 new(Path.Combine(folder.Path, "demo")),
-                new MlflowClient(http),
+                new MlflowClient(http, firstPause: TimeSpan.Zero),
                 TimeProvider.System,
                 NullLogger.Instance
             );
@@ -77,6 +80,51 @@ public sealed class MlflowClientTests
     }
 
     [Fact]
+    [Trait("speed", "long")]
+    public async Task A_deleted_run_a_busy_server_and_odd_names_cost_no_other_trial_anything()
+    {
+        using var folder = new TemporaryFolder();
+        using var server = await PythonServer.StartMlflow(folder.Path);
+        using var way = new Nuisance();
+        using var http = new HttpClient(way) { BaseAddress = server.Address };
+        var sweep = SweepFilesTests.Sweep();
+        var second = sweep.Status.Trials[0].Clone();
+        second.Id = "demo/1";
+        sweep.Status.Trials.Clear();
+        sweep.Status.Trials.Add([SweepFilesTests.Sweep().Status.Trials[0], second]);
+        var layout = new ResultsLayout(folder.Path).GetSweep("demo");
+        string[] names = ["loss", "/loss", "a//b/", "../up", "..x", "./a/.", "top@5", $"{new string('a', 249)}/b"];
+        foreach (var trial in new[] { layout.GetTrial(0), layout.GetTrial(1) })
+        {
+            Directory.CreateDirectory(trial.Root);
+            File.WriteAllLines(trial.Metrics, [OfLosses(1, [.. names.Select(name => (name, 1.0))]).Write()]);
+        }
+
+        var files = new SweepFiles("demo", layout, new(http, TimeSpan.Zero), TimeProvider.System, NullLogger.Instance);
+        files.Update(() => sweep, hasEnded: true);
+        await files.Flush();
+
+        Assert.Mentions(files.Warning, "MLflow", "refused", "demo/0");
+        TestPython.Run(
+            folder.Path,
+            $$"""
+            import mlflow
+            client = mlflow.MlflowClient("{{server.Address}}")
+            [run] = client.search_runs([client.get_experiment_by_name("demo").experiment_id])
+            assert (run.info.run_name, run.info.status, len(run.data.metrics)) == ("demo/1", "FINISHED", {{names.Length}}), run
+            """
+        );
+    }
+
+    [Fact]
+    public void Credentials_in_the_address_come_before_those_in_the_environment()
+    {
+        var basic = MlflowRules.FindCredentials(new("http://alice:a%40b@localhost"), _ => "other")!;
+        Assert.Equal(("Basic", Convert.ToBase64String("alice:a@b"u8)), (basic.Scheme, basic.Parameter));
+        Assert.Equal("Bearer other", $"{MlflowRules.FindCredentials(new("http://localhost"), _ => "other")}");
+    }
+
+    [Fact]
     public async Task While_MLflow_is_away_lines_wait_in_the_file_and_not_in_memory()
     {
         const int Parts = 40,
@@ -84,7 +132,7 @@ public sealed class MlflowClientTests
         using var folder = new TemporaryFolder();
         using var way = new Way();
         using var http = new HttpClient(way) { BaseAddress = new Uri("http://mlflow.invalid") };
-        var mlflow = new MlflowClient(http);
+        var mlflow = new MlflowClient(http, firstPause: TimeSpan.Zero);
         var trial = SweepFilesTests.Sweep().Status.Trials[0];
         var folders = new TrialFolders(Path.Combine(folder.Path, "trials", "0"));
         var history = new TrialExport(SweepFilesTests.Sweep().Spec, folders, Path.Combine(folder.Path, "events"));
@@ -131,5 +179,36 @@ public sealed class MlflowClientTests
 
         protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancel) =>
             IsOpen ? base.SendAsync(request, cancel) : throw new HttpRequestException("connection refused");
+    }
+
+    /// <summary>A proxy that answers every other request with 429, and deletes the first run as soon as it exists.</summary>
+    private sealed class Nuisance() : DelegatingHandler(new SocketsHttpHandler())
+    {
+        private bool _isBusy;
+        private bool _hasDeleted;
+
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancel
+        )
+        {
+            _isBusy = !_isBusy;
+            var answer = _isBusy ? new(HttpStatusCode.TooManyRequests) : await base.SendAsync(request, cancel);
+            if (
+                !_isBusy
+                && !_hasDeleted
+                && request.RequestUri!.AbsolutePath.EndsWith("runs/create", StringComparison.Ordinal)
+            )
+            {
+                _hasDeleted = true;
+                var id = JsonNode.Parse(await answer.Content.ReadAsStringAsync(cancel))!["run"]!["info"]!["run_id"];
+                using var deletion = new HttpRequestMessage(HttpMethod.Post, new Uri(request.RequestUri, "delete"));
+                deletion.Content = new StringContent($"{{\"run_id\": \"{id}\"}}", Encoding.UTF8, "application/json");
+                using var deleted = await base.SendAsync(deletion, cancel);
+                deleted.EnsureSuccessStatusCode();
+            }
+
+            return answer;
+        }
     }
 }

@@ -2,6 +2,7 @@ using System.Text.Json;
 using DivCo.Api.V1;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
+using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
@@ -42,11 +43,11 @@ public sealed class SweepFilesTests : IDisposable
 
         var csv = await File.ReadAllLinesAsync(Path.Combine(root, "trials.csv"), TestContext.Current.CancellationToken);
         Assert.Equal(
-            "sweep,trial,state,value,step,steps,params.tau,metrics.loss_g,metrics.diversity,started_at,ended_at,collapsed_at,checkpoint,weights_sha256,reason,rank,changed_at,inexact",
+            "sweep,trial,state,value,step,steps,params.tau,metrics.loss_g,metrics.diversity,started_at,ended_at,collapsed_at,checkpoint,weights_sha256,reason,rank,changed_at,inexact,best_step",
             csv[0]
         );
         Assert.Equal(
-            "demo,0,succeeded,0.25,20,20,0.5,1.5,0.25,2026-01-02T03:04:05.000Z,2026-01-02T03:05:05.000Z,,,,\"finished, as \"\"asked\"\"\",1,,false",
+            "demo,0,succeeded,0.25,20,20,0.5,1.5,0.25,2026-01-02T03:04:05.000Z,2026-01-02T03:05:05.000Z,,,,\"finished, as \"\"asked\"\"\",1,,false,",
             csv[1]
         );
 
@@ -158,6 +159,39 @@ public sealed class SweepFilesTests : IDisposable
             cancellationToken: TestContext.Current.CancellationToken
         );
         Assert.Equal(2, parquet.Metadata!.NumRows);
+    }
+
+    [Fact]
+    [Trait("speed", "slow")]
+    public async Task Many_curves_are_written_in_parts_and_a_restart_writes_the_same_events()
+    {
+        const int Reports = 2100;
+        var root = new SweepFolder(Path.Combine(_folder.Path, "demo"));
+        var curves = Enumerable.Range(0, 500).Select(curve => ($"c{curve}", 0.5)).ToArray();
+        Directory.CreateDirectory(root.GetTrial(0).Root);
+        File.WriteAllLines(
+            root.GetTrial(0).Metrics,
+            Enumerable.Range(1, Reports).Select(step => OfLosses(step, curves).Write())
+        );
+
+        var events = await WriteEvents();
+        Assert.InRange(events.Length, Reports * curves.Length * 10, int.MaxValue);
+        Assert.True((await WriteEvents()).SequenceEqual(events));
+
+        await using var parquet = await ParquetReader.CreateAsync(
+            root.History,
+            cancellationToken: TestContext.Current.CancellationToken
+        );
+        Assert.Equal(Reports, parquet.Metadata!.NumRows);
+        Assert.All(parquet.Metadata.RowGroups, group => Assert.InRange(group.NumRows * curves.Length, 1, 1_000_000));
+
+        async Task<byte[]> WriteEvents()
+        {
+            var files = Files();
+            files.Update(Sweep, hasEnded: true);
+            await files.Flush();
+            return File.ReadAllBytes(Directory.GetFiles(root.GetEvents(0)).Single());
+        }
     }
 
     public void Dispose() => _folder.Dispose();

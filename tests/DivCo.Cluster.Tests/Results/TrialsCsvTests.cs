@@ -27,8 +27,8 @@ public sealed class TrialsCsvTests
         };
         Assert.Equal(
             [
-                "a,0,running,,0,0,none,,0.30000000000000004,,,,,,,\"a, \"\"b\"\"\",,,false",
-                "b,1,paused,,0,0,,true,,0.3333333333333333,,,,,,,,,false",
+                "a,0,running,,0,0,none,,0.30000000000000004,,,,,,,\"a, \"\"b\"\"\",,,false,",
+                "b,1,paused,,0,0,,true,,0.3333333333333333,,,,,,,,,false,",
             ],
             TrialsCsv.Write([first, second]).Split('\n')[1..^1]
         );

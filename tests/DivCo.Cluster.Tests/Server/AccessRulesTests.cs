@@ -152,8 +152,8 @@ public sealed class AccessRulesTests
                 AccessToken.CreateLine("a", AccessRole.Viewer, token),
                 AccessToken.CreateLine("a", AccessRole.Viewer, token),
                 AccessToken.CreateLine("b", AccessRole.Viewer, token) + " until=soon",
-                AccessToken.CreateLine("c", AccessRole.Viewer, token) + " team=one team=two",
-                AccessToken.CreateLine("d", AccessRole.Viewer, token) + " team=Ours!",
+                AccessToken.CreateLine("c", AccessRole.Viewer, token) + " team=vision",
+                "user d team=Ours!",
             ]
         );
         Assert.Equal(0, tokens.Count);
@@ -164,26 +164,20 @@ public sealed class AccessRulesTests
             error => Assert.Mentions(error, "line 3:", "token"),
             error => Assert.Mentions(error, "line 5: a ", "already"),
             error => Assert.Mentions(error, "line 6:", "'until=soon'"),
-            error => Assert.Mentions(error, "line 7:", "'team=two'"),
+            error => Assert.Mentions(error, "line 7:", "'team=vision'"),
             error => Assert.Contains("line 8: 'team=Ours!' is not", error, StringComparison.Ordinal)
         );
         Assert.DoesNotContain(errors, error => error.Contains(token, StringComparison.Ordinal));
     }
 
     [Theory]
-    [InlineData("", null)]
-    [InlineData(" until=2027-01-31T00:00:00Z", null)]
-    [InlineData(" team=vision", "vision")]
-    [InlineData(" until=2027-01-31T00:00:00Z team=vision", "vision")]
-    [InlineData(" team=vision until=2027-01-31T00:00:00Z", "vision")]
-    public void A_line_may_name_the_team(string options, string? team)
+    [InlineData("", "# no limits", null)]
+    [InlineData(" until=2027-01-31T00:00:00Z", "user vera team=vision", "vision")]
+    public void A_token_may_have_an_expiry_time_and_its_user_a_team(string expiry, string limits, string? team)
     {
-        var (tokens, _) = TokenFile.Parse("tokens", [$"vera viewer {AccessToken.Hash(_viewer)}{options}"]);
+        var (tokens, _) = TokenFile.Parse("tokens", [$"vera viewer {AccessToken.Hash(_viewer)}{expiry}", limits]);
         var holder = tokens.Find(_viewer)!;
-        Assert.Equal(
-            (team, options.Contains("until", StringComparison.Ordinal)),
-            (holder.Team, holder.Until is not null)
-        );
+        Assert.Equal((team, expiry != ""), (holder.Team, holder.Until is not null));
     }
 
     private static (TokenHolder? Holder, string? Refusal) Decide(string token, string method) =>

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Server;
+using DivCo.Formats;
 using Microsoft.Extensions.Time.Testing;
 
 namespace DivCo.Cluster.Tests.Server;
@@ -73,8 +74,30 @@ public sealed class CertificateReloadTests : IDisposable
                 .RemoteCertificateValidationCallback!(this, peer, null, SslPolicyErrors.None);
     }
 
+    [Fact]
+    public async Task Peers_and_clients_that_only_know_the_root_accept_a_certificate_with_an_intermediate()
+    {
+        using var company = new TestCertificates(hasIntermediate: true);
+        using var certificates = TestCertificates.Load(company.Write(_folder));
+        var ofClient = new SslClientAuthenticationOptions
+        {
+            TargetHost = "localhost",
+            CertificateChainPolicy = ChainPolicy.TrustOnly(company.Authorities),
+        };
+
+        Assert.Equal(certificates.Api.SerialNumber, await Connect(certificates.ForApi(), ofClient));
+        Assert.Equal(await SerialShown(certificates), await SerialShown(certificates));
+        Assert.Equal(company.Authorities[0].NotAfter, certificates.Expiries[0].Until.LocalDateTime);
+    }
+
     /// <summary>Returns the serial number of the certificate that a peer of the cluster sees on a real connection.</summary>
-    private static async Task<string> SerialShown(ServerCertificates certificates)
+    private static Task<string> SerialShown(ServerCertificates certificates) =>
+        Connect(certificates.ForInbound(Assert.Fail), certificates.ForOutbound(Assert.Fail));
+
+    private static async Task<string> Connect(
+        SslServerAuthenticationOptions ofServer,
+        SslClientAuthenticationOptions ofClient
+    )
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
@@ -83,10 +106,7 @@ public sealed class CertificateReloadTests : IDisposable
         using var far = await listener.AcceptTcpClientAsync(TestContext.Current.CancellationToken);
         await using var server = new SslStream(far.GetStream());
         await using var client = new SslStream(near.GetStream());
-        await Task.WhenAll(
-            server.AuthenticateAsServerAsync(certificates.ForInbound(Assert.Fail)),
-            client.AuthenticateAsClientAsync(certificates.ForOutbound(Assert.Fail))
-        );
+        await Task.WhenAll(server.AuthenticateAsServerAsync(ofServer), client.AuthenticateAsClientAsync(ofClient));
         return ((X509Certificate2)client.RemoteCertificate!).SerialNumber;
     }
 }

@@ -43,6 +43,6 @@ public sealed class SubmitRequestTests
         var error = ApiErrors.InvalidSpec(violations);
 
         Assert.Mentions(error.Status.Detail, "100 errors", "119: ", "80 more");
-        Assert.Equal(100, error.GetRpcStatus()!.GetDetail<BadRequest>().FieldViolations.Count);
+        Assert.Equal(20, error.GetRpcStatus()!.GetDetail<BadRequest>().FieldViolations.Count);
     }
 }

@@ -11,7 +11,11 @@ internal sealed class TestCertificates : IDisposable
 {
     private const string Server = "1.3.6.1.5.5.7.3.1",
         Client = "1.3.6.1.5.5.7.3.2";
-    private readonly X509Certificate2 _authority = Root();
+    private readonly X509Certificate2 _authority = CreateAuthority(issuer: null);
+    private readonly X509Certificate2? _intermediate;
+
+    public TestCertificates(bool hasIntermediate = false) =>
+        _intermediate = hasIntermediate ? CreateAuthority(_authority) : null;
 
     public X509Certificate2Collection Authorities => [_authority];
 
@@ -43,22 +47,35 @@ internal sealed class TestCertificates : IDisposable
         return folder.Path;
     }
 
-    public void Dispose() => _authority.Dispose();
+    public void Dispose()
+    {
+        _authority.Dispose();
+        _intermediate?.Dispose();
+    }
 
-    private static void WriteLeaf(TemporaryFolder folder, string name, X509Certificate2 leaf)
+    private void WriteLeaf(TemporaryFolder folder, string name, X509Certificate2 leaf)
     {
         using var key = leaf.GetECDsaPrivateKey()!;
-        File.WriteAllText(Path.Combine(folder.Path, $"{name}.crt"), leaf.ExportCertificatePem());
+        File.WriteAllText(
+            Path.Combine(folder.Path, $"{name}.crt"),
+            $"{leaf.ExportCertificatePem()}\n{_intermediate?.ExportCertificatePem()}"
+        );
         File.WriteAllText(Path.Combine(folder.Path, $"{name}.key"), key.ExportPkcs8PrivateKeyPem());
     }
 
-    private static X509Certificate2 Root()
+    private static X509Certificate2 CreateAuthority(X509Certificate2? issuer)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         var request = new CertificateRequest($"CN=tests {Guid.NewGuid()}", key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
         var now = TimeProvider.System.GetUtcNow();
-        return request.CreateSelfSigned(now.AddDays(-30), now.AddDays(30));
+        if (issuer is null)
+        {
+            return request.CreateSelfSigned(now.AddDays(-30), now.AddDays(30));
+        }
+
+        using var issued = request.Create(issuer, now.AddDays(-29), now.AddDays(29), RandomNumberGenerator.GetBytes(8));
+        return issued.CopyWithPrivateKey(key);
     }
 
     private X509Certificate2 Leaf(string name, string[] purposes, int fromDays, int toDays)
@@ -74,7 +91,7 @@ internal sealed class TestCertificates : IDisposable
         request.CertificateExtensions.Add(names.Build());
         var now = TimeProvider.System.GetUtcNow();
         using var issued = request.Create(
-            _authority,
+            _intermediate ?? _authority,
             now.AddDays(fromDays).AddMinutes(-1),
             now.AddDays(toDays),
             RandomNumberGenerator.GetBytes(8)

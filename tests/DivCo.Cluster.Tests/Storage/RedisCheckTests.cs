@@ -28,6 +28,32 @@ public sealed class RedisCheckTests
     }
 
     [Fact]
+    public async Task A_Redis_is_refused_only_if_it_may_evict_keys_without_an_expiry()
+    {
+        using var redis = await RedisProcess.Start("--maxmemory", "64mb", "--maxmemory-policy", "volatile-lru");
+        var settings = new RedisSettings(redis.Endpoints, null, null, null);
+        Assert.Empty(await RedisCheck.Run(settings, Cancellation));
+
+        await redis.Execute("CONFIG SET maxmemory-policy allkeys-lru");
+        var refusal = await Assert.ThrowsAsync<RedisException>(() => RedisCheck.Run(settings, Cancellation));
+        Assert.Mentions(refusal.Message, "allkeys-lru", "maxmemory-policy noeviction");
+        Assert.False(refusal.IsTemporary);
+    }
+
+    [Fact]
+    public async Task A_user_without_the_right_to_INFO_only_gets_a_warning()
+    {
+        using var redis = await RedisProcess.Start();
+        await redis.Execute("ACL SETUSER app on >secret ~* &* +@all -@dangerous");
+        using var results = new TemporaryFolder();
+        var settings = new RedisSettings($"{redis.Endpoints},password=secret", "app", null, null);
+        await using var records = new RedisRecords(settings, "divco", results.Path, "north");
+
+        Assert.Mentions(Assert.Single(await records.CheckServer(Cancellation)), "INFO", "noeviction");
+        Assert.Null(await records.Open());
+    }
+
+    [Fact]
     public async Task A_Redis_that_does_not_answer_or_refuses_the_user_is_named_with_the_reason()
     {
         var nowhere = $"127.0.0.1:{FreePorts.Take()}";
@@ -88,10 +114,12 @@ public sealed class RedisCheckTests
         Assert.NotNull(await connection.Call(database => database.KeyTimeToLiveAsync("name")));
     }
 
-    [Fact]
-    public async Task TLS_and_a_user_of_an_access_control_list_are_enough()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task TLS_and_a_user_of_an_access_control_list_are_enough(bool hasIntermediate)
     {
-        using var certificates = new TestCertificates();
+        using var certificates = new TestCertificates(hasIntermediate);
         using var strangers = new TestCertificates();
         using var folder = new TemporaryFolder();
         using var foreign = new TemporaryFolder();
@@ -130,11 +158,12 @@ public sealed class RedisCheckTests
                 .List()
                 .Select(it => (it.Name, (int)Math.Round((it.Until - TimeProvider.System.GetUtcNow()).TotalDays)))
         );
-        await Assert.ThrowsAsync<RedisException>(() =>
+        var foreignRoot = await Assert.ThrowsAsync<RedisException>(() =>
             RedisCheck.Run(
                 new RedisSettings(redis.Endpoints, "divco", password, Path.Combine(foreign.Path, "ca.crt")),
                 Cancellation
             )
         );
+        Assert.Mentions(foreignRoot.Message, "--redis-ca", foreign.Path, "rejected", "root authority");
     }
 }

@@ -54,24 +54,13 @@ public sealed class KeptTrialsTests
     }
 
     [Theory]
-    [InlineData(0, MetricNames.SpreadRatio, true)]
-    [InlineData(0, MetricNames.FitGap, false)]
-    [InlineData(13, MetricNames.SpreadRatio, false)]
-    [InlineData(13, MetricNames.ImageDistance, false)]
-    [InlineData(13, MetricNames.ImageDistance, true, "random")]
-    [InlineData(MetricNames.Version, MetricNames.ImageDistance, false, "random")]
-    [InlineData(MetricNames.Version + 1, MetricNames.FitGap, true)]
-    public void Metrics_of_another_version_halt_a_sweep_but_not_its_successor(
-        int version,
-        string metric,
-        bool halts,
-        string crop = "center"
-    )
+    [InlineData(MetricNames.Version - 1, true)]
+    [InlineData(MetricNames.Version, false)]
+    [InlineData(MetricNames.Version + 1, true)]
+    public void Metrics_of_another_version_halt_a_sweep_but_not_its_successor(int version, bool halts)
     {
         var state = SweepPlan.Next(SweepPlan.Create(Specs.Random(), DateTimeOffset.UnixEpoch));
-        state = state with { Spec = state.Spec!.Clone() };
-        state.Spec.Trial.Dataset.Crop = crop;
-        var measured = Specs.Checkpoint(10, 1) with { Metrics = new() { [metric] = 1 } };
+        var measured = Specs.Checkpoint(10, 1) with { Metrics = new() { [MetricNames.ImageDistance] = 1 } };
         var old = state.With([state.Trials[0] with { Checkpoints = [measured] }]) with { MetricsVersion = version };
         Assert.Equal(halts, SweepControl.FindOutdatedMetrics(old, "old") is not null);
 

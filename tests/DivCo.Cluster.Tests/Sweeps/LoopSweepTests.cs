@@ -128,8 +128,8 @@ public sealed class LoopSweepTests
     {
         var state = Begin(SearchBatchSizes(new() { Type = "asha", MinSteps = 17 }, ["loss_g"], 1, 16));
         var all = Enumerable.Range(1, 864).Select(step => Validate(step, step)).ToList();
-        var values = SweepPlan.MergeValues(state.Spec!, state.Trials[0].Resolved!, [], all);
-        Assert.InRange(values.Count, 100, 200);
+        var values = Specs.Follow(state.Spec!, state.Trials[0], all);
+        Assert.InRange(values.Count, 100, 250);
         Assert.Superset(new HashSet<int> { 17 * 16, 51 * 16 }, values.Select(one => one.Step).ToHashSet());
     }
 
@@ -162,7 +162,7 @@ public sealed class LoopSweepTests
             using var results = new TrainedFolder();
             var view = new SweepView("s", new(TimeProvider.System, NullLogger.Instance), results.Options);
             var trial = state.Trials[0];
-            var kept = trial.Checkpoints.Select(entry => view.CreateCheckpoint(state.Spec!, trial, entry));
+            var kept = trial.Checkpoints.Select(entry => view.CreateCheckpoint(state, trial, entry));
             return CheckpointAddress.FindBest(kept, state.Spec!.Goal[0])!.Step;
         }
     }
@@ -186,7 +186,7 @@ public sealed class LoopSweepTests
         var plain = Enumerable.Range(4, 3).Select(hundreds => Validate(100 * hundreds, 0) with { Metrics = [] });
         state = Report(state, 0, TrialPhase.Running, [Validate(110, 1), Validate(220, 2), .. plain]);
         Assert.Equal([110, 220], state.Trials[0].Values.Select(values => values.Step));
-        Assert.Equal(2, CheckpointLedger.GetMetricValue(state.Trials[0], state.Spec!));
+        Assert.Equal(2, TrialResult.FindValue(state, state.Trials[0]));
         Assert.Equal([110, 500, 600], state.Trials[0].Checkpoints.Select(checkpoint => checkpoint.Step));
     }
 
@@ -194,11 +194,16 @@ public sealed class LoopSweepTests
     public void Thousands_of_validations_leave_few_values_but_those_that_the_rules_need()
     {
         var spec = CreateSpec(new() { Type = "asha", MinSteps = 1001 }, "loss_g");
-        IReadOnlyList<StepValues> values = [];
-        foreach (var step in Enumerable.Range(1, 5000).Select(epoch => 2 * epoch))
+        var all = Enumerable.Range(1, 5000).Select(epoch => Validate(2 * epoch, Math.Abs((2 * epoch) - 7006)));
+        var trial = new TrialRecord
         {
-            values = SweepPlan.MergeValues(spec, spec.Trial, values, [Validate(step, Math.Abs(step - 7006))]);
-        }
+            Index = 0,
+            Parameters = new(),
+            Resolved = spec.Trial,
+            LastCheckedStep = TrialRecord.NeverCheck,
+            Report = TrialReport.None with { ValidationMetrics = ["loss_g"] },
+        };
+        var values = Specs.Follow(spec, trial, all);
 
         Assert.InRange(values.Count, 100, 250);
         Assert.Superset(

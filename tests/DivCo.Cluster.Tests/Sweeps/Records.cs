@@ -52,6 +52,7 @@ internal static class Records
                 if (meanwhile is not null)
                 {
                     await meanwhile();
+                    await Task.Delay(1); // the times of files only advance every few milliseconds
                 }
 
                 callback(state);

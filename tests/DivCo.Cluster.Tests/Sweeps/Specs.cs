@@ -1,4 +1,5 @@
 using DivCo.Api.V1;
+using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
@@ -64,6 +65,25 @@ internal static class Specs
             "weights",
             "state",
             DateTimeOffset.UnixEpoch
+        );
+
+    /// <summary>Returns the values that a new trial of a sweep has after some checkpoints, each of which it reports alone.</summary>
+    public static IReadOnlyList<StepValues> Follow(SweepSpec spec, TrialRecord trial, IEnumerable<CheckpointEntry> all)
+    {
+        var state = SweepPlan.Create(spec, DateTimeOffset.UnixEpoch);
+        return all.Aggregate(trial, (known, entry) => TrialCurve.Add(state, known, [entry])).Values;
+    }
+
+    public static IReadOnlyList<StepValues> Follow(SweepSpec spec, params IEnumerable<CheckpointEntry> all) =>
+        Follow(
+            spec,
+            new TrialRecord
+            {
+                Index = 0,
+                Parameters = new(),
+                Resolved = spec.Trial,
+            },
+            all
         );
 
     public static TrialReport Report(TrialPhase phase, int run = 1, params CheckpointEntry[] proposals) =>

@@ -1,6 +1,8 @@
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 
@@ -38,6 +40,42 @@ public sealed class SweepExtensionTests
         Assert.Mentions(refusal, "trial.steps:", "200", "100");
         Assert.Mentions(refusal, "goal:", "differs");
         Assert.Mentions(refusal, "limits.max_trials: 3", "6 trials");
+    }
+
+    [Theory]
+    [InlineData("radius", 0.001)]
+    [InlineData("optimizer.warmup", 0)]
+    public void A_search_gains_a_hyperparameter_and_its_trials_keep_their_fixed_value(string path, double old)
+    {
+        var state = Ended();
+        var wider = state.Spec!.Clone();
+        ParameterPath.Set(wider.Trial, path, null);
+        wider.Parameters[path] = new() { Values = { Value.ForNumber(old), Value.ForNumber(1) } };
+        wider = ResolvedSpec.Of(wider).Complete;
+        var (extended, refusal) = SweepExtension.Extend(state, wider, moreTrials: 2);
+
+        Assert.Null(refusal);
+        Assert.All(extended!.Trials, trial => Assert.Equal(old, trial.Parameters.Fields[path].NumberValue));
+        Assert.Equal(6, SweepPlan.FindChangedTrials(state, extended).Count());
+        Assert.Equal(8, SweepPlan.Next(extended).Trials.Count);
+        Assert.All(SettingChanges.List(state.Spec, wider, _ => true), change => Assert.True(change.KeepsTrials));
+    }
+
+    [Fact]
+    public void Another_length_keeps_the_trials_unless_they_have_trained_further()
+    {
+        var state = Ended();
+        state = state.With(state.Trials.Select(trial => trial with { Step = 100 }));
+        Assert.Null(LongerTraining.Find(state.Spec!, state.Spec!));
+        Assert.Null(Refuse(steps: 200));
+        Assert.Mentions(Refuse(steps: 50), "trial.steps", "50", "100");
+
+        string? Refuse(int steps)
+        {
+            var asked = ResolvedSpec.Of(StoredChoices.WithLength(state.Spec!, new() { Steps = steps })).Complete;
+            var longer = LongerTraining.Find(state.Spec!, asked)!;
+            return LongerTraining.FindRefusal(state, longer, next => SweepExtension.Extend(next, asked, 0).Refusal);
+        }
     }
 
     private static CoordinatorState Ended()

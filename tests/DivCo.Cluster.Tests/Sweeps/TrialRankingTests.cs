@@ -43,11 +43,13 @@ public sealed class TrialRankingTests
             {
                 Phase = TrialPhase.Stopped,
                 Halt = TrialHalt.Pause,
+                PrunedAt = 20,
             },
             Trial(2, 0.3, step: 60) with
             {
                 Phase = TrialPhase.Stopped,
                 Halt = TrialHalt.Pause,
+                PrunedAt = 60,
             },
             Trial(3, 0.6)
         );

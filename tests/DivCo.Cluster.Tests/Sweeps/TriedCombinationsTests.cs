@@ -127,6 +127,48 @@ public sealed class TriedCombinationsTests
         Assert.Mentions(SweepExtension.Extend(state, null, moreTrials: 3).Refusal, "every combination");
     }
 
+    [Theory]
+    [InlineData("random")]
+    [InlineData("quasi_random")]
+    [InlineData("auto")]
+    [InlineData("tpe")]
+    public void The_baseline_is_trained_once_beside_ranges_of_real_numbers_also_after_an_extension(string method)
+    {
+        var spec = WithRange(method, initial: [0, 0]);
+        var state = PaperSweep.Run(spec, (trial, _) => trial.Parameters.Fields["lambda_contra"].NumberValue);
+        Assert.Equal(3, state.Trials.DistinctBy(trial => trial.Parameters.Fields["lambda_contra"]).Count());
+        spec = new(spec)
+        {
+            Limits = new(spec.Limits) { MaxTrials = 16, MaxConcurrent = 8 },
+        };
+        spec.Parameters["tau"].Max = 0.05;
+        state = SweepPlan.Next(SweepExtension.Extend(state, spec, moreTrials: 0).State!);
+        Assert.Equal(16, state.Trials.Count);
+        Assert.Single(state.Trials, trial => Baseline.Matches(trial.Parameters));
+    }
+
+    [Fact]
+    public void Initial_values_leave_the_other_parameters_where_the_search_has_spread_them()
+    {
+        var state = PaperSweep.Run(WithRange("quasi_random", initial: [1, 1, 1, 1, 1, 1, 1, 1]), (_, index) => index);
+        Assert.All(state.Trials, trial => Assert.Mentions(trial.SearchReason, "first values", "evenly"));
+        Assert.Equal(8, state.Trials.DistinctBy(trial => trial.Parameters.Fields["tau"]).Count());
+    }
+
+    private static SweepSpec WithRange(string method, double[] initial)
+    {
+        var spec = Few(method, [], [0, 0.3, 1]);
+        spec.Limits.MaxTrials = 8;
+        spec.Parameters["lambda_contra"].Initial.Add(initial.Select(Value.ForNumber));
+        spec.Parameters["tau"] = new ParameterSpec
+        {
+            Distribution = "log_uniform",
+            Min = 0.01,
+            Max = 0.1,
+        };
+        return spec;
+    }
+
     private static SweepSpec Few(string method, double[] taus, double[] lambdas)
     {
         var spec = Specs.Random();

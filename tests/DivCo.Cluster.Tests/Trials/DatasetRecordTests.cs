@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using System.Text.RegularExpressions;
 using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Settings;
@@ -42,6 +43,22 @@ public sealed class DatasetRecordTests : IDisposable
         Assert.Throws<DatasetException>(() =>
             record.Check(DatasetRequest.For(config, Split.Train, null), knownAs: null)
         );
+    }
+
+    [Fact]
+    public void A_sweep_keeps_the_reader_that_it_began_with()
+    {
+        var images = Draw("project/images", shade: 0);
+        var first = Record("project").Open(Config(images), Split.Train).Sha256;
+        foreach (var file in Directory.GetFiles(At("project/results/x/datasets")))
+        {
+            File.WriteAllText(file, Regex.Replace(File.ReadAllText(file), @",\s*""[Rr]eader"": ?1", ""));
+        }
+
+        File.Copy($"{images}/train/a/0.png", $"{images}/train/a/unread.jfif");
+        Assert.Equal(first, Record("project").Open(Config(images), Split.Train).Sha256);
+        Record("project").Check(DatasetRequest.For(Config(images), Split.Train, null), knownAs: null);
+        Assert.NotEqual(first, Record("new").Open(Config(images), Split.Train).Sha256);
     }
 
     [Fact]

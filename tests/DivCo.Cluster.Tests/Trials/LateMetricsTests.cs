@@ -78,10 +78,10 @@ public sealed class LateMetricsTests
     [Fact]
     public void Rules_judge_a_checkpoint_only_when_it_has_its_metrics()
     {
-        var spec = new SweepSpec { Goal = { new Metric { Name = "loss_g" } } };
-        Assert.Empty(SweepPlan.MergeValues(spec, spec.Trial, [], [Saved(10)]));
-        Assert.Single(SweepPlan.MergeValues(spec, spec.Trial, [], [Sampled(10)]));
         var trial = new TrialSpec { Checkpoint = new() { Every = 10 } };
+        var spec = new SweepSpec { Goal = { new Metric { Name = "loss_g" } }, Trial = trial };
+        Assert.Empty(Sweeps.Specs.Follow(spec, Saved(10)));
+        Assert.Single(Sweeps.Specs.Follow(spec, Sampled(10)));
         Assert.Empty(new CollapseWatch().Add([Saved(10)], trial).Window);
         Assert.Single(new CollapseWatch().Add([Sampled(10)], trial).Window);
     }

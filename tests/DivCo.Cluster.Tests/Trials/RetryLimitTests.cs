@@ -88,6 +88,10 @@ public sealed class RetryLimitTests
     }
 
     [Fact]
+    public void Each_GPU_gets_a_trial_before_any_gets_a_second() =>
+        Assert.Equal([Gpu(2)], Acquire(Gpu(1) with { PlaceOnGpu = 1 }, Gpu(2)).Lease!.Devices);
+
+    [Fact]
     public void Free_GPUs_come_first_and_a_trial_that_waits_names_one_that_is_cordoned()
     {
         var broken = Gpu(0) with { Cordon = new(Gpu(0).Id, CordonCause.Device, "ECC error") };
@@ -150,12 +154,12 @@ public sealed class RetryLimitTests
         var old = RetryLimit.MarkUnmeasured(_state, Checkpoint(10, error: 0.1));
         var unmeasured = RetryLimit.MarkUnmeasured(_state, Checkpoint(20, error: null));
 
-        var values = SweepPlan.MergeValues(spec, spec.Trial, [], [old, unmeasured]);
+        var values = Sweeps.Specs.Follow(spec, old, unmeasured);
 
         Assert.False(old.IsUnmeasured);
         Assert.Equal((20, double.NaN), (values[^1].Step, values[^1].Values[0]));
         Assert.Equal([old, unmeasured], CheckpointLedger.Update([], [old, unmeasured], spec, _trial).Ledger);
-        Assert.Equal([0.2], SweepPlan.MergeValues(spec, spec.Trial, values, [Checkpoint(20, error: 0.2)])[^1].Values);
+        Assert.Equal([0.2], Sweeps.Specs.Follow(spec, old, unmeasured, Checkpoint(20, error: 0.2))[^1].Values);
     }
 
     private static CheckpointEntry Checkpoint(int step, double? error)

@@ -59,6 +59,13 @@ public sealed class ImageTests
     }
 
     [Fact]
+    public void It_finds_the_driver_of_GKE_and_its_Python_can_run_Triton()
+    {
+        Assert.Contains("ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64", _lines);
+        Assert.Mentions(Source.Read("deploy/docker/add-packages"), "apt-get install", "g++", "python3-dev");
+    }
+
+    [Fact]
     public void What_it_copies_is_there_and_not_ignored()
     {
         var copied = _lines

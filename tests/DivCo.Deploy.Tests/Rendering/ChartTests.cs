@@ -88,6 +88,16 @@ public sealed class ChartTests
     }
 
     [Fact]
+    public async Task Several_trials_can_share_each_GPU()
+    {
+        var worker = (await Manifests.Render("gpu", "worker.gpus=2,worker.trialsPerGpu=3"))
+            .Workload("worker")
+            .Container;
+        Assert.Contains("--devices=cuda:0,1,0,1,0,1", worker.Args);
+        Assert.Equal("2", $"{worker.Resources.Limits["nvidia.com/gpu"]}");
+    }
+
+    [Fact]
     public async Task Without_GPUs_a_worker_has_a_device_for_each_core()
     {
         var worker = (await Manifests.Render("gpu", "worker.gpus=0,worker.cpus=3")).Workload("worker").Container;

@@ -318,9 +318,8 @@ public sealed class BadNightTests(ITestOutputHelper output)
     private static async Task AssertPageAndMetricsShowTwoCordoned(Scenario scenario, Server server)
     {
         var cancel = TestContext.Current.CancellationToken;
-        using var browser = new HttpClient();
         var login = new Uri(await scenario.Divco("board").WaitForLine("/login?key="));
-        await browser.GetStringAsync(login, cancel);
+        using var browser = await BoardClient.Open(login);
         var page = await browser.GetStringAsync(new Uri(login, "devices"), cancel);
         Assert.Mentions(page, "cordoned", "other programs", "cordoned", "cuda:1");
 

@@ -2,7 +2,9 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
+using DivCo.EndToEnd.Tests.Processes;
 using DivCo.Formats;
+using Microsoft.Playwright;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
@@ -40,8 +42,8 @@ public sealed class BoardTests
         var board = scenario.Divco("board", "--server", $"{server.Address}");
         var address = new Uri(await board.WaitForLine("/login?key="));
         Assert.True(address.IsLoopback);
-        using var browser = new HttpClient();
-        Assert.Contains("No sweep yet", await browser.GetStringAsync(address, Cancellation), StringComparison.Ordinal);
+        using var browser = await BoardClient.Open(address);
+        Assert.Mentions(await browser.GetStringAsync(new Uri(address, "/"), Cancellation), "No sweep yet");
         Assert.Contains(
             "north",
             await browser.GetStringAsync(new Uri(address, "devices"), Cancellation),
@@ -54,10 +56,47 @@ public sealed class BoardTests
             HttpStatusCode.Unauthorized,
             (await stranger.GetAsync(new Uri(address, "devices"), Cancellation)).StatusCode
         );
-        Assert.Equal(HttpStatusCode.Unauthorized, (await stranger.GetAsync(address, Cancellation)).StatusCode);
+        var refusal = await Assert.ThrowsAsync<HttpRequestException>(() => BoardClient.Open(address));
+        Assert.Equal(HttpStatusCode.Unauthorized, refusal.StatusCode);
 
         board.Send(Signal.Terminate);
         await board.WaitForExit();
+    }
+
+    /// <summary>The port stands for a load balancer, which leads to the second gateway once the first one is gone.</summary>
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_browser_logs_in_over_https_through_two_gateways_that_share_a_redis()
+    {
+        Redis.SkipIfMissing();
+        await using var scenario = new Scenario();
+        var redis = await Redis.Start(scenario);
+        var tls = await scenario.Secure("submitter");
+        string[] shared = ["--redis", redis.Endpoints, "--devices", "sim:1", "--tls", tls];
+        string[] gateway = ["--role", "gateway", "--tokens", scenario.TokenFile(), .. shared];
+        await scenario.Server("silo", options: ["--role", "silo", .. shared]);
+        var first = await scenario.Server("first", options: gateway);
+        var second = await scenario.Server("second", options: gateway);
+        using var balancer = new PortForward(first.Address);
+        using var playwright = await Playwright.CreateAsync();
+        await using var browser = await SystemChromium.Launch(playwright);
+        var page = await browser.NewPageAsync(new() { IgnoreHTTPSErrors = true });
+        page.SetDefaultTimeout(120_000);
+
+        await page.GotoAsync(balancer.Address.Replace("http:", "https:", StringComparison.Ordinal));
+        await page.GetByLabel("Token").FillAsync(scenario.Identity!.Token);
+        await page.GetByLabel("Token").PressAsync("Enter");
+        await page.Locator("#connection.live").WaitForAsync();
+
+        balancer.Target = second.Address;
+        await first.Kill();
+        await scenario.Submit(Specs.Tiny(), "--id", "later");
+        await page.GetByRole(AriaRole.Link, new() { Name = "later" }).ClickAsync();
+        await page.Locator("#table tbody a").First.WaitForAsync();
+        Assert.Empty(await page.Context.CookiesAsync());
+
+        await page.GetByRole(AriaRole.Button, new() { Name = "Log out" }).ClickAsync();
+        await page.GetByLabel("Token").WaitForAsync();
     }
 
     [Fact]
@@ -97,15 +136,13 @@ public sealed class BoardTests
         var sweep = await scenario.Submit(Specs.Tiny());
         await sweep.WaitForSuccess();
         using var client = new HttpClient(new KeyBearer(LocalKey.Find(server.Address)));
+        client.DefaultRequestHeaders.Add("Accept", "text/event-stream");
         List<StreamReader> pages = [];
         while (pages.Count < 3)
         {
             pages.Add(
                 new StreamReader(
-                    await client.GetStreamAsync(
-                        new Uri(server.Address, $"sweeps/{sweep.Id}/live?after=0&metrics="),
-                        Cancellation
-                    )
+                    await client.GetStreamAsync(new Uri(server.Address, $"sweeps/{sweep.Id}"), Cancellation)
                 )
             );
             while (await pages[^1].ReadLineAsync(Cancellation) != "event: alive") { }

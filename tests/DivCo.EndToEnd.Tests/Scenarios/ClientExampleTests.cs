@@ -16,10 +16,9 @@ public sealed class ClientExampleTests
 
         var status = (await scenario.Sweep("search").WaitForSuccess()).Status;
         var best = status.Trials.Single(trial => trial.Id == status.Best);
-        var weights = File.ReadAllBytes(
-            Path.Combine(scenario.Folder, "best", best.Checkpoint.Name, "weights.safetensors")
-        );
-        Assert.Equal(best.Checkpoint.WeightsSha256, Convert.ToHexStringLower(SHA256.HashData(weights)));
+        var checkpoint = best.BestCheckpoint ?? best.Checkpoint;
+        var weights = File.ReadAllBytes(Path.Combine(scenario.Folder, "best", checkpoint.Name, "weights.safetensors"));
+        Assert.Equal(checkpoint.WeightsSha256, Convert.ToHexStringLower(SHA256.HashData(weights)));
         Assert.Equal(["lambda_contra", "radius", "tau"], best.Parameters.Keys.Order());
     }
 

@@ -43,7 +43,7 @@ public sealed class OwnMetricTests
         Assert.Contains("trial 0: measuring a row", run.Errors, StringComparison.Ordinal);
         var status = run.Json.GetProperty("status");
         var trials = status.GetProperty("trials").EnumerateArray().ToList();
-        var best = trials.MaxBy(trial => Read(trial, "error"));
+        var best = trials.MaxBy(trial => trial.GetProperty("value").GetDouble());
         Assert.NotEqual(Read(trials[0], "error"), Read(trials[1], "error"));
         Assert.Equal(best.GetProperty("id").GetString(), status.GetProperty("best").GetString());
 

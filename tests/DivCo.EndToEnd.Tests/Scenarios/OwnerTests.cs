@@ -64,18 +64,10 @@ public sealed class OwnerTests
 
         // Bob's browser must get the same refusal, even from a server other than the one where he logged in.
         var south = await scenario.Server("south", options: options);
-        using var browser = new HttpClient(new SocketsHttpHandler { AllowAutoRedirect = false, UseCookies = false });
-        var session = await LogIn(browser, north, _bob);
-        Assert.Contains("hers", await Get(browser, south, session), StringComparison.Ordinal);
-        using var stop = new HttpRequestMessage(HttpMethod.Post, new Uri(south.Address, "sweeps/hers/stop"))
-        {
-            Headers =
-            {
-                { "Cookie", $"divco-{south.Address.Port}={session}" },
-                { "Origin", south.Address.GetLeftPart(UriPartial.Authority) },
-            },
-        };
-        using var refused = await browser.SendAsync(stop, Cancellation);
+        using var browser = await BoardClient.LogIn(north.Address, "token", _bob);
+        Assert.Contains("hers", await Get(browser, south), StringComparison.Ordinal);
+        using var stop = new FormUrlEncodedContent([]);
+        using var refused = await browser.PostAsync(new Uri(south.Address, "sweeps/hers/stop"), stop, Cancellation);
         Assert.Equal(HttpStatusCode.Forbidden, refused.StatusCode);
         Assert.Mentions(await refused.Content.ReadAsStringAsync(Cancellation), "alice", "operator");
 
@@ -87,7 +79,7 @@ public sealed class OwnerTests
             "the other server to take over",
             async () =>
             {
-                shown = await Get(browser, south, session);
+                shown = await Get(browser, south);
                 return shown.Contains("hers", StringComparison.Ordinal) ? shown : null;
             },
             instead: () => shown
@@ -114,25 +106,9 @@ public sealed class OwnerTests
         Assert.Mentions(refused.Status.Detail, "hers", "alice");
     }
 
-    /// <returns>The secret of the new session.</returns>
-    private static async Task<string> LogIn(HttpClient browser, Server server, string token)
+    private static async Task<string> Get(HttpClient browser, Server server)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, new Uri(server.Address, "login"))
-        {
-            Content = new FormUrlEncodedContent([new("token", token)]),
-            Headers = { { "Origin", server.Address.GetLeftPart(UriPartial.Authority) } },
-        };
-        using var answer = await browser.SendAsync(request, Cancellation);
-        return answer.Headers.GetValues("Set-Cookie").Single().Split(';')[0].Split('=')[1];
-    }
-
-    private static async Task<string> Get(HttpClient browser, Server server, string session)
-    {
-        using var request = new HttpRequestMessage(HttpMethod.Get, server.Address)
-        {
-            Headers = { { "Cookie", $"divco-{server.Address.Port}={session}" } },
-        };
-        using var page = await browser.SendAsync(request, Cancellation);
+        using var page = await browser.GetAsync(server.Address, Cancellation);
         return await page.Content.ReadAsStringAsync(Cancellation);
     }
 }

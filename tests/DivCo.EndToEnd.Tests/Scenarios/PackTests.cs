@@ -14,7 +14,7 @@ public sealed class PackTests
         metadata: {name: photos}
         spec:
           trial:
-            dataset: {name: image-folder, path: images, crop: center}
+            dataset: {name: image-folder, path: images, crop: center, validation: 0}
             model: {width: 2, image_size: 32, channels: 1}
             batch_size: 4
             negatives: 2

@@ -79,7 +79,7 @@ public sealed class ServerTests
         );
         var target = Path.Combine(scenario.Folder, "downloads");
 
-        (await scenario.Run("download", "files/0", "--to", target)).MustSucceed();
+        (await scenario.Run("download", "files/0@last", "--to", target)).MustSucceed();
         MustBeCopies(Directory.GetFiles(trial.Checkpoint.Path), Path.Combine(target, trial.Checkpoint.Name));
         CheckpointFiles.MustVerify(Path.Combine(target, trial.Checkpoint.Name));
 

@@ -67,6 +67,7 @@ internal static class SmallStep
             kind: Sweep
             metadata: {name: own}
             spec:
+              goal: recent_loss
               resources: {workers: {{workers}}}
               limits: {max_trials: {{trials}}, max_concurrent: 8, max_failed: 0}
               parameters: {seed: {values: [{{string.Join(", ", Enumerable.Range(1, trials))}}]} }

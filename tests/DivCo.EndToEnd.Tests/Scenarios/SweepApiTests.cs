@@ -223,4 +223,28 @@ public sealed class SweepApiTests
             return await ended.WaitForSuccess();
         }
     }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_note_has_the_limit_of_a_file_and_a_list_tells_namesakes_apart()
+    {
+        await using var scenario = new Scenario();
+        var server = await scenario.Server("only", devices: 1);
+        var sweeps = new SweepService.SweepServiceClient(server.Calls);
+        var cancellation = TestContext.Current.CancellationToken;
+        var request = new SubmitRequest
+        {
+            Spec = new() { Name = "long", Note = new string('a', 3 << 20) },
+        };
+        var refusal = await Assert.ThrowsAsync<RpcException>(async () =>
+            await sweeps.SubmitAsync(request, cancellationToken: cancellation)
+        );
+        Assert.Mentions(refusal.Status.Detail, "metadata.note", "10000");
+
+        await scenario.Submit(Specs.Tiny(workers: 1), "--id", "first");
+        await scenario.Submit(Specs.Tiny(workers: 1), "--id", "second");
+        var listed = await sweeps.ListAsync(new() { WithCalls = true }, cancellationToken: cancellation);
+        Assert.Equal([true, true], listed.Sweeps.Select(sweep => sweep.HasCall));
+        Assert.Mentions((await scenario.Run("list")).Output, "first", "(oldest)", "second", "nothing");
+    }
 }

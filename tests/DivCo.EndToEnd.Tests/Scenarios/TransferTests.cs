@@ -98,7 +98,7 @@ public sealed class TransferTests
         await laptop.Run("export", "results/mine");
         var evaluated = await laptop.Run(
             "evaluate",
-            "mine/1",
+            "mine/1@last",
             "--results",
             "results",
             "--metrics",

@@ -127,6 +127,11 @@ public sealed class SweepSpecRulesTests
     [InlineData("""{"goal": [{"name": "loss_l1"}]}""", "goal", "loss_l1", "task: paired")]
     [InlineData("""{"goal": [{"name": "diversity"}, {"name": "loss_ms"}]}""", "goal", "lambda_ms above 0")]
     [InlineData(
+        """{"goal": [{"name": "loss_contra"}], "trial": {"lambda_contra": 0}}""",
+        "goal",
+        "lambda_contra above 0"
+    )]
+    [InlineData(
         """{"parameters": {"tau": {"distribution": "uniform", "min": 1, "max": 0.5}}}""",
         "parameters.tau.min",
         "max 0.5"

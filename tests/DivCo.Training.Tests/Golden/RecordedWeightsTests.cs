@@ -10,32 +10,32 @@ namespace DivCo.Training.Tests.Golden;
 /// </summary>
 public sealed class RecordedWeightsTests
 {
-    // Family 25, model 1, stepping 1.
-    private const int RecordedProcessor = 0x00A00F11;
+    // Family 26, model 2, stepping 1.
+    private const int RecordedProcessor = 0x00B00F21;
     private const string RecordedHost = "avx2; libc 2.36";
 
     private static readonly TimeSpan _deadline = TimeSpan.FromMinutes(5);
 
-    // Both were recorded on an AMD EPYC with libtorch 2.10, AVX2 and libc 2.36: Intel's through OtherMaker. A Xeon trained the same weights.
+    // Both were recorded on an AMD EPYC with libtorch 2.10, AVX2 and libc 2.36: Intel's through OtherMaker.
     private static readonly Recording _amd = new(
         "AMD",
-        "eeaa5b3db973",
+        "4492712f7999",
         new()
         {
-            ["classes"] = "85ab9097236d61787d6ad69ab700f3d39784a7116ca7e67a606eb5994448c0c3",
-            ["pairs"] = "0c3209471ddc8eb83c2db1c559a1496c4d3b0e00417294bceaee4e61328da1d3",
-            ["domains"] = "13aff42b55962bd4191421faaab9017d227aa436c48db8c1e582940abd1faab4",
+            ["classes"] = "52d39c396633589e4f1f28cddd984c232c3c7ab7a6e69a9658ae3ce40da92b45",
+            ["pairs"] = "322ad041eb06fb72daa1e91c8e4208be916f5d9360f83933b3f9d495553bf91d",
+            ["domains"] = "63cfef97c33184b6269d6dd5cabaf6702d53d59a57ce14127d7a7e6901053e48",
         }
     );
 
     private static readonly Recording _intel = new(
         "Intel",
-        "173c0ac12b8d",
+        "c059dd93aaae",
         new()
         {
-            ["classes"] = "85ab9097236d61787d6ad69ab700f3d39784a7116ca7e67a606eb5994448c0c3",
-            ["pairs"] = "d491373d33913f8c617ea2cf1e9928345625eb857e09029805c8ac918b5a48ce",
-            ["domains"] = "2a08c3938790d3cbe2d8016c3c384b71237c24dada2936b30ff5707897ec7fa0",
+            ["classes"] = "52d39c396633589e4f1f28cddd984c232c3c7ab7a6e69a9658ae3ce40da92b45",
+            ["pairs"] = "806f3611a1eef9bc8bbe3603823163117d2b8f5b3dbec7e5ba378aeb603c5e82",
+            ["domains"] = "f07e1d752df3ba28371e763e6e8d898e07a4b102c0835ab53d6635e00c858a60",
         }
     );
 

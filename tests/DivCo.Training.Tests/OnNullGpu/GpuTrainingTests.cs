@@ -40,7 +40,7 @@ public sealed class GpuTrainingTests : NullGpuTest
             config = config with { Optimizer = config.Optimizer with { LearningRate = 1e-20 } };
         }
 
-        var expected = Train(config, data, _ => ComputeDevice.Cpu);
+        var expected = Train(config, data, UseLibTorchOnCpu);
 
         // Don't use the first GPU, where whatever forgets its device would land.
         var before = Counters(0);
@@ -134,6 +134,13 @@ public sealed class GpuTrainingTests : NullGpuTest
     [Fact]
     public void Noise_drawn_on_a_GPU_equals_that_of_the_host() =>
         DeviceNoiseTests.AssertEqualsHost(Gpu(1), step: 123_456, first: 7, length: 5);
+
+    /// <summary>A null GPU computes its values with libtorch's kernels for CPUs. Ours round differently, which Adam's first updates amplify.</summary>
+    private static ComputeDevice UseLibTorchOnCpu(int rank)
+    {
+        OwnOperators.Replacement = []; // for the rank's own thread
+        return ComputeDevice.Cpu;
+    }
 
     private static void AssertOneHash(TrainingConfig config, Dataset data, params int[] workers)
     {

@@ -37,6 +37,7 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
         var (config, dataset) = Trials().Single(trial => trial.Config.Task == task);
         Ranks.Run(1, communicator =>
         {
+            OwnOperators.Replacement = []; // as on a GPU
             using var scope = NewDisposeScope();
             using var state = new TrainingState(
                 TaskCatalog.Create(config with { DataShards = shards }, dataset, ComputeDevice.Cpu)

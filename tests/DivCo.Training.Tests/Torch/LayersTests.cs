@@ -19,7 +19,7 @@ public sealed class LayersTests
         };
         Assert.Equal(
             -1.740858965815,
-            Layers.LayerNorm(parameters, "norm", Input(0.2, 1, 2, 2, 3))[0, 0, 0, 0].item<double>(),
+            Norms.Layer(parameters, "norm", Input(0.2, 1, 2, 2, 3))[0, 0, 0, 0].item<double>(),
             Digits
         );
     }
@@ -29,7 +29,7 @@ public sealed class LayersTests
     {
         using var scope = NewDisposeScope();
         var x = Input(0.2, 1, 2, 2, 3);
-        var plain = Layers.LayerNorm(
+        var plain = Norms.Layer(
             new Dictionary<string, Tensor>
             {
                 ["norm.weight"] = ones([2], float64),
@@ -38,7 +38,7 @@ public sealed class LayersTests
             "norm",
             x
         );
-        var scaled = Layers.LayerNorm(
+        var scaled = Norms.Layer(
             new Dictionary<string, Tensor>
             {
                 ["norm.weight"] = TensorMemory.Float64([2, 3]),
@@ -55,7 +55,7 @@ public sealed class LayersTests
     public void Instance_norm_is_over_one_map()
     {
         using var scope = NewDisposeScope();
-        Assert.Equal(-1.584736644244, Layers.Normalize(Input(0.2, 1, 2, 2, 3))[0, 0, 0, 0].item<double>(), Digits);
+        Assert.Equal(-1.584736644244, Norms.Instance(Input(0.2, 1, 2, 2, 3))[0, 0, 0, 0].item<double>(), Digits);
     }
 
     [Fact]

@@ -17,7 +17,12 @@ public sealed class NormLayersTests
         using var scope = NewDisposeScope();
         using var statistics = new FlatTensors(Statistics, ComputeDevice.Cpu);
         var x = Input();
-        var normalised = new NormLayers(norm, statistics, training: true).Apply("layer", Parameters(), x);
+        var normalised = new NormLayers(norm, statistics, training: true).Apply(
+            "layer",
+            Parameters(),
+            x,
+            Activation.None
+        );
 
         using var epsilon = 1e-5.ToScalar();
         using var one = 1.ToScalar();
@@ -40,7 +45,7 @@ public sealed class NormLayersTests
         using var statistics = new FlatTensors(Statistics, ComputeDevice.Cpu);
         statistics.Values.Fill(17);
         var x = Input();
-        _ = new NormLayers(Norm.Batch, statistics, training: true).Apply("layer", Parameters(), x);
+        _ = new NormLayers(Norm.Batch, statistics, training: true).Apply("layer", Parameters(), x, Activation.None);
 
         var channels = x.permute(1, 0, 2, 3).flatten(1).to(float64);
         var mean = channels.mean([1]);
@@ -61,7 +66,12 @@ public sealed class NormLayersTests
         statistics.Constants["layer.running_var"].copy_(TensorMemory.Float32([4, 9, 16], 3));
         var before = statistics.Values.ToArray();
         var x = Input();
-        var normalised = new NormLayers(Norm.Batch, statistics, training: false).Apply("layer", Parameters(), x);
+        var normalised = new NormLayers(Norm.Batch, statistics, training: false).Apply(
+            "layer",
+            Parameters(),
+            x,
+            Activation.None
+        );
 
         var value = (x[1, 2, 0, 1].item<float>() - 3.0) / Math.Sqrt(16 + 1e-5);
         Assert.Equal((value * 0.5) + 0.3, normalised[1, 2, 0, 1].item<float>(), 1e-6);

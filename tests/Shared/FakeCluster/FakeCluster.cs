@@ -55,6 +55,9 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>The calls that submitted, watched, stopped or resumed, such as "stop demo".</summary>
     public List<string> Calls { get; } = [];
 
+    /// <summary>The request ids of the extensions so far.</summary>
+    public HashSet<string> Extensions { get; } = [];
+
     /// <summary>A copy of the cluster's only sweep.</summary>
     public Sweep Sweep => ReadAll(sweep => sweep.Clone()).Single();
 

@@ -212,10 +212,20 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
         }
 
         cluster.Admit(context, AccessRole.Submitter);
+        if (request.RequestId != "" && !cluster.Extensions.Add(request.RequestId))
+        {
+            return Task.FromResult(cluster.Find(request.Id));
+        }
+
         var extended = cluster.Revise(request.Id, sweep =>
         {
             sweep.Spec.Limits.MergeFrom(request.Limits);
             sweep.Spec.Limits.MaxTrials += request.MoreTrials;
+            if (request.HasSteps)
+            {
+                sweep.Spec.Trial.Steps = request.Steps;
+            }
+
             if (request.HasPriority)
             {
                 sweep.Spec.Resources.Priority = request.Priority;

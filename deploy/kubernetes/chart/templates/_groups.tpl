@@ -7,7 +7,7 @@
     {{- $_ := set $group $field (dig $field $shared $own) }}
   {{- end }}
   {{- $_ := set $group "podTemplate" $own.podTemplate }}
-  {{- $_ := set $group "devices" ($group.gpus | default $group.cpus) }}
+  {{- $_ := set $group "devices" (mul $group.gpus $group.trialsPerGpu | default $group.cpus) }}
   {{- $_ := set $groups $name $group }}
 {{- end }}
 {{- toJson $groups }}
@@ -20,6 +20,14 @@
   {{- $sizes = append $sizes (printf "%s=%d" .name (mul .replicas .devices)) }}
 {{- end }}
 {{- join "," $sizes }}
+{{- end }}
+
+{{/* The value of --devices for a group's workers. Takes the group. */}}
+{{- define "divco.devices" -}}
+{{- if not .gpus }}cpu:{{ int .cpus }}
+{{- else if eq (int .trialsPerGpu) 1 }}cuda:all
+{{- else }}cuda:{{ range $place := until (int .devices) }}{{ if $place }},{{ end }}{{ mod $place $.gpus }}{{ end }}
+{{- end }}
 {{- end }}
 
 {{/* The labels of a group's workers. Takes the group. */}}

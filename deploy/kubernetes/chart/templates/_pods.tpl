@@ -97,7 +97,7 @@ securityContext:
       args:
         - --role=silo
         - --listen=$(DIVCO_SERVER_ADVERTISE)
-        - --devices={{ if $group.gpus }}cuda:all{{ else }}cpu:{{ int $group.cpus }}{{ end }}
+        - --devices={{ include "divco.devices" $group }}
         {{- if and $group $values.elastic.enabled }}
         - --idle-minutes=10
         {{- end }}

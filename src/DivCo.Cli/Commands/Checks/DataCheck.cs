@@ -24,6 +24,7 @@ internal static class DataCheck
         "dataset.flip",
         .. ImagePatterns.Fields,
         "dataset.validation",
+        HoldOut.Path,
         "model.image_size",
         "model.input_channels",
         "model.channels",

@@ -45,7 +45,8 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
                 .Concat(labels.FindWarnings())
                 .Concat(changes.FindWarnings())
                 .Concat(survey.FindWarnings())
-                .Append(WarnOfTrainingImages(training.HeldBack))
+                .Append(WarnOfTrainingImages(training.HeldBack, request.HoldsOut))
+                .Append(DescribeCopies(training.Copies))
                 .Append(DataSurvey.FindLongRows(images))
                 .Append(images.Warning)
                 .OfType<string>(),
@@ -102,9 +103,12 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
     }
 
     /// <summary>Returns a warning if metrics use training images. Null if the validation set is large enough.</summary>
-    private static string? WarnOfTrainingImages(int validationImages) =>
+    private static string? WarnOfTrainingImages(int validationImages, bool holdsOut) =>
         validationImages switch
         {
+            0 when holdsOut =>
+                $"there is no validation set, because a tenth of the images is fewer than {DataSurvey.LeastHeldOut}. "
+                    + "So the metrics and the pictures use training images, and can't show overfitting",
             0 =>
                 "there is no validation set, so the metrics and the pictures use training images, and can't show overfitting; "
                     + "to set a tenth of the images aside, use dataset.validation: 0.1",
@@ -113,6 +117,11 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
                     + $"it needs {DataSurvey.LeastHeldOut}",
             _ => null,
         };
+
+    private static string? DescribeCopies(IReadOnlyList<string> copies) =>
+        copies.Count == 0
+            ? null
+            : $"the training leaves out {CountText.Format(copies.Count, "image")} that the validation set has too: {CountText.List([.. copies], most: 3)}";
 
     private static TestImages InspectTestImages(TrialSpec trial, FolderReport training, bool isNeeded)
     {

@@ -147,7 +147,8 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             var step = PythonStepInputs.Observe(Parse(trial), host, cancel);
             file = CheckLoader(file, trial, step.Loader, cancel);
             file = AddObservations(file, step.Observations) with { Validates = file.Validates || step.Validates };
-            return GoalCheck.Apply(file, step.Validates, curves: null);
+            var needsStep = !step.Validates && GoalCheck.IsSearchWithoutGoal(file.Resolved);
+            return GoalCheck.Apply(file, step.Validates, needsStep ? TryFirstStep(trial, host, cancel) : null);
         }
         catch (ChildException e) when (e.IsBadRow)
         {
@@ -157,11 +158,26 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         {
             var bundle = CodeBundle.Read(BundleStore.LocateTrusted(trial.Module));
             var warning = $"its files and its Dataset weren't checked on this machine: {e.Message.Split('\n')[0]}";
-            return AddObservations(file, new(bundle.Observations)).With([], [new(field, warning)]);
+            file = AddObservations(file, new(bundle.Observations)).With([], [new(field, warning)]);
+            return GoalCheck.RefuseIfUnknown(file);
         }
         catch (TrainingConfigException e)
         {
             return file.With(SplitErrors(e, field), []);
+        }
+    }
+
+    /// <summary>Rehearses the first step on the CPU. Null if this machine can't.</summary>
+    private static GoalCheck.FirstStep? TryFirstStep(TrialSpec trial, ChildHost host, CancellationToken cancel)
+    {
+        try
+        {
+            using var replica = new PythonReplica(Parse(trial), host, cancel);
+            return new(replica.LossNames, replica.OptimizerCount);
+        }
+        catch (ChildException)
+        {
+            return null;
         }
     }
 
@@ -254,7 +270,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             var summary = rehearsal.Summary.Select(line => $"{name}: {line}");
             file = file with { Validates = file.Validates || rehearsal.Validates };
             file = file with { StepSummary = [.. file.StepSummary, .. summary] };
-            file = GoalCheck.Apply(file, rehearsal.Validates, rehearsal.Curves);
+            file = GoalCheck.Apply(file, rehearsal.Validates, rehearsal.First);
             return file.With(
                 CheckSampler(file.Spec, rehearsal),
                 rehearsal.Warnings.Select(warning => CodePacker.SplitField(warning, field))
@@ -301,7 +317,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         return new(
             replica.Summary,
             replica.Warnings,
-            replica.LossNames,
+            new(replica.LossNames, replica.OptimizerCount),
             replica.Validates,
             replica.HasSampler,
             replica.Loader,
@@ -310,11 +326,10 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         );
     }
 
-    /// <param name="Curves">The names of the values that the first step has returned.</param>
     private sealed record Rehearsal(
         IReadOnlyList<string> Summary,
         IReadOnlyList<string> Warnings,
-        IReadOnlyList<string> Curves,
+        GoalCheck.FirstStep First,
         bool Validates,
         bool HasSampler,
         LoaderSpec? Loader,

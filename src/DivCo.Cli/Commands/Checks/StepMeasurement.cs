@@ -68,7 +68,7 @@ internal static class StepMeasurement
             : DeviceChoice.All;
 
     /// <summary>Trains for the given time, and measures the second half of the steps. Until then, .NET still compiles.</summary>
-    private static double Run(
+    public static double Run(
         TrialSpec trial,
         Resources resources,
         TimeSpan time,

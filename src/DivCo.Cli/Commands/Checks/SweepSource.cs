@@ -1,4 +1,5 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -19,6 +20,9 @@ internal sealed record SweepSource(
     ImageProposal? Proposal
 )
 {
+    /// <summary>The sweep that the call will probably continue, and whose validation split it keeps. Null for a new one.</summary>
+    public SweepSpec? Continued { get; init; }
+
     /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
     public static bool NamesImages(ParseResult arguments) => Directory.Exists(arguments.GetValue(Arguments.Source)!);
 
@@ -124,7 +128,14 @@ internal sealed record SweepSource(
     public SweepFile Resolve()
     {
         var draft = Proposal is null ? Given : Given.Suggest(Proposal.Write(Proposal.Folder));
-        return SpecInput.RequireFolders(draft.Resolve(), CommandLine);
+        var file = SpecInput.RequireFolders(draft.Resolve(), CommandLine);
+        var filled = draft.IsStored || file.Errors.Count > 0 ? file.Spec : HoldOut.Fill(file.Spec, Continued);
+        return ReferenceEquals(filled, file.Spec)
+            ? file
+            : file.WithSpec(filled) with
+            {
+                Suggestions = new Dictionary<string, string>(file.Suggestions) { [HoldOut.Path] = "true" },
+            };
     }
 
     /// <summary>Returns the spec of a new sweep, and prints the settings that divco chose.</summary>

@@ -32,6 +32,7 @@ internal static class ValidateCommand
             Results = arguments.GetValue(Arguments.Results),
         };
         var tested = await check.RunAsync(written);
+        tested = tested.With(tested.Refusals, []);
         var (estimated, memory) =
             TrainingWay.Of(written.Spec) == TrainingWay.Python ? (tested, null) : EstimateMemory(tested);
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
@@ -62,7 +63,7 @@ internal static class ValidateCommand
                 new
                 {
                     valid = code == ExitCode.Ok,
-                    errors = file.With(ofImages, []).Errors.Select(ToJson),
+                    errors = file.With(ofImages, []).Errors.Take(SweepLimits.MaxErrors).Select(ToJson),
                     warnings = file.Warnings.Select(ToJson),
                     spec = complete is null ? null : JsonOutput.ToJson(complete),
                     data = images,

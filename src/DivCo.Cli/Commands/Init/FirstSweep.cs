@@ -1,4 +1,3 @@
-using System.Text.Json;
 using DivCo.Api.V1;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
@@ -10,9 +9,6 @@ namespace DivCo.Cli.Commands;
 /// <summary>Writes the sweep file of <c>divco init</c>.</summary>
 internal static class FirstSweep
 {
-    // A name such as 'no' or 'true' needs quotes, because YAML wouldn't read it as text.
-    private static readonly string[] _otherTypes = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
-
     /// <param name="path">The value of <c>dataset.path</c>.</param>
     public static string Write(string name, string path, ImageProposal proposal)
     {
@@ -21,10 +17,10 @@ internal static class FirstSweep
         var task = DatasetKinds.TaskOf(survey.Kind);
         var recipe = TrainingRecipe.Choose(task, size, proposal.HasFewImages);
         var trial = new TrialSpec { Task = task, BatchSize = size.Batch };
-        var shards = ChooseShards(ResolvedSpec.Of(new SweepSpec { Trial = trial }).Complete, proposal);
+        var shards = proposal.Workers ?? ResolvedSpec.Of(new SweepSpec { Trial = trial }).Complete.Trial.Shards.Data;
         var patterns = string.Concat(
             from setting in survey.Patterns.List()
-            select $"\n      {setting.Field.Split('.')[^1]}: {Quote(setting.Value)}"
+            select $"\n      {setting.Field.Split('.')[^1]}: {YamlText.Format(setting.Value)}"
         );
         var dataset = string.Concat(
             from line in proposal.Choices.Dataset
@@ -40,7 +36,7 @@ internal static class FirstSweep
             # Written by divco init. 'divco explain' lists all fields, and 'divco explain trial.steps' explains one.
             apiVersion: divco/v1
             kind: Sweep
-            metadata: {name: {{Quote(name)}}}
+            metadata: {name: {{YamlText.Format(name)}}}
             spec:
               # parameters:                      # uncomment these lines to search{{search}}
               # limits: {max_trials: 5}
@@ -49,11 +45,11 @@ internal static class FirstSweep
                 task: {{task}}
                 dataset:
                   name: image-folder
-                  path: {{Quote(path)}}{{patterns}}{{dataset}}
+                  path: {{YamlText.Format(path)}}{{patterns}}{{dataset}}
                 model: {{{model}}}
                 optimizer: {{{recipe.Optimizer}}}{{optimizers}}
                 batch_size: {{size.Batch}}
-                shards: {data: {{shards}}}               # one trial can use up to this many devices{{losses}}
+                shards: {data: {{shards}}}               # devices for one trial; write 1 if a search has a trial for each device{{losses}}
                 steps: {{size.Steps, -25}} # more steps give better images
                 checkpoint: {every: {{size.CheckpointEvery}}}{{evaluation}}
 
@@ -66,24 +62,4 @@ internal static class FirstSweep
         var samples = Math.Clamp((long)size.Steps * size.Batch / 1000 * 100, EvaluationSettings.MinSamples, 1000);
         return $"\n    evaluation: {{every: {size.Steps}, samples: {samples}}}   # compares generated images with {CountText.Format(heldBack, "validation image")}";
     }
-
-    private static int? ChooseShards(SweepSpec usual, ImageProposal proposal) =>
-        proposal.Workers switch
-        {
-            null => usual.Trial.Shards.Data,
-            1 when !proposal.HasGpus => usual.Trial.Shards.Data, // unlike a GPU, a CPU loses no time with a second shard
-            var workers => workers,
-        };
-
-    private static string Quote(string path) =>
-        path.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '/' or '.' or '_' or '-')
-        && !double.TryParse(path, out _)
-        && !_otherTypes.Contains(path.ToLowerInvariant())
-            ? path
-            : JsonSerializer.Serialize(path, _plain);
-
-    private static readonly JsonSerializerOptions _plain = new()
-    {
-        Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
-    };
 }

@@ -34,9 +34,7 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
         ];
 
         var heldOut =
-            survey.HeldBack > 0
-                ? 0
-                : TrainingRecipe.ChooseHeldOut(survey.Parts, survey.Kind == DatasetKind.ImageDomains);
+            survey.HeldBack > 0 ? 0 : HeldOutShare.Choose(survey.Parts, survey.Kind == DatasetKind.ImageDomains);
         if (heldOut > 0)
         {
             dataset.Add(($"validation: {heldOut:0.###}", "share of the images that only the metrics see"));

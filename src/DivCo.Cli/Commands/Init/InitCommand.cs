@@ -147,7 +147,7 @@ internal static class InitCommand
             {size.Steps} steps take about {DescribeTime(proposal)}, if nothing else runs
             model.image_size is {size.Image.Setting}; more time (--hours) or a GPU allows larger images
             check the preview, and then train on this machine:
-              {Display.Program} run {shown}
+              {Display.Program} run {Display.QuotePath(file)}
             """
         );
         return ExitCode.Ok;

@@ -32,7 +32,7 @@ internal static class TaskChoice
             return summary;
         }
 
-        var init = $"  {Display.Program} init {Display.QuoteForShell(Display.FormatPath(folder))}";
+        var init = $"  {Display.Program} init {Display.QuotePath(folder)}";
         List<string> lines = [summary, "Say what to learn from them:"];
         if (FolderSurvey.HasSides(folder))
         {

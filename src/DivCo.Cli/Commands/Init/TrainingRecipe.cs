@@ -1,5 +1,4 @@
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.Commands;
 
@@ -18,24 +17,12 @@ internal sealed record TrainingRecipe(
     /// <summary>A discriminator that sees each image this often begins to memorise them.</summary>
     private const int ManyEpochs = 100;
 
-    private const int MostHeldOut = 1000;
-
     /// <summary>The entries of <c>optimizers</c>. Null if all networks have the same settings.</summary>
     public string? Optimizers { get; init; }
 
     /// <summary>Returns true if a training is long enough for its images to need augmentation.</summary>
     public static bool HasFewImages(TrainingSize size, int images) =>
         (long)size.Steps * size.Batch >= (long)ManyEpochs * images;
-
-    /// <summary>Returns the value of <c>dataset.validation</c> for a folder without test images. 0 if they would be too few to judge by.</summary>
-    /// <param name="parts">Number of images of each class or domain.</param>
-    public static decimal ChooseHeldOut(IReadOnlyList<int> parts, bool areDomains)
-    {
-        var share = Math.Clamp(Math.Round((decimal)MostHeldOut / parts.Sum(), 3), 0.001m, 0.1m);
-        var counts = parts.Select(images => (int)(share * images)).ToList();
-        var fewest = areDomains ? counts.Min() : counts.Sum();
-        return fewest >= DataSurvey.LeastHeldOut ? share : 0;
-    }
 
     /// <param name="hasFewImages">See <see cref="HasFewImages"/>.</param>
     public static TrainingRecipe Choose(string task, TrainingSize size, bool hasFewImages)

@@ -5,7 +5,6 @@ using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
@@ -22,7 +21,10 @@ internal static class CallObserver
     /// <summary>Reads the images, the labels and the modules of a sweep.</summary>
     /// <param name="file">A sweep without errors, after the check of its step.</param>
     /// <exception cref="CommandException">A file can't be read.</exception>
-    public static SweepCall Observe(SweepFile file)
+    public static SweepCall Observe(SweepFile file) => Observe(file, ImageReader.Latest);
+
+    /// <inheritdoc cref="Observe(SweepFile)"/>
+    public static SweepCall Observe(SweepFile file, ImageReader reader)
     {
         var spec = file.Resolved.Complete;
         var paths = SettingChanges
@@ -33,7 +35,8 @@ internal static class CallObserver
             Given = ListGiven(file),
             Step = file.Observations,
             Bundles = [.. PythonStepFields.ListSteps(spec).Select(step => step.Value)],
-            Inputs = [.. ObserveImages(spec), .. ObserveModules(file), .. paths],
+            ImageReader = reader.Version,
+            Inputs = [.. ObserveImages(spec, reader), .. ObserveModules(file), .. paths],
         };
     }
 
@@ -66,7 +69,7 @@ internal static class CallObserver
             path.StringValue = IsPlace(spec, path.StringValue) ? "/" : $"/{Path.GetFileName(path.StringValue)}";
         }
 
-        return Hash([SweepDocument.Write(settings)]);
+        return Hash([YamlText.Canonicalize(SweepDocument.Write(settings))]);
     }
 
     /// <summary>Returns the step and the hash of the checkpoint that the trials start from. Null if they start at step 0.</summary>
@@ -74,7 +77,7 @@ internal static class CallObserver
     /// <exception cref="CommandException">The checkpoint doesn't exist.</exception>
     public static async Task<string?> FindOriginAsync(TrialSpec? trial, ClusterApi sweeps, CheckpointManifest? start)
     {
-        if (CheckpointAddress.Parse(trial?.StartFrom ?? "") is not { } address)
+        if (CheckpointAddress.ParseStart(trial?.StartFrom ?? "") is not { } address)
         {
             return null;
         }
@@ -136,11 +139,12 @@ internal static class CallObserver
     }
 
     /// <summary>Hashes all images and labels. Leaves out folders that only the servers have, and data sets with a name, whose content is fixed.</summary>
-    private static NamedInput[] ObserveImages(SweepSpec spec)
+    private static NamedInput[] ObserveImages(SweepSpec spec, ImageReader reader)
     {
         var training = SweepDatasets
             .ListSources(spec, Environment.GetEnvironmentVariable(KnownDataset.RootVariable))
             .Where(request => request.Name == KnownDataset.ImageFolder && DatasetPaths.Exists(request.Path!))
+            .Select(request => request with { Reader = reader })
             .ToList();
         if (training.Count == 0)
         {

@@ -16,6 +16,11 @@ internal sealed record EarlierSweep(string Id)
 
     public bool IsSameCall => IsSameTraining && Additions.Count == 0;
 
+    /// <summary>The <see cref="Edits"/> that another build of divco could have caused, if one has begun it.</summary>
+    public IReadOnlyList<string> UpgradeEffects { get; init; } = [];
+
+    public bool MayDifferByUpgrade => Conflicts.Count == 0 && Edits.Count > 0 && Edits.All(UpgradeEffects.Contains);
+
     /// <summary>True if rows or weights differ, although the code, the files and the environment don't.</summary>
     public bool MayLackSeed { get; init; }
 

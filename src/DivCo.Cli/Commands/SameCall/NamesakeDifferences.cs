@@ -1,6 +1,5 @@
 using DivCo.Api.V1;
 using DivCo.Children;
-using DivCo.Cli.Connection;
 using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Settings;
 
@@ -12,10 +11,8 @@ internal static class NamesakeDifferences
     private const int MaxLetters = 32;
 
     /// <summary>Returns a text for each sweep that has a namesake, by its id. Each is compared with the oldest one.</summary>
-    public static async Task<Dictionary<string, string>> DescribeAsync(
-        ClusterConnection connection,
-        IEnumerable<Sweep> all
-    )
+    /// <param name="all">Sweeps that were listed with their calls.</param>
+    public static Dictionary<string, string> Describe(IEnumerable<Sweep> all)
     {
         Dictionary<string, string> texts = [];
         var groups = all.Where(sweep => sweep.Spec?.Trial is not null)
@@ -26,13 +23,25 @@ internal static class NamesakeDifferences
             RecordedSweep? oldest = null;
             foreach (var listed in group)
             {
-                var sweep = new RecordedSweep(listed, await RecordedSweep.ReadCallAsync(connection, listed.Id));
+                var sweep = new RecordedSweep(listed, ParseCall(listed));
                 texts[sweep.Id] = oldest is null ? "(oldest)" : Describe(sweep, oldest);
                 oldest ??= sweep;
             }
         }
 
         return texts;
+    }
+
+    private static SweepCall ParseCall(Sweep sweep)
+    {
+        try
+        {
+            return sweep.HasCall ? SweepCall.Parse(sweep.Call.Span) : SweepCall.None;
+        }
+        catch (InvalidDataException)
+        {
+            return SweepCall.None; // that of a later version
+        }
     }
 
     /// <summary>Returns a text such as "code, steps=8". The values are those of the first sweep.</summary>

@@ -16,6 +16,9 @@ internal static class SameCall
 
         /// <summary>The code and the data are the same, and the call asks for more, such as steps or trials.</summary>
         More,
+
+        /// <summary>The call differs, but perhaps only because divco has changed. Only the user knows.</summary>
+        Upgraded,
         OtherFinishedOrRunning,
         OtherInterrupted,
     }
@@ -38,6 +41,9 @@ internal static class SameCall
         {
             (Situation.NoWork, _) or (_, Resume.No) => CallAction.Begin,
             (Situation.SameUnfinished, _) => CallAction.Continue,
+            (Situation.Upgraded, Resume.Named) => CallAction.KeepTrials,
+            (Situation.Upgraded, Resume.Default) when old.IsFinished => CallAction.Begin,
+            (Situation.Upgraded, _) => CallAction.Stop,
             (_, Resume.Default) => CallAction.Begin,
             (Situation.SameFinished, Resume.Yes or Resume.Named) => CallAction.Continue,
             (Situation.More, Resume.Yes or Resume.Named) => CallAction.KeepTrials,
@@ -59,6 +65,7 @@ internal static class SameCall
             .ThenByDescending(one => one is { IsSameTraining: true, HasWork: true })
             .ThenByDescending(one => one.IsSameCall)
             .ThenByDescending(one => one.HasWork)
+            .ThenBy(one => one.MayDifferByUpgrade ? one.Edits.Count : int.MaxValue)
             .ThenByDescending(one => one.Steps)
             .ThenByDescending(one => one.SubmittedAt)
             .FirstOrDefault();
@@ -71,6 +78,7 @@ internal static class SameCall
             { HasWork: false } when !hasId => Situation.NoWork,
             { IsSameCall: true } => Situation.SameFinished,
             { IsSameTraining: true } => Situation.More,
+            { MayDifferByUpgrade: true } => Situation.Upgraded,
             { IsFinished: true } or { IsRunning: true } => Situation.OtherFinishedOrRunning,
             _ => Situation.OtherInterrupted,
         };
@@ -86,6 +94,9 @@ internal static class SameCall
             ),
             CallAction.Begin when old is { IsSameCall: true, IsRunning: true } => Stop(
                 $"To train anew, run divco stop {old.Id} first, or choose an id."
+            ),
+            CallAction.Stop when old.MayDifferByUpgrade => Stop(
+                $"{OfferToContinue(old)} To train anew, pass resume=False (--no-resume)."
             ),
             CallAction.Stop => Stop($"{OfferToContinue(old)} To train anew, remove resume=True (--resume)."),
             CallAction.Begin when old is { HasWork: true, IsRunning: false } && choice.Mode != Resume.No => new(
@@ -132,6 +143,8 @@ internal static class SameCall
             { Conflicts.Count: > 0 } =>
                 $"Its trials can't continue with {CountText.List(old.Conflicts, MostShownDifferences)}: "
                     + $"set that as before, or take its weights with start_from: {old.Id}.",
+            { MayDifferByUpgrade: true } => "Another version of divco has begun it, which may be the only cause. "
+                + $"If your code and data are the same, pass {FormatNaming(old.Id)} and inexact=True (--inexact).",
             { IsSameCall: true, IsFinished: true } => $"To get its result instead, pass {FormatNaming(old.Id)}.",
             { IsFinished: false, IsRunning: false, Edits.Count: > 0 } =>
                 $"To finish it as it began, run divco resume {old.Id}. To continue it with this change, pass {FormatNaming(old.Id)}.",

@@ -34,6 +34,21 @@ internal sealed class SweepFinder(
             .Where(old => source.Resume.Mode != Resume.No && (source.Resume.Mode != Resume.Default || !old.IsFinished))
             .MaxBy(old => old.Sweep.Status.SubmittedAt);
 
+    /// <summary>Returns the call's source with the validation split of the sweep that it might continue.</summary>
+    public async Task<SweepSource> KeepSplitAsync()
+    {
+        var file = source.Resolve();
+        if (!file.Suggestions.ContainsKey(HoldOut.Path))
+        {
+            return source;
+        }
+
+        var old = ChosenId is null
+            ? (await PredictAsync(file))?.Sweep
+            : (await RecordedSweep.ListAsync(sweeps, warnings: [])).Find(sweep => sweep.Id == ChosenId);
+        return source with { Continued = old?.Spec };
+    }
+
     /// <summary>Chooses the sweep, and prints how the call relates to earlier ones.</summary>
     /// <param name="file">A sweep without errors, after the check of its step.</param>
     /// <exception cref="CommandException">The user has to decide, or a file can't be read.</exception>
@@ -50,14 +65,36 @@ internal sealed class SweepFinder(
             ? await CallObserver.FindOriginAsync(file.Spec.Trial, sweeps, start?.Manifest)
             : null;
         var call = await Task.Run(() => CallObserver.Observe(file), cancel).WaitAsync(cancel);
+        call = call with { Build = CheckpointManifest.CurrentBuild };
 
         var decision = SameCall.Decide(found.ConvertAll(one => Compare(file, call, origin, one)), source.Resume);
         var old = found.Find(one => one.Id == decision.Sweep?.Id);
+        if (decision.Action == CallAction.Begin && source.Continued is { Trial.Dataset.HoldOut: false })
+        {
+            // A new sweep gets today's validation split.
+            var anew = source with { Continued = null };
+            var split = await PythonStepCheck.ObserveAsync(anew.Resolve(), terminal, cancel);
+            return await new SweepFinder(anew, sweeps, terminal, cancel).ChooseAsync(split);
+        }
+
+        var becomesSearch = decision.Action == CallAction.KeepTrials && !GoalCheck.IsSearch(old!.Sweep.Spec);
+        if (decision.Action == CallAction.Begin || becomesSearch)
+        {
+            SpecInput.ThrowIfRefused(file, terminal);
+        }
+
         var chosen = decision.Action switch
         {
             CallAction.Stop => throw new CommandException(ExitCode.Usage, decision.Reason!.Split('\n')),
-            CallAction.Continue => Continue(file, call, old!),
-            CallAction.KeepTrials => KeepTrials(file, call with { HasChanged = decision.Sweep!.Edits.Count > 0 }, old!),
+            CallAction.Continue => Continue(file, WithReaderOf(old!, file, call), old!),
+            CallAction.KeepTrials => KeepTrials(
+                file,
+                WithReaderOf(old!, file, call) with
+                {
+                    HasChanged = decision.Sweep!.Edits.Count > 0,
+                },
+                old!
+            ),
             CallAction.Begin => await BeginAsync(file, call, all),
         };
         Explain(chosen, decision, old);
@@ -170,12 +207,17 @@ internal sealed class SweepFinder(
         var hasCheckpoint =
             status.Trials.Any(trial => trial.Checkpoint is not null)
             || (sweeps.Folder is not null && CheckpointFolder.FindHardwareClass(new(status.Results)) is not null);
-        call = MakeComparable(file, call, old);
+        call = MakeComparable(file, WithReaderOf(old, file, call), old);
         return new(old.Id)
         {
             Edits = [.. ListEdits(file, call, old), .. ListOutdatedMetrics(old.Sweep)],
             Conflicts = [.. conflicts.Select(one => $"{one}")],
             Additions = [.. changes.Except(conflicts).Select(one => $"{one}")],
+            UpgradeEffects =
+            [
+                .. call.ListUpgradeEffects(old.Call).Select(Violation.Shorten),
+                .. ListOutdatedMetrics(old.Sweep),
+            ],
             MayLackSeed = old.Call.Step is { } before && call.Step?.DiffersOnlyInValues(before) == true,
             IsFinished = old.IsFinished,
             IsRunning = !old.Sweep.HasEnded() && status.State != State.Interrupted,
@@ -193,9 +235,25 @@ internal sealed class SweepFinder(
             trial.Metrics.Keys.Concat(trial.Checkpoint?.Metrics.Keys ?? [])
         );
         var areOutdated =
-            TrainingWay.Of(old.Spec).MeasuresCheckpoints
-            && MetricNames.AreOutdated(old.Status.MetricsVersion, names, old.Spec);
+            TrainingWay.Of(old.Spec).MeasuresCheckpoints && MetricNames.AreOutdated(old.Status.MetricsVersion, names);
         return areOutdated ? ["divco's definition of the metrics"] : [];
+    }
+
+    /// <summary>Returns the call as it looks with the rules by which an earlier sweep reads its images. That sweep keeps them.</summary>
+    private static SweepCall WithReaderOf(RecordedSweep old, SweepFile file, SweepCall call)
+    {
+        var version = old.Call.ImageReader;
+        if (old.Call == SweepCall.None || version == call.ImageReader)
+        {
+            return call;
+        }
+
+        var differs = call.ListChangedInputs(old.Call).Any();
+        return call with
+        {
+            ImageReader = version,
+            Inputs = differs ? CallObserver.Observe(file, new(version)).Inputs : call.Inputs,
+        };
     }
 
     /// <summary>A call only observes its first trial. With other values for that trial, its results say nothing about the code.</summary>

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Formats;
 
 namespace DivCo.Cli.Commands;
 
@@ -41,7 +42,7 @@ internal static class CertsCommand
             },
             origin,
             $"for silos and gateways: {folder.PathOf("silo", "crt")} and silo.key; for the API: {folder.PathOf("api", "crt")} and api.key; valid until {until}",
-            $"start servers with: divco serve --tls {folder.Path} ...; clients need: export DIVCO_CA={ca}"
+            $"start servers with: divco serve --tls {ShellText.Quote(folder.Path)} ...; clients need: export DIVCO_CA={ShellText.Quote(ca)}"
         );
         return Task.FromResult(ExitCode.Ok);
     }

@@ -3,26 +3,12 @@ using DivCo.Cluster.Options;
 namespace DivCo.Cli.Commands;
 
 /// <summary>The lines of a token file while <c>divco token</c> changes them. Comments and the other lines stay as they are.</summary>
-internal sealed class TokenLines
+internal sealed class TokenLines(string[] lines)
 {
     /// <summary>The value of an option that removes a team or a limit.</summary>
     public const string None = "none";
 
-    private readonly List<string> _lines;
-
-    /// <summary>Takes the lines of a file, and moves teams and limits from the lines of tokens to those of their users.</summary>
-    public TokenLines(string[] lines)
-    {
-        _lines = [.. lines];
-        foreach (var (index, words) in lines.Select(TokenFile.Split).Index())
-        {
-            if (TokenFile.ListMisplaced(words) is [_, ..] misplaced)
-            {
-                _lines[index] = string.Join(' ', words.Where(word => !misplaced.Contains(word)));
-                _lines.Add(string.Join(' ', [TokenFile.User, words[0], .. misplaced]));
-            }
-        }
-    }
+    private readonly List<string> _lines = [.. lines];
 
     public bool HasToken(string user) =>
         _lines.Select(TokenFile.Split).Any(words => words.FirstOrDefault() == user && !TokenFile.HasLimits(words));

@@ -1,6 +1,5 @@
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Results;
 using DivCo.Formats;
 using DivCo.Sweeps;
 using DivCo.Sweeps.Settings;
@@ -18,13 +17,16 @@ internal static class BestCheckpoint
         var trial = address.ChooseTrial(sweep).ToString();
         var all = await cluster.ListCheckpointsAsync(trial);
         var chosen = address.Choose(trial, all, sweep.Spec.Goal.FirstOrDefault());
-        terminal.WriteNotice($"using step {chosen.Step} of {trial}");
+        var isEarlier = address.Step is null && chosen.Step < all[^1].Step;
+        var reason =
+            $", which has its best {sweep.Spec.Goal.FirstOrDefault()?.Name}; for the last one, name {trial}@last (in Python: at_step=\"last\")";
+        terminal.WriteNotice($"using step {chosen.Step} of {trial}{(isEarlier ? reason : "")}");
         if (address.Trial is null && sweep.Status is { SeedTest.HasLead: false, Verdict: not "" })
         {
             terminal.WriteNotice(sweep.Status.Verdict);
         }
 
-        if (address.Step == "best" && sweep.Spec.Goal is [var metric, ..])
+        if (address.Step == CheckpointAddress.Best && sweep.Spec.Goal is [var metric, ..])
         {
             if (chosen.HasEarlierMetrics)
             {
@@ -66,7 +68,7 @@ internal static class BestCheckpoint
     {
         try
         {
-            var address = CheckpointAddress.Parse(spec.Trial?.StartFrom ?? "");
+            var address = CheckpointAddress.ParseStart(spec.Trial?.StartFrom ?? "");
             if (address is not null && (await cluster.ListSweepsAsync()).All(sweep => sweep.Id != id))
             {
                 await ChooseAsync(cluster, address, terminal);
@@ -79,7 +81,7 @@ internal static class BestCheckpoint
     }
 
     /// <summary>
-    /// Tells the user about a checkpoint that is better than the last one by more than noise, if there is one.
+    /// Tells the user about a checkpoint that is better than the last one by more than noise, if the trial counts with its end.
     /// A loss can't show that, because each checkpoint has the loss of other batches.
     /// </summary>
     public static void Mention(Trial trial, IReadOnlyList<Checkpoint> kept, SweepSpec? spec, Action<string> write)
@@ -87,7 +89,8 @@ internal static class BestCheckpoint
         var metric = spec?.Goal.FirstOrDefault();
         var way = TrainingWay.Of(spec);
         if (
-            CheckpointAddress.FindBest(kept, metric) is { HasEarlierMetrics: false } best
+            !kept.Any(one => one.IsBest)
+            && CheckpointAddress.FindBest(kept, metric) is { HasEarlierMetrics: false } best
             && best.Name != kept[^1].Name
             && !way.IsOfBatch(metric!.Name, trial)
             && metric.Name != MetricNames.RecentLoss

@@ -28,7 +28,7 @@ internal static class CheckpointsCommand
             "no checkpoints yet",
             checkpoints,
             ("checkpoint", one => one.Name),
-            ("step", one => $"{one.Step}"),
+            ("step", one => one.IsBest ? $"{one.Step} (best)" : $"{one.Step}"),
             (TrainingWay.Of(sweep.Spec).NameColumn(metric), one => Terminal.FormatNumber(one.Metric(metric))),
             ("weights sha256", one => one.WeightsSha256),
             ("path", one => Locate(one))

@@ -92,7 +92,6 @@ internal static class EvaluateCommand
         {
             IsReal = isReal,
             HasChosenMetrics = arguments.IsGiven(Metrics),
-            HasChosenSamples = arguments.IsGiven(Samples),
         };
         const string AdviceForLoops =
             "its metrics are those of its function validate, which trial.load().validate() calls again in Python. "

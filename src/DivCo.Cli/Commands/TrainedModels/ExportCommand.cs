@@ -1,5 +1,6 @@
 using System.CommandLine;
 using DivCo.Cli.Output;
+using DivCo.Formats;
 using DivCo.Loops;
 using DivCo.Tasks.Gan;
 
@@ -40,7 +41,7 @@ internal static class ExportCommand
         string?[] warnings = [AnyStep.WarnOfApproximation(checkpoint.Manifest), .. notices, .. lacks];
         foreach (var warning in warnings.OfType<string>())
         {
-            File.AppendAllText(Path.Combine(folder, "README.md"), $"\n{warning}\n");
+            File.AppendAllText(Path.Combine(folder, "README.md"), $"\n{MarkdownText.Escape(warning)}\n");
         }
 
         terminal.WriteResult(

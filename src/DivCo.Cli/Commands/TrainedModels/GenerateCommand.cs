@@ -385,9 +385,10 @@ internal static class ConditionNames
     }
 
     /// <summary>Returns the conditions that a word means. If a class is named by a number, no number means a position.</summary>
-    internal static IEnumerable<int> Resolve(string name, IReadOnlyList<string>? names, int count)
+    internal static IEnumerable<int> Resolve(string word, IReadOnlyList<string>? names, int count)
     {
-        var known = names?.ToList() ?? [];
+        var name = ImageReader.Latest.Normalize(word);
+        var known = names?.Select(ImageReader.Latest.Normalize).ToList() ?? [];
         var named = known.Contains(name)
             ? known.IndexOf(name)
             : known.FindIndex(one => one.Equals(name, StringComparison.OrdinalIgnoreCase));

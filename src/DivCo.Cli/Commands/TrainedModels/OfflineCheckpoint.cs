@@ -258,7 +258,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     {
         try
         {
-            var training = DatasetCatalog.Open(Config, Split.Train, DataRoot);
+            var training = DatasetCatalog.Open(Manifest.KeepReader(Config), Split.Train, DataRoot);
             var place = Config.Dataset.Path ?? training.Name;
             if (
                 training is LabelledImages { ClassNames: var classes }
@@ -278,7 +278,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 );
             }
 
-            return split == Split.Train ? training : DatasetCatalog.Open(Config, Split.Test, DataRoot);
+            return split == Split.Train
+                ? training
+                : DatasetCatalog.Open(Manifest.KeepReader(Config), Split.Test, DataRoot);
         }
         catch (DatasetException e) when (!e.IsWithoutTestImages)
         {
@@ -321,7 +323,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         {
             throw new CommandException(
                 ExitCode.NotFound,
-                $"'{Violation.Shorten(text)}' is neither a folder nor a trial; expected the folder of a checkpoint or a sweep, <sweep> or <sweep>/<index>, optionally with @<step> or @best"
+                $"'{Violation.Shorten(text)}' is neither a folder nor a trial; expected the folder of a checkpoint or a sweep, <sweep> or <sweep>/<index>, optionally with @<step>, @best or @last"
             );
         }
 

@@ -18,9 +18,6 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
     /// <summary>True if the user has named the metrics. Otherwise there are all that can be measured.</summary>
     public required bool HasChosenMetrics { get; init; }
 
-    /// <summary>True if the user has named the number of samples.</summary>
-    public required bool HasChosenSamples { get; init; }
-
     private bool HasOnlyEvaluatedMetrics => HasChosenMetrics && settings.Metrics.All(MetricNames.IsEvaluated);
 
     /// <summary>Returns the rows that provide the conditions: the test rows, or the training rows if the user allows that.</summary>
@@ -69,9 +66,7 @@ internal sealed class OfflineEvaluation(EvaluationSettings settings, Terminal te
         }
 
         var judge = new Judge(training, settings.Against == Split.Test ? test : null, runner.Abort);
-        var set = IsReal
-            ? judge.JudgeReal(sampler, settings.Seed)
-            : judge.PrepareMetrics(sampler, settings.Seed, isLast: !HasChosenSamples && step == config.Steps)();
+        var set = IsReal ? judge.JudgeReal(sampler, settings.Seed) : judge.PrepareMetrics(sampler, settings.Seed)();
         WarnOfLeftOut(set.LeftOut);
         if (set.BadRows.Count > 0)
         {

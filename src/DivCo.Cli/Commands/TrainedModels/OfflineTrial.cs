@@ -220,7 +220,10 @@ internal sealed class OfflineTrial(
             return null;
         }
 
-        var dataset = await Computation.RunAsync(() => DatasetCatalog.Open(config, Split.Train, DataRoot), cancel);
+        var dataset = await Computation.RunAsync(
+            () => DatasetCatalog.Open(trained?.KeepReader(config) ?? config, Split.Train, DataRoot),
+            cancel
+        );
         var hasChanged = trained is null
             ? await IsOtherThanRecordedAsync()
             : Recomputation.HasOtherData(trained, dataset.Describe());

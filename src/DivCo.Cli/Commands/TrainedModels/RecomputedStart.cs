@@ -2,8 +2,8 @@ using System.CommandLine;
 using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Results;
 using DivCo.Engine.Checkpoints;
+using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using Grpc.Core;
 

@@ -30,16 +30,18 @@ internal static class ApiErrors
             new Grpc.Core.Status(StatusCode.NotFound, $"there is no sweep or trial '{id}'; divco list shows the sweeps")
         );
 
-    /// <summary>Creates an INVALID_ARGUMENT error with all violations as google.rpc.BadRequest.</summary>
+    /// <summary>Creates an INVALID_ARGUMENT error with the first violations as google.rpc.BadRequest.</summary>
     public static RpcException InvalidSpec(IReadOnlyList<Violation> violations)
     {
         var details = new BadRequest();
         details.FieldViolations.AddRange(
-            violations.Select(violation => new BadRequest.Types.FieldViolation
-            {
-                Field = violation.Field,
-                Description = violation.Description,
-            })
+            violations
+                .Take(SweepLimits.MaxErrors)
+                .Select(violation => new BadRequest.Types.FieldViolation
+                {
+                    Field = violation.Field,
+                    Description = violation.Description,
+                })
         );
         return new Google.Rpc.Status
         {
@@ -57,10 +59,10 @@ internal static class ApiErrors
         foreach (var (index, violation) in violations.Index())
         {
             bytes += Encoding.UTF8.GetByteCount($"{violation}\n");
-            if (index > 0 && bytes > MaxMessageBytes)
+            if (index == SweepLimits.MaxErrors || (index > 0 && bytes > MaxMessageBytes))
             {
                 lines.Add(
-                    $"and {violations.Count - index} more; the status's details have all of them, as google.rpc.BadRequest"
+                    $"and {violations.Count - index} more; the status's details have up to {SweepLimits.MaxErrors}, as google.rpc.BadRequest"
                 );
                 break;
             }

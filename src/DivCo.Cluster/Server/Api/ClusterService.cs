@@ -10,12 +10,8 @@ using Grpc.Core;
 namespace DivCo.Cluster.Server;
 
 /// <summary>The gRPC service for the cluster's devices and the caller's access rights.</summary>
-internal sealed class ClusterService(
-    IGrainFactory grains,
-    ServerOptions options,
-    CertificatesInUse certificates,
-    CurrentTokens? tokens = null
-) : Api.V1.ClusterService.ClusterServiceBase
+internal sealed class ClusterService(IGrainFactory grains, ServerOptions options, CertificatesInUse certificates)
+    : Api.V1.ClusterService.ClusterServiceBase
 {
     private const int MaxQueued = 1000;
     private const int MaxReasonLength = 200;
@@ -33,11 +29,6 @@ internal sealed class ClusterService(
             Warnings = { certificates.FindExpiring().Select(expiring => expiring.Reason) },
             Cordons = { (await pool.ListCordons()).Select(Describe) },
         };
-        if (tokens?.Current.Warning is { } warning)
-        {
-            response.Warnings.Add(warning);
-        }
-
         response.Devices.AddRange(
             uses.Select(use => new Api.V1.Device
             {

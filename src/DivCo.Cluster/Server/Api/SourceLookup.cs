@@ -137,7 +137,7 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
 
     private async Task<SourceTrial> Find(string name)
     {
-        var address = CheckpointAddress.Parse(name)
+        var address = CheckpointAddress.ParseStart(name)
             ?? throw Refuse($"'{Violation.Shorten(name)}' is not a trial; expected SWEEP/INDEX or SWEEP");
         var folder = new ResultsReader(options.Results);
         try

@@ -8,6 +8,7 @@ using DivCo.Formats;
 using DivCo.Loops;
 using DivCo.Sweeps.Settings;
 using Grpc.Core;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Server;
 
@@ -41,7 +42,12 @@ internal sealed class SweepService(
             throw ApiErrors.InvalidSpec([new("spec", "is missing; give it the settings, as in a sweep file")]);
         }
 
-        var resolved = Resolve(request.Spec, request.Id);
+        if (SizeRules.Check(request.Spec).ToList() is [_, ..] tooLarge)
+        {
+            throw ApiErrors.InvalidSpec(tooLarge);
+        }
+
+        var resolved = Resolve(await ChooseSplit(request), request.Id);
         if (request.Id != "" && !SweepId.IsValid(request.Id))
         {
             throw ApiErrors.InvalidSpec([
@@ -141,7 +147,9 @@ internal sealed class SweepService(
 
     public override async Task<ListSweepsResponse> List(ListSweepsRequest request, ServerCallContext context)
     {
-        var size = request.PageSize == 0 ? 100 : Math.Clamp(request.PageSize, 1, MaxExamined);
+        const int UsualSize = 100;
+        var largest = request.WithCalls ? UsualSize : MaxExamined;
+        var size = request.PageSize == 0 ? UsualSize : Math.Clamp(request.PageSize, 1, largest);
         var ids = await grains.GetGrain<ISweepCatalogGrain>(0).List(request.PageToken, MaxExamined + 1);
         var response = new ListSweepsResponse();
         var examined = 0;
@@ -151,7 +159,8 @@ internal sealed class SweepService(
             var sweeps = await Task.WhenAll(next.Select(GetForList));
             var readable = sweeps.Select(one => one.Sweep).OfType<Sweep>();
             response.Warnings.AddRange(sweeps.Select(one => one.Warning).OfType<string>());
-            response.Sweeps.AddRange(readable.Where(request.Matches).Select(SweepAnswers.Summarize));
+            var listed = readable.Where(request.Matches).Select(SweepAnswers.Summarize);
+            response.Sweeps.AddRange(request.WithCalls ? ResultsReader.AddCalls(listed, options.Layout) : listed);
             examined += sweeps.Length;
         }
 
@@ -305,7 +314,13 @@ internal sealed class SweepService(
         }
 
         var sweep = await GetForChange(RequireValidId(request.Id), context);
-        var resolved = Resolve(request.Spec ?? sweep.Spec, sweep.Spec.Name);
+        if (request.HasSteps || request.HasEpochs)
+        {
+            request.Spec = StoredChoices.WithLength(request.Spec ?? sweep.Spec, request);
+        }
+
+        var asked = request.Spec is null ? sweep.Spec : StoredChoices.Keep(request.Spec, sweep.Spec);
+        var resolved = Resolve(asked, sweep.Spec.Name);
         SweepSpec? spec = null;
         if (request.Spec is not null)
         {
@@ -321,7 +336,7 @@ internal sealed class SweepService(
         var change = await Change(sweep.Id, context, (coordinator, _) =>
             coordinator.Extend(request, spec ?? sweep.Spec, GetRequester(context))
         );
-        return new(change.Sweep) { SubmitNotice = string.Join('\n', warnings) };
+        return new(change.Sweep) { SubmitNotice = string.Join('\n', warnings.Prepend(change.Notice).OfType<string>()) };
     }
 
     public override Task Logs(
@@ -357,6 +372,20 @@ internal sealed class SweepService(
         }
 
         return spec;
+    }
+
+    /// <summary>Returns the spec with the default of <see cref="HoldOut"/>. A command has chosen it already, because it reads the images.</summary>
+    private async Task<SweepSpec> ChooseSplit(SubmitRequest request)
+    {
+        if (!request.Call.IsEmpty || !HoldOut.IsOpen(request.Spec))
+        {
+            return request.Spec;
+        }
+
+        var decisions = SweepId.IsValid(request.Id)
+            ? new DecisionFile(options.GetSweepFolder(request.Id), NullLogger.Instance)
+            : null;
+        return HoldOut.Fill(request.Spec, await Task.Run(() => decisions?.Read()?.Spec));
     }
 
     private static SweepCall ParseCall(SubmitRequest request)

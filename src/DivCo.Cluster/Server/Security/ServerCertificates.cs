@@ -49,7 +49,11 @@ internal sealed class ServerCertificates : IDisposable
             var set = Current;
             return
             [
-                CertificateExpiry.Create("authority", _files.Authority, set.Trust.FindAuthority(set.Own)),
+                CertificateExpiry.Create(
+                    "authority",
+                    _files.Authority,
+                    set.Trust.FindAuthority(set.Own, set.OwnChain.IntermediateCertificates)
+                ),
                 CertificateExpiry.Create("silo", _files.Certificate, set.Own),
                 CertificateExpiry.Create("api", _files.ApiCertificate, set.Api),
             ];
@@ -76,6 +80,9 @@ internal sealed class ServerCertificates : IDisposable
     /// <exception cref="TlsException">A file is missing, unreadable or invalid. The message lists every such file.</exception>
     public static ServerCertificates Load(TlsFiles files, TimeProvider time) => new(files, time, HashFiles(files));
 
+    /// <summary>Returns the options for connections from clients of the public API.</summary>
+    public SslServerAuthenticationOptions ForApi() => new() { ServerCertificateContext = Current.ApiChain };
+
     /// <summary>Returns the options for connections from silos and gateways.</summary>
     /// <param name="refused">Called with the reason when a peer is rejected.</param>
     public SslServerAuthenticationOptions ForInbound(Action<string> refused)
@@ -83,11 +90,12 @@ internal sealed class ServerCertificates : IDisposable
         var set = Current;
         return new()
         {
-            ServerCertificate = set.Own,
+            ServerCertificateContext = set.OwnChain,
+            AllowTlsResume = false, // a resumed session lacks the peer's intermediate authorities
             ClientCertificateRequired = true,
             CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-            RemoteCertificateValidationCallback = (_, peer, _, _) =>
-                IsTrusted(set.Trust, peer, PeerTrust.ClientPurpose, refused),
+            RemoteCertificateValidationCallback = (_, peer, chain, _) =>
+                IsTrusted(set.Trust, peer, chain, PeerTrust.ClientPurpose, refused),
         };
     }
 
@@ -99,10 +107,11 @@ internal sealed class ServerCertificates : IDisposable
         return new()
         {
             TargetHost = PeerTrust.SiloName,
-            ClientCertificates = [set.Own],
+            ClientCertificateContext = set.OwnChain,
+            AllowTlsResume = false,
             CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
-            RemoteCertificateValidationCallback = (_, peer, _, _) =>
-                IsTrusted(set.Trust, peer, PeerTrust.ServerPurpose, refused),
+            RemoteCertificateValidationCallback = (_, peer, chain, _) =>
+                IsTrusted(set.Trust, peer, chain, PeerTrust.ServerPurpose, refused),
         };
     }
 
@@ -166,9 +175,20 @@ internal sealed class ServerCertificates : IDisposable
         return hash.GetHashAndReset();
     }
 
-    private bool IsTrusted(PeerTrust trust, X509Certificate? peer, Oid purpose, Action<string> refused)
+    private bool IsTrusted(
+        PeerTrust trust,
+        X509Certificate? peer,
+        X509Chain? chain,
+        Oid purpose,
+        Action<string> refused
+    )
     {
-        var refusal = trust.Validate(peer as X509Certificate2, purpose, _time.GetUtcNow());
+        var refusal = trust.Validate(
+            peer as X509Certificate2,
+            chain?.ChainPolicy.ExtraStore ?? [],
+            purpose,
+            _time.GetUtcNow()
+        );
         if (refusal is not null)
         {
             refused(refusal);

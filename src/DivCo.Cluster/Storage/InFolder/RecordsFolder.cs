@@ -36,7 +36,7 @@ internal static class RecordsFolder
             if (Directory.Exists(saved.Folder))
             {
                 throw new FolderStoreException(
-                    $"{new ResultsLayout(results).RecordsNote} names '{HiddenCharacters.Reveal(saved.Folder)}', where this user has no records of these results; "
+                    $"{new ResultsLayout(results).RecordsNote} names '{saved.Folder}', where this user has no records of these results; "
                         + "choose a folder with --records FOLDER, or delete that file if the results are a copy"
                 );
             }

@@ -42,7 +42,7 @@ internal static class RedisCheck
 
     /// <summary>Connects to the server once and checks its version and settings.</summary>
     /// <returns>Warnings for the operator about persistence settings or errors that may make Redis lose data.</returns>
-    /// <exception cref="RedisException">The server is unreachable, rejects this user, or is too old.</exception>
+    /// <exception cref="RedisException">The server is unreachable, rejects this user, is too old, or may evict records.</exception>
     public static async Task<IReadOnlyList<string>> Run(RedisSettings settings, CancellationToken cancellation)
     {
         var options = settings.ToConfiguration();
@@ -56,11 +56,26 @@ internal static class RedisCheck
                     $"--redis: no Redis primary responds at {Describe(options)}; start Redis, or correct the address",
                     isTemporary: true
                 );
-            return server.Version < _oldest
-                ? throw new RedisException(
-                    $"--redis: {Describe(options)} runs Redis {server.Version}; version {_oldest} or newer is required"
-                )
-                : FindWarnings(await server.InfoAsync("persistence").WaitAsync(_timeout, cancellation));
+            if (await ReadInfo(server).WaitAsync(_timeout, cancellation) is not { } facts)
+            {
+                return
+                [
+                    "Redis doesn't let this user run INFO, so divco can't check its settings or report its memory; "
+                        + "allow +info, or make sure that it has 'appendonly yes' and 'maxmemory-policy noeviction'",
+                ];
+            }
+
+            return FindRefusal(facts) is { } refusal
+                ? throw new RedisException($"--redis: {Describe(options)} {refusal}")
+                : FindWarnings(facts);
+        }
+        catch (RedisConnectionException e) when (settings.CertificateFault is { } fault)
+        {
+            throw new RedisException(
+                $"--redis-ca {settings.AuthorityFile}: the certificate of {Describe(options)} is rejected ({fault}); "
+                    + "this file needs the root authority, and the certificate needs this host name and its intermediate authorities",
+                e
+            );
         }
         catch (Exception e) when (e is not RedisException && !cancellation.IsCancellationRequested)
         {
@@ -81,13 +96,40 @@ internal static class RedisCheck
         e.Message.Contains("WRONGPASS", StringComparison.Ordinal)
         || e.Message.Contains("NOAUTH", StringComparison.Ordinal);
 
-    /// <summary>Returns warnings about persistence settings or errors that may make Redis lose data.</summary>
-    /// <param name="persistence">The section "persistence" of Redis' response to INFO.</param>
-    public static IReadOnlyList<string> FindWarnings(IGrouping<string, KeyValuePair<string, string>>[] persistence)
+    /// <summary>Returns Redis' response to INFO. Null if it refuses that command, which belongs to the category @dangerous.</summary>
+    private static async Task<Dictionary<string, string>?> ReadInfo(IServer server)
     {
-        var facts = persistence.SelectMany(section => section).ToDictionary(fact => fact.Key, fact => fact.Value);
+        try
+        {
+            var sections = await server.InfoAsync();
+            return sections.SelectMany(section => section).DistinctBy(fact => fact.Key).ToDictionary();
+        }
+        catch (RedisServerException e) when (!IsRejection(e))
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns why this Redis can't hold the records. Null if it can, or if its response doesn't say.</summary>
+    private static string? FindRefusal(Dictionary<string, string> facts)
+    {
+        if (Version.TryParse(facts.GetValueOrDefault("redis_version"), out var version) && version < _oldest)
+        {
+            return $"runs Redis {version}; version {_oldest} or newer is required";
+        }
+
+        // The other policies only evict keys with an expiry, and records have none.
+        var policy = facts.GetValueOrDefault("maxmemory_policy", "");
+        return policy.StartsWith("allkeys-", StringComparison.Ordinal) && facts.GetValueOrDefault("maxmemory") != "0"
+            ? $"has maxmemory-policy {policy}, so it would evict the records of sweeps when it's full; set 'maxmemory-policy noeviction'"
+            : null;
+    }
+
+    /// <summary>Returns warnings about persistence settings or errors that may make Redis lose data.</summary>
+    private static List<string> FindWarnings(Dictionary<string, string> facts)
+    {
         List<string> warnings = [];
-        if (facts.GetValueOrDefault("aof_enabled") != "1")
+        if (facts.GetValueOrDefault("aof_enabled") == "0")
         {
             warnings.Add(
                 "Redis doesn't write an append-only file, so decisions are lost if Redis crashes; set 'appendonly yes' (and 'appendfsync everysec' or 'always')"

@@ -1,5 +1,6 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
+using DivCo.Formats;
 using StackExchange.Redis;
 
 namespace DivCo.Cluster.Storage;
@@ -18,6 +19,9 @@ internal sealed record RedisSettings(string Endpoints, string? User, string? Pas
 {
     /// <summary>The certificate that Redis showed to the newest connection. Null before the first one, or without an authority file.</summary>
     public X509Certificate2? Certificate { get; private set; }
+
+    /// <summary>Why the newest connection has rejected the certificate of Redis. Null if it hasn't.</summary>
+    public string? CertificateFault { get; private set; }
 
     /// <exception cref="RedisException">The endpoints or one of the files are invalid.</exception>
     public ConfigurationOptions ToConfiguration()
@@ -65,22 +69,23 @@ internal sealed record RedisSettings(string Endpoints, string? User, string? Pas
     {
         var authorities = new X509Certificate2Collection();
         authorities.ImportFromPemFile(authorityFile);
-        options.CertificateValidation += (_, certificate, _, errors) =>
-        {
-            if (
-                certificate is not X509Certificate2 leaf
-                || (errors & ~SslPolicyErrors.RemoteCertificateChainErrors) != 0
-            )
-            {
-                return false;
-            }
+        options.SslClientAuthenticationOptions = host =>
+            new() { TargetHost = host, CertificateChainPolicy = ChainPolicy.TrustOnly(authorities) };
+        options.CertificateValidation += NoteCertificate;
+    }
 
-            Certificate = X509CertificateLoader.LoadCertificate(leaf.RawData); // a copy, because the connection disposes its own
-            using var chain = new X509Chain();
-            chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-            chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
-            chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-            return chain.Build(leaf);
-        };
+    /// <summary>Keeps the result of .NET's validation, and returns it.</summary>
+    private bool NoteCertificate(object sender, X509Certificate? shown, X509Chain? chain, SslPolicyErrors errors)
+    {
+        if (errors != SslPolicyErrors.None)
+        {
+            var details = chain?.ChainStatus.Select(status => status.StatusInformation.Trim()) ?? [];
+            CertificateFault = string.Join(", ", [$"{errors}", .. details]);
+            return false;
+        }
+
+        CertificateFault = null;
+        Certificate = X509CertificateLoader.LoadCertificate(shown!.GetRawCertData()); // a copy, because the connection disposes its own
+        return true;
     }
 }

@@ -53,6 +53,9 @@ internal static class StateRules
             trial.Former?.Values.DistinctBy(values => values.Values.Count).Count() > 1
                 ? $"trial {trial.Index} has former values of different lengths"
                 : null,
+            trial.Values.DistinctBy(values => values.Step).Count() < trial.Values.Count
+                ? $"trial {trial.Index} has two values at one step"
+                : null,
             .. trial.Values.Select(values => CheckValues(state.Spec!, values)),
             .. trial
                 .Checkpoints.Concat(trial.Report.Proposals)

@@ -88,13 +88,7 @@ internal static class TrialAdoption
         {
             if (ParameterPath.Get(trial, path) is { } value)
             {
-                selected.Fields[path] = value switch
-                {
-                    Value any => any,
-                    string text => Value.ForString(text),
-                    bool truth => Value.ForBool(truth),
-                    _ => Value.ForNumber(Convert.ToDouble(value, provider: null)),
-                };
+                selected.Fields[path] = FixedValues.ToValue(value);
             }
         }
 

@@ -1,4 +1,5 @@
 using DivCo.Api.V1;
+using DivCo.Sweeps.Search;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -10,26 +11,24 @@ internal static class CurveThinning
     /// <summary>A value is left out if its step is less than this many times that of the value before it.</summary>
     private const double LeastRatio = 1.03;
 
-    /// <summary>Returns the values without those that closely follow another one. The first at each rung, the best and the last one stay.</summary>
-    /// <param name="spec">A complete spec with a stopping rule.</param>
-    public static IReadOnlyList<StepValues> Apply(SweepSpec spec, TrialSpec trial, IReadOnlyList<StepValues> values)
+    /// <summary>Returns a trial's values without those that closely follow another one. The first at each rung stays.</summary>
+    /// <param name="needed">Further steps that must stay.</param>
+    public static IReadOnlyList<StepValues> Apply(SweepSpec spec, TrialRecord trial, IReadOnlySet<int> needed)
     {
+        var values = trial.Values;
         if (values.Count <= MostUnthinned)
         {
             return values;
         }
 
-        var best = values
-            .Where(one => double.IsFinite(one.Values[0]))
-            .MinBy(one => TrialScores.ToScore(spec.Goal[0], one.Values[0]));
         var scale = StepScale.For(spec, trial);
-        long rung = StepScale.GetMinSteps(spec);
+        var rung = StoppingRules.ComparesTrials(spec) ? StepScale.GetMinSteps(spec) : long.MaxValue;
         List<StepValues> kept = [];
         foreach (var one in values)
         {
             var common = scale.ToCommon(one.Step);
             var isApart = kept.Count == 0 || one.Step >= LeastRatio * kept[^1].Step;
-            if (isApart || common >= rung || one.Step == best?.Step || one.Step == values[^1].Step)
+            if (isApart || common >= rung || needed.Contains(one.Step))
             {
                 kept.Add(one);
             }

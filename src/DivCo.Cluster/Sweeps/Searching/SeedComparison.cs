@@ -62,16 +62,40 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
 
         // With several goals, the score is the one by which the sweep ranks its trials. It doesn't depend on a trial's side.
         var ranking = TrialRanking.ByValue(state, finished.Contains);
-        test.PValue = PermutationTest.ComputePValue(ListScores(pair.Winner), ListScores(pair.Rival));
+        test.PValue = ComputePValue(trial => ranking.StandingOf(trial).Score);
         test.HasLead = test.PValue <= Level;
-        return Describe(state, test, lost: repeats.Count - finished.Count);
+        string? variety = null;
+        if (
+            AverageVariety(state, ListSide(pair.Winner)) is { } own
+            && AverageVariety(state, ListSide(pair.Rival)) is { } other
+        )
+        {
+            test.VarietyPValue = ComputePValue(trial => -TrialRanking.ValuesOf(state, trial)!.Variety);
+            var outcome = test.VarietyPValue <= Level ? "vary more" : "don't clearly vary more";
+            variety = FormattableString.Invariant(
+                $"Its samples {outcome}: their {Variety.FindMetric(state.Spec)} is {ValueDigits.Format(own.Value, 2)} against {ValueDigits.Format(other.Value, 2)} (p = {test.VarietyPValue:0.###})."
+            );
+        }
 
-        List<double?> ListScores(int origin) =>
-            [
-                .. from trial in repeats
-                where trial.Repeats == origin
-                select finished.Contains(trial) ? ranking.StandingOf(trial).Score : (double?)null,
-            ];
+        return Describe(state, test, variety, lost: repeats.Count - finished.Count);
+
+        List<TrialRecord> ListSide(int origin) => finished.FindAll(trial => trial.Repeats == origin);
+
+        double ComputePValue(Func<TrialRecord, double?> score)
+        {
+            var sides = repeats.ToLookup(
+                trial => trial.Repeats,
+                trial => finished.Contains(trial) ? score(trial) : null
+            );
+            return PermutationTest.ComputePValue([.. sides[pair.Winner]], [.. sides[pair.Rival]]);
+        }
+    }
+
+    /// <summary>Returns null unless there are trials, and each has a variety.</summary>
+    private static Estimate? AverageVariety(CoordinatorState state, IReadOnlyList<TrialRecord> trials)
+    {
+        var values = trials.Select(trial => TrialRanking.ValuesOf(state, trial)!.Variety).OfType<double>().ToList();
+        return values.Count > 0 && values.Count == trials.Count ? Estimate.Average(values) : null;
     }
 
     /// <summary>
@@ -107,8 +131,9 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
         }
     }
 
+    /// <param name="variety">The sentence on the variety. Null if the trials have none.</param>
     /// <param name="lost">Number of repeats without a final value.</param>
-    private static string Describe(CoordinatorState state, SeedTest test, int lost)
+    private static string Describe(CoordinatorState state, SeedTest test, string? variety, int lost)
     {
         var winner = SweepPlan.DescribeParameters(SeedGroup.GetSettings(state.Trials[test.Winner]));
         var other = SeedGroup.GetSettings(state.Trials[test.Rival]);
@@ -121,6 +146,11 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
         [
             $"{winner} {outcome} {rival} in {NameGoals(state)}, over {TrialCount.Seeds} new seeds each ({chance}).",
         ];
+        if (variety is not null)
+        {
+            sentences.Add(variety);
+        }
+
         if (lost > 0)
         {
             sentences.Add(
@@ -163,7 +193,7 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
     {
         var mean = Estimate.Average([.. group.Samples.Select(trial => TrialRanking.ValuesOf(state, trial)!.Values[0])]);
         var settings = SeedGroup.GetSettings(group.Trials[0]);
-        return new()
+        var result = new SeedMean
         {
             Trials = { group.Trials.Select(trial => trial.Index) },
             Seeds = group.Samples.Count,
@@ -173,5 +203,12 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
             Parameters = { settings.Fields },
             IsBaseline = Baseline.Matches(settings),
         };
+        if (AverageVariety(state, group.Samples) is { } variety)
+        {
+            result.Variety = variety.Value;
+            result.VarietyError = variety.Error;
+        }
+
+        return result;
     }
 }

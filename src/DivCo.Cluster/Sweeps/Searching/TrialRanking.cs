@@ -1,3 +1,4 @@
+using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Sweeps.Search;
 
@@ -5,8 +6,9 @@ namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
 /// The ranking of a sweep's trials, best first. The web page, tables, files and clients all show this order.
-/// Trials that reached their last step come first, then those with more steps. Values are compared only
-/// between trials at the same step. A trial that failed, collapsed or has no finite value isn't ranked.
+/// Each trial counts with its <see cref="TrialResult"/>. Finished trials come first, and then those that ran out of the sweep's time.
+/// Unfinished ones follow, compared at a step that they share. Pruned trials come last, compared with those of the same rung.
+/// A trial that failed, collapsed or has no finite value isn't ranked.
 /// </summary>
 internal sealed class TrialRanking
 {
@@ -67,7 +69,7 @@ internal sealed class TrialRanking
     }
 
     /// <summary>
-    /// Returns the trials whose values can be compared: those that reached their last step. If there are none, returns those with the most steps.
+    /// Returns the trials whose values can be compared: those that reached their last step. If there are none, returns the next group of the ranking.
     /// </summary>
     public static IReadOnlyList<TrialRecord> GetComparableTrials(CoordinatorState state)
     {
@@ -79,16 +81,17 @@ internal sealed class TrialRanking
         ];
     }
 
-    /// <summary>Returns the trial's latest values. Null if the trial failed, collapsed or has no finite values.</summary>
+    /// <summary>Returns the values with which the trial counts. Null if the trial failed, collapsed or has no finite values.</summary>
     public static StepValues? ValuesOf(CoordinatorState state, TrialRecord trial)
     {
-        var last = trial.IsLost ? null : TrialScores.GetLatestValues(trial, state.Spec!.Goal);
-        return last?.Values.All(double.IsFinite) == true ? last : null;
+        var counted = trial.IsLost ? null : TrialResult.Find(state, trial);
+        return counted?.Values.All(double.IsFinite) == true ? counted : null;
     }
 
-    /// <summary>Returns true if these values are final: they belong to the trial's last step, or its patience or its time has run out.</summary>
+    /// <summary>Returns true if the trial's values are final: it has reached its last step, or its patience or its time has run out.</summary>
     public static bool IsWhole(CoordinatorState state, TrialRecord trial, StepValues values) =>
         values.Step >= SweepPlan.GetFinalStep(state.Spec!, trial)
+        || (trial.Phase == TrialPhase.Succeeded && TrialResult.CountsBest(state, trial))
         || (trial.Halt == TrialHalt.Time && TimeLimits.IsOver(state, trial));
 
     /// <summary>Returns the trial's rank, 1 for the best. Null if it isn't ranked.</summary>
@@ -112,13 +115,15 @@ internal sealed class TrialRanking
     )
     {
         var metrics = state.Spec!.Goal;
-        var bySteps = (
+        var shared = FindSharedStep(state);
+        var bySteps =
             from trial in state.Trials
             where isIncluded?.Invoke(trial) != false
             let values = ValuesOf(state, trial)
             where values is not null
-            group (trial.Index, values.Values) by IsWhole(state, trial, values) ? Standing.FinalStep : values.Step
-        );
+            let step = FindGroup(state, trial, values)
+            let compared = step == Standing.Unfinished ? FindSharedValues(state, trial, shared) : values
+            group (trial.Index, compared.Values) by step;
         var standings = new Dictionary<int, Standing>();
         foreach (var group in bySteps)
         {
@@ -130,5 +135,49 @@ internal sealed class TrialRanking
         }
 
         return standings;
+    }
+
+    /// <summary>Returns a trial's <see cref="Standing.Step"/>.</summary>
+    private static int FindGroup(CoordinatorState state, TrialRecord trial, StepValues values)
+    {
+        if (IsWhole(state, trial, values))
+        {
+            return Standing.FinalStep;
+        }
+
+        if (!state.RanksByBest)
+        {
+            return values.Step;
+        }
+
+        if (TrialResult.FindPrunedStep(state, trial) is { } pruned)
+        {
+            // Trials may validate at different steps, but have the same rungs. The median rule has none.
+            return StepScale.For(state.Spec!, trial).ToCommon(trial.Rung > 0 ? trial.Rung : pruned);
+        }
+
+        return trial.Halt == TrialHalt.Time ? Standing.CutShort : Standing.Unfinished;
+    }
+
+    /// <summary>Returns the last common step that all unfinished trials have measured. While some are training, stopped ones don't hold it back.</summary>
+    private static int FindSharedStep(CoordinatorState state)
+    {
+        var unfinished = state
+            .Trials.Where(trial => trial.Phase != TrialPhase.Succeeded)
+            .Where(trial => ValuesOf(state, trial) is { } own && FindGroup(state, trial, own) == Standing.Unfinished)
+            .ToList();
+        var training = unfinished.FindAll(trial => trial.Phase.IsLive());
+        return (training.Count > 0 ? training : unfinished)
+            .Select(trial => StepScale.For(state.Spec!, trial).ToCommon(TrialResult.Follow(state, trial).Last().Step))
+            .DefaultIfEmpty(0)
+            .Min();
+    }
+
+    /// <summary>A trial that had no finite values at the shared step counts with its first ones.</summary>
+    private static StepValues FindSharedValues(CoordinatorState state, TrialRecord trial, int shared)
+    {
+        var step = StepScale.For(state.Spec!, trial).ToOwn(shared);
+        var later = TrialResult.Follow(state, trial).Where(one => one.Step >= step).Select(one => one.Counted);
+        return later.FirstOrDefault(values => values.Values.All(double.IsFinite)) ?? ValuesOf(state, trial)!;
     }
 }

@@ -43,20 +43,21 @@ internal static class TrialScores
         [.. metrics.Zip(values, ToScore)];
 
     /// <summary>
-    /// Returns each trial's values at its last step. If a trial was halted earlier, returns the values
+    /// Returns the values with which each trial counts at its last step. If a trial was halted earlier, returns the values
     /// that it would probably have reached. Until a trial has reached its last step, that can't be
     /// estimated, so the latest values are returned. Null if the trial failed, collapsed or has no values.
     /// </summary>
     public static IReadOnlyList<StepValues?> FinalValues(CoordinatorState state)
     {
         var metrics = state.Spec!.Goal;
-        var last = state.Trials.Select(trial => trial.IsLost ? null : GetLatestValues(trial, metrics)).ToList();
-        var whole = state
-            .Trials.Where(
-                (trial, i) => last[i]?.Step >= SweepPlan.GetFinalStep(state.Spec!, trial) && trial.Values.Count > 1
-            )
-            .Select(trial => StepScale.For(state.Spec!, trial).ToCommon(trial.Values))
-            .ToList();
+        var curves = state.Trials.Select(trial => trial.IsLost ? [] : ListCounted(state, trial)).ToList();
+        var last = curves.ConvertAll(curve => curve.LastOrDefault());
+        var whole = (
+            from trial in state.Trials
+            let curve = curves[trial.Index]
+            where curve.Count > 1 && curve[^1].Step >= SweepPlan.GetFinalStep(state.Spec!, trial)
+            select StepScale.For(state.Spec!, trial).ToCommon(curve)
+        ).ToList();
         Dictionary<int, double[]> gains = [];
         return [.. state.Trials.Select((trial, i) => last[i] is { } values ? Expected(trial, values) : null)];
 
@@ -113,13 +114,10 @@ internal static class TrialScores
 
         Curve CreateCurve(TrialRecord trial, StepScale scale)
         {
-            // Leave out trials that repeat the best settings with other seeds: they always train to the end.
-            var competes = trial.Repeats is null;
-            return new Curve(
-                trial.Index,
-                scale.ToCommon(SweepPlan.GetLastStep(spec, trial)),
-                competes ? [.. trial.Values.Select(values => (values.Step, scoreOf(trial, values)))] : []
-            )
+            var competes = EarlyStopping.Competes(trial);
+            var steps = scale.ToCommon(SweepPlan.GetLastStep(spec, trial));
+            var compared = trial.Values.Where(values => competes && (!values.IsClosing || values.Step >= steps));
+            return new Curve(trial.Index, steps, [.. compared.Select(values => (values.Step, scoreOf(trial, values)))])
             {
                 IsLost = competes && trial.IsLost,
                 IsPaused = trial.Phase == TrialPhase.Paused,
@@ -194,19 +192,11 @@ internal static class TrialScores
         return gains.Count == 0 ? 0 : gains[gains.Count / 2];
     }
 
-    /// <summary>
-    /// Returns a trial's latest values. Null if it has none.  A metric that its last checkpoint lacks is NaN.
-    /// </summary>
-    public static StepValues? GetLatestValues(TrialRecord trial, IReadOnlyList<Metric> metrics)
+    /// <summary>Returns the values with which a trial has counted at each of its measurements, up to the step at which it was pruned.</summary>
+    private static List<StepValues> ListCounted(CoordinatorState state, TrialRecord trial)
     {
-        if (trial.Values.Count > 0 || trial.LastMeasured is not { } last)
-        {
-            return trial.Values.LastOrDefault();
-        }
-
-        return new StepValues(
-            last.Step,
-            [.. metrics.Select(metric => last.Metrics.GetValueOrDefault(metric.Name, double.NaN))]
-        );
+        var end = TrialResult.FindPrunedStep(state, trial) ?? int.MaxValue;
+        var counted = TrialResult.Follow(state, trial).TakeWhile(one => one.Step <= end);
+        return [.. counted.Select(one => one.Counted with { Step = one.Step })];
     }
 }

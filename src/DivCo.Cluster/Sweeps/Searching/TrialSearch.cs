@@ -35,7 +35,7 @@ internal static class TrialSearch
         // A successor keeps all trials, even if it has a lower limit.
         var searched = CountSearched(state);
         var limit = Math.Max(searched, state.Spec!.Limits.MaxTrials);
-        return TriedCombinations.Find(state)?.UntriedCount is { } left ? Math.Min(limit, searched + left) : limit;
+        return TriedCombinations.Find(state).UntriedCount is { } left ? Math.Min(limit, searched + left) : limit;
     }
 
     /// <summary>
@@ -78,7 +78,7 @@ internal static class TrialSearch
 
         var tried = TriedCombinations.Find(state);
         var trial = Propose(state, known);
-        if (tried?.Contains(trial.Parameters) != true)
+        if (!tried.Contains(trial.Parameters))
         {
             return trial;
         }
@@ -104,8 +104,12 @@ internal static class TrialSearch
             {
                 Index = place,
             }
-            : new SearchResults(spec.Seed, place, [], []) { Combination = TriedCombinations.Find(state)?.FirstUntried };
-        var proposal = pointCache.Space.ApplyFirst(method.Method.Next(pointCache.Space, results, draws), place);
+            : new SearchResults(spec.Seed, place, [], []) { Combination = TriedCombinations.Find(state).FirstUntried };
+        var proposal = pointCache.Space.ApplyFirst(
+            method.Method.Next(pointCache.Space, results, draws),
+            spec.Seed,
+            place
+        );
         return CreateTrial(
             index,
             new Struct { Fields = { proposal.Parameters.ToDictionary() } },

@@ -7,11 +7,13 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// The combinations of parameter values that a sweep has tried. Used if the search space has a finite number
-/// of combinations. Equal settings give equal weights, so the search tries each combination only once.
+/// The combinations of parameter values that a sweep has tried. Equal settings give equal weights, so the search tries each combination only
+/// once. Values that a trial doesn't use don't count, so even a range of real numbers can lead to the same trial again.
 /// </summary>
 internal sealed class TriedCombinations
 {
+    private const int MostCompared = 20;
+
     private static readonly ConditionalWeakTable<SweepSpec, Cache> _caches = [];
 
     private readonly Cache _all;
@@ -31,26 +33,21 @@ internal sealed class TriedCombinations
     /// <summary>Position of the first untried combination in the search space. Null if there is none.</summary>
     public long? FirstUntried => AreExhausted ? null : _all.First(_trials);
 
-    /// <summary>
-    /// Finds the combinations that the sweep has tried. Null if the sweep may try a combination again, for example because a parameter comes
-    /// from a range of real numbers.
-    /// </summary>
-    public static TriedCombinations? Find(CoordinatorState state)
-    {
-        var all = _caches.GetValue(state.Spec!, one => new Cache(one));
-        return all.Space.Combinations == long.MaxValue ? null : new TriedCombinations(all, state.Trials);
-    }
+    /// <summary>Finds the combinations that the sweep has tried.</summary>
+    public static TriedCombinations Find(CoordinatorState state) =>
+        new(_caches.GetValue(state.Spec!, one => new Cache(one)), state.Trials);
 
     public bool Contains(Struct parameters) =>
         _all.Space.Locate(parameters.Fields) is { } point && _all.Read(_trials, tried => tried.Contains(point));
 
-    /// <summary>Returns a random untried combination. Null if none is found.</summary>
+    /// <summary>Returns a random untried combination, preferably with listed values that few trials have. Null if none is found.</summary>
     public Struct? DrawUntried(Draws draws) =>
         _all.Read(_trials, tried =>
-            _all.Numbers(draws)
-                .Select(number => _all.Space.Locate(_all.Space.Combination(number))!)
-                .Where(point => !tried.Contains(point))
-                .Select(point => new Struct { Fields = { _all.Space.ValuesAt(point.Coordinates).ToDictionary() } })
+            _all.ListCandidates(draws)
+                .Where(values => !tried.Contains(_all.Space.Locate(values)!))
+                .Take(MostCompared)
+                .OrderBy(_all.CountUses)
+                .Select(values => new Struct { Fields = { values.ToDictionary() } })
                 .FirstOrDefault()
         );
 
@@ -64,6 +61,7 @@ internal sealed class TriedCombinations
 
         private readonly Lock _lock = new();
         private readonly HashSet<Point> _tried = [];
+        private readonly Dictionary<(string Path, Value Value), int> _uses = [];
         private int _count;
         private Struct? _last;
         private long _first;
@@ -73,21 +71,24 @@ internal sealed class TriedCombinations
         /// <summary>Number of combinations in the search space that give different trials. Null if a sweep can't have that many trials.</summary>
         public long? Different { get; } = TrialCount.CountDifferent(spec);
 
-        /// <summary>
-        /// Returns the positions of all combinations, starting at a random one. For
-        /// a space that is too large to enumerate, returns some random positions.
-        /// </summary>
-        public IEnumerable<long> Numbers(Draws draws)
+        /// <summary>Returns all combinations, starting at a random one. For a space that is too large to enumerate, returns some random ones.</summary>
+        public IEnumerable<IReadOnlyDictionary<string, Value>> ListCandidates(Draws draws)
         {
-            var size = Space.Combinations;
             if (Different is null)
             {
-                return Enumerable.Range(0, MostDraws).Select(i => (long)(draws.Uniform(i) * size));
+                return Enumerable.Range(0, MostDraws).Select(attempt => Space.DrawValues(draws, attempt));
             }
 
+            var size = Space.Combinations;
             var first = (long)(draws.Uniform(0) * size);
-            return Enumerable.Range(0, (int)size).Select(i => (first + i) % size);
+            return from offset in Enumerable.Range(0, (int)size)
+                let point = Space.Locate(Space.Combination((first + offset) % size))!
+                select Space.ValuesAt(point.Coordinates);
         }
+
+        /// <summary>Returns how often trials have had these values, added up over the parameters that list their values.</summary>
+        public int CountUses(IReadOnlyDictionary<string, Value> values) =>
+            values.Sum(one => _uses.GetValueOrDefault((one.Key, one.Value)));
 
         public T Read<T>(IReadOnlyList<TrialRecord> trials, Func<HashSet<Point>, T> read)
         {
@@ -114,6 +115,7 @@ internal sealed class TriedCombinations
             if (_count > trials.Count || (_count > 0 && !ReferenceEquals(trials[_count - 1].Parameters, _last)))
             {
                 _tried.Clear();
+                _uses.Clear();
                 _count = 0;
                 _first = 0;
             }
@@ -125,9 +127,15 @@ internal sealed class TriedCombinations
                 if (CountsAsTried(trial) && Space.Locate(trial.Parameters.Fields) is { } point)
                 {
                     _tried.Add(point);
+                    foreach (var (path, value) in trial.Parameters.Fields.Where(one => IsListed(one.Key)))
+                    {
+                        _uses[(path, value)] = _uses.GetValueOrDefault((path, value)) + 1;
+                    }
                 }
             }
         }
+
+        private bool IsListed(string path) => spec.Parameters[path].Values.Count > 0;
 
         /// <summary>Returns false for a trial with its own seed: the search may still try the same settings.</summary>
         private bool CountsAsTried(TrialRecord trial) =>

@@ -1,6 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -62,6 +63,12 @@ internal static class EarlyStopping
         return null;
     }
 
+    /// <summary>
+    /// Returns false for a trial that always trains to its end, and that no other is compared with. A baseline often leads
+    /// early, and would then end all trials that it's meant to be compared with. If repeats were halted, only their good seeds would count.
+    /// </summary>
+    public static bool Competes(TrialRecord trial) => trial.Repeats is null && !Baseline.Matches(trial.Parameters);
+
     /// <summary>Returns the sweep's stopping rule. Null if there is none.</summary>
     private static IStoppingRule? FindRule(SweepSpec spec) =>
         StoppingRules.ComparesTrials(spec) ? StoppingRules.Get(spec.EarlyTerminate.Type) : null;
@@ -94,17 +101,17 @@ internal static class EarlyStopping
             {
                 Stop = true,
                 Halt = verdict.Action == TrialAction.Pause ? TrialHalt.Pause : TrialHalt.Stop,
+                PrunedAt = verdict.Rung is null
+                    ? updated.LastCheckedStep
+                    : trial.Values.First(values => values.Step >= updated.Rung).Step,
             };
     }
 
-    /// <summary>
-    /// Returns true if the stopping rule has to evaluate a new checkpoint of a trial. Trials that repeat the best settings
-    /// with other seeds always train to the end. Otherwise, settings would be ranked only by the seeds that went well.
-    /// </summary>
+    /// <summary>Returns true if the stopping rule has to evaluate a new checkpoint of a trial.</summary>
     private static bool IsDue(TrialRecord trial) =>
         trial.Phase.IsLive()
         && !trial.Stop
-        && trial.Values.Count > 0
-        && trial.Values[^1].Step > trial.LastCheckedStep
-        && trial.Repeats is null;
+        && trial.Values is [.., { IsClosing: false } last]
+        && last.Step > trial.LastCheckedStep
+        && Competes(trial);
 }

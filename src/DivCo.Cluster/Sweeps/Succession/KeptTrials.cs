@@ -32,6 +32,7 @@ internal static class KeptTrials
             Hold = old.Hold,
             RunningSince = null,
             RunTime = old.RunTime,
+            RanksByBest = old.RanksByBest,
             Trials = trials,
             ChecksKeptTrials = true,
         };
@@ -65,7 +66,12 @@ internal static class KeptTrials
     /// <param name="changedFrom">Its id in the snapshot. Null if the code and the data are the same.</param>
     public static TrialRecord Keep(TrialRecord old, IReadOnlyList<CheckpointEntry> checkpoints, string? changedFrom)
     {
-        var trial = old with { Run = 1, Values = [], Report = TrialReport.None with { Times = old.Report.Times } };
+        var report = TrialReport.None with
+        {
+            Times = old.Report.Times,
+            ValidationMetrics = old.Report.ValidationMetrics,
+        };
+        var trial = old with { Run = 1, Values = [], Report = report };
         if (old.IsDeleted)
         {
             return trial with { Phase = TrialPhase.Stopped, Halt = TrialHalt.Stop };
@@ -87,6 +93,7 @@ internal static class KeptTrials
 
             // With more steps, no stopping rule may halt the trials that had reached the end. One of them is the winner.
             LastCheckedStep = old.Phase == TrialPhase.Succeeded ? TrialRecord.NeverCheck : old.LastCheckedStep,
+            PrunedAt = staysHalted && old.PrunedAt <= step ? old.PrunedAt : null,
             Checkpoints = checkpoints,
             Collapse = old.HasDiverged ? new() : old.Collapse,
             Changes = [.. changes.Where(change => change.Step > 0).DistinctBy(change => change.Step)],
@@ -101,7 +108,8 @@ internal static class KeptTrials
         if (due.Count == 0 && state.StopReason is null)
         {
             var kept = state.Trials.Where(trial => trial is { Former: not null, IsDeleted: false });
-            return SweepControl.Resume(state.With(kept.Select(Restore)), index: null) with { ChecksKeptTrials = false };
+            var restored = kept.Select(trial => Restore(state, trial));
+            return SweepControl.Resume(state.With(restored), index: null) with { ChecksKeptTrials = false };
         }
 
         var failed = due.Find(trial => trial.Phase == TrialPhase.Failed);
@@ -160,12 +168,17 @@ internal static class KeptTrials
         SweepControl.Queue(trial, "checks its proof") with
         {
             PauseStep = trial.Step < SweepPlan.GetLastStep(spec, trial) ? trial.Step : null,
+            PrunedAt = trial.PrunedAt,
         };
 
-    private static TrialRecord Restore(TrialRecord trial)
+    private static TrialRecord Restore(CoordinatorState state, TrialRecord trial)
     {
         var former = trial.Former!;
-        trial = RestoreValues(trial, former.Values) with { Former = null, StoppingReason = former.StoppingReason };
+        trial = RestoreValues(state, trial, former.Values) with
+        {
+            Former = null,
+            StoppingReason = former.StoppingReason,
+        };
         if (trial.Phase == TrialPhase.Succeeded)
         {
             return trial;
@@ -181,7 +194,11 @@ internal static class KeptTrials
     }
 
     /// <summary>Takes the values of checkpoints that are gone, if the kept ones have got their old values again.</summary>
-    private static TrialRecord RestoreValues(TrialRecord trial, IReadOnlyList<StepValues> former)
+    private static TrialRecord RestoreValues(
+        CoordinatorState state,
+        TrialRecord trial,
+        IReadOnlyList<StepValues> former
+    )
     {
         var matches =
             from now in trial.Values
@@ -192,8 +209,14 @@ internal static class KeptTrials
             return trial with { ValuesFrom = trial.Values.Count == 0 ? 0 : trial.Values[^1].Step };
         }
 
-        var earlier = former.Where(old => old.Step < trial.Values[^1].Step);
+        // A value without its checkpoint must not become the trial's best one.
+        var goal = state.Spec!.Goal[0];
+        var best = TrialResult.CountsBest(state, trial) ? TrialResult.FindValue(state, trial) : null;
+        var earlier = former.Where(old => old.Step < trial.Values[^1].Step && !old.IsClosing && !BeatsBest(old));
         return trial with { Values = [.. trial.Values.UnionBy(earlier, one => one.Step).OrderBy(one => one.Step)] };
+
+        bool BeatsBest(StepValues old) =>
+            best is { } value && TrialScores.ToScore(goal, old.Values[0]) < TrialScores.ToScore(goal, value);
     }
 }
 

@@ -15,11 +15,12 @@ namespace DivCo.Cluster.Sweeps;
 /// only files that never change with it, through hard links if possible. It appears completely or not at all.
 /// </summary>
 /// <param name="old">The sweep in the present folder. It has ended.</param>
+/// <param name="call">Null if a client of the API has submitted the sweep.</param>
 internal sealed class SuccessorFolder(
     SweepFolder folder,
     CoordinatorState old,
     SweepSpec spec,
-    SweepCall call,
+    SweepCall? call,
     TimeProvider time
 )
 {
@@ -28,6 +29,8 @@ internal sealed class SuccessorFolder(
 
     /// <summary>True for a loop, whose validations can't be repeated.</summary>
     private bool KeepsMetrics => !TrainingWay.Of(spec).MeasuresCheckpoints;
+
+    private bool HasChanged => call is { HasChanged: true };
 
     /// <summary>Replaces the folder. Returns a warning that names the snapshot, or why the sweep can't be continued.</summary>
     public async Task<SweepChange> Write(SweepView view)
@@ -56,7 +59,7 @@ internal sealed class SuccessorFolder(
     private async Task<CoordinatorState> WriteDraft()
     {
         _draft.WriteSpec(spec);
-        call.Write(_draft, claim: null);
+        call?.Write(_draft, claim: null);
         var sources = Directory.Exists(folder.Sources) ? Directory.GetDirectories(folder.Sources) : [];
         foreach (var source in sources.Where(path => SweepFolder.IsResult(Path.GetRelativePath(folder.Root, path))))
         {
@@ -83,12 +86,12 @@ internal sealed class SuccessorFolder(
 
     private async Task<TrialRecord> KeepTrial(TrialRecord earlier)
     {
-        var parameters = KeptTrials.Translate(earlier.Parameters, old.Spec!, spec);
+        var parameters = KeptTrials.Translate(FixedValues.AddTo(earlier.Parameters, old.Spec!, spec), old.Spec!, spec);
         var trial = earlier with { Parameters = parameters, Resolved = null };
         var before = SweepPlan.Resolve(old.Spec!, earlier);
         var now = SweepPlan.Resolve(spec, trial);
         var oldId = $"{new TrialId(_snapshot.Id, trial.Index)}";
-        var changedFrom = call.HasChanged ? oldId : null;
+        var changedFrom = HasChanged ? oldId : null;
         var found = earlier.IsDeleted ? [] : FindCheckpoints(earlier, TrialHash.Of(before));
         var keepsPlateau = MeasuresAlike(before, now) && Equals(old.Spec!.Goal[0], spec.Goal[0]);
         var linked = found
@@ -96,11 +99,8 @@ internal sealed class SuccessorFolder(
             .Select(checkpoint => keepsPlateau ? checkpoint : ForgetPlateau(checkpoint))
             .Select(checkpoint => Link(checkpoint, trial.Index, now, changedFrom))
             .ToList();
-        trial = KeptTrials.Keep(trial, linked, changedFrom) with
-        {
-            Values = SweepPlan.MergeValues(spec, now, [], linked),
-        };
-        if (KeepsMetrics && call.HasChanged && trial.Former is { } former)
+        trial = TrialCurve.Add(old with { Spec = spec }, KeptTrials.Keep(trial, linked, changedFrom), linked);
+        if (KeepsMetrics && HasChanged && trial.Former is { } former)
         {
             // No stopping rule may compare new trials with a curve of the earlier code.
             trial = trial with { Former = former with { Values = [] } };
@@ -141,7 +141,7 @@ internal sealed class SuccessorFolder(
     private WrittenCheckpoint ForgetPlateau(WrittenCheckpoint checkpoint)
     {
         // A value of the earlier code mustn't become the best one.
-        var plateau = KeepsMetrics && call.HasChanged ? Plateau.None with { Step = checkpoint.Manifest.Step } : null;
+        var plateau = KeepsMetrics && HasChanged ? Plateau.None with { Step = checkpoint.Manifest.Step } : null;
         return checkpoint with { Manifest = checkpoint.Manifest with { Plateau = plateau } };
     }
 
@@ -171,7 +171,7 @@ internal sealed class SuccessorFolder(
     }
 
     private bool MeasuresAlike(TrialSpec before, TrialSpec now) =>
-        !call.HasChanged && (before.Evaluation is null || before.Evaluation.Equals(now.Evaluation));
+        !HasChanged && (before.Evaluation is null || before.Evaluation.Equals(now.Evaluation));
 
     /// <summary>Copies the losses and the skips.</summary>
     /// <param name="withResults">True to also copy the metrics and pictures of the steps that a built-in task won't measure again. A loop keeps all.</param>

@@ -25,7 +25,7 @@ internal sealed class SweepReader(
     /// <param name="changedAfter">A revision number: only trials that changed after this revision are returned. 0 returns all trials.</param>
     public async Task<Sweep?> GetSweep(bool withTrials, ulong changedAfter)
     {
-        var state = withTrials ? await Refresh() : record.State;
+        var state = withTrials ? await Refresh() : WithReports();
         var shown = state.Trials.Where(trial => withTrials && live.HasChanged(trial.Index, changedAfter));
         return state.Spec is null ? null : _view.Create(state, shown);
     }
@@ -60,8 +60,9 @@ internal sealed class SweepReader(
             return null;
         }
 
-        var trial = WithReports().Trials[index];
-        return [.. trial.Checkpoints.Select(entry => _view.CreateCheckpoint(record.State.Spec!, trial, entry))];
+        var state = WithReports();
+        var trial = state.Trials[index];
+        return [.. trial.Checkpoints.Select(entry => _view.CreateCheckpoint(state, trial, entry))];
     }
 
     /// <summary>Returns the whole sweep with the cached reports of its trials, without polling them.</summary>

@@ -15,6 +15,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
     public Sweep Create(CoordinatorState state, IEnumerable<TrialRecord> shown)
     {
         var best = TrialRanking.FindBest(state);
+        var winner = best ?? FindOnlyTrial(state);
         var status = new SweepStatus
         {
             State = ToApiState(state.Phase),
@@ -22,7 +23,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             Waiting = FindWait(state),
             Revision = (ulong)live.Revision,
             SubmittedAt = state.SubmittedAt.ToTimestamp(),
-            Best = best is null ? "" : new TrialId(id, best.Index).ToString(),
+            Best = winner is null ? "" : new TrialId(id, winner.Index).ToString(),
             Results = options.GetSweepFolder(id).Root,
             ChecksKeptTrials = state.ChecksKeptTrials,
             MetricsVersion = state.MetricsVersion,
@@ -52,7 +53,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         status.TimeSpent = TimeSpentView.Create(state.Trials);
         if (best is not null)
         {
-            status.BestValue = CheckpointLedger.GetMetricValue(best, state.Spec!)!.Value;
+            status.BestValue = TrialResult.FindValue(state, best)!.Value;
             var comparison = SeedComparison.Create(state);
             status.Means.AddRange(comparison.Means);
             status.Verdict = comparison.Verdict;
@@ -104,12 +105,21 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         };
     }
 
-    public Checkpoint CreateCheckpoint(SweepSpec spec, TrialRecord trial, CheckpointEntry entry)
+    public Checkpoint CreateCheckpoint(CoordinatorState state, TrialRecord trial, CheckpointEntry entry)
     {
         var checkpoint = new TrialFiles(new TrialId(id, trial.Index), GetFolders(trial.Index)).Describe(entry);
-        checkpoint.HasEarlierMetrics = CheckpointLedger.CountLaterChanges(spec, trial.Changes, entry) > 0;
+        checkpoint.HasEarlierMetrics = CheckpointLedger.CountLaterChanges(state.Spec!, trial.Changes, entry.Step) > 0;
+        checkpoint.IsBest = entry.Step == TrialResult.FindBestStep(state, trial);
         return checkpoint;
     }
+
+    /// <summary>Returns the trial of a single training, which needs no value to be the result. Null for a search, or if it has no usable weights.</summary>
+    private static TrialRecord? FindOnlyTrial(CoordinatorState state) =>
+        state is { Spec.Parameters.Count: 0, Trials: [{ IsLost: false, Checkpoints.Count: > 0 } only] }
+        && only.Values.Count == 0
+        && only.LastMeasured is not { IsUnmeasured: true }
+            ? only
+            : null;
 
     /// <summary>Returns why a trial's weights can't be reproduced. Null if they can.</summary>
     private static string? FindInexactness(SweepSpec spec, TrialRecord trial)
@@ -156,6 +166,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             DevicesReason = trial.Report.DevicesReason ?? "",
             TrialHash = trial.Report.TrialHash ?? TrialHash.Of(SweepPlan.Resolve(state.Spec!, trial)),
             Deleted = trial.IsDeleted,
+            IsBaseline = Baseline.Matches(trial.Parameters),
             Changes =
             {
                 trial.Changes.Select(change => new TrialChange { Step = change.Step, TrialId = change.TrialId }),
@@ -173,9 +184,14 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             view.Repeats = repeated;
         }
 
-        if (CheckpointLedger.GetMetricValue(trial, state.Spec!) is { } value)
+        if (TrialResult.FindValue(state, trial) is { } value)
         {
             view.Value = value;
+        }
+
+        if (TrialResult.Find(state, trial)?.Variety is { } variety)
+        {
+            view.Variety = variety;
         }
 
         if (ranking.RankOf(trial) is { } rank)
@@ -185,7 +201,14 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
 
         if (trial.Checkpoints is [.., var newest])
         {
-            view.Checkpoint = CreateCheckpoint(state.Spec!, trial, newest);
+            view.Checkpoint = CreateCheckpoint(state, trial, newest);
+        }
+
+        if (TrialResult.FindBestStep(state, trial) is { } bestStep)
+        {
+            view.BestStep = bestStep;
+            var earlier = trial.Checkpoints.SkipLast(1).LastOrDefault(entry => entry.Step == bestStep);
+            view.BestCheckpoint = earlier is null ? null : CreateCheckpoint(state, trial, earlier);
         }
 
         if (
@@ -232,13 +255,16 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             yield return MissingGoal.Warn(metric.Name, trial);
         }
 
-        yield return MissingGoal.WarnOfEarlierValue(spec, trial);
+        yield return TrialResult.CountsBest(state, trial) ? null : MissingGoal.WarnOfEarlierValue(spec, trial);
         yield return EqualTrials.Warn(state, trial);
+
+        var bestStep = TrialResult.FindBestStep(state, trial) ?? int.MaxValue;
+        var untilResult = trial.Checkpoints.Where(entry => entry.Step <= bestStep);
 
         // Commands print a warning whenever it changes, so those with numbers wait for the trial's end.
         foreach (var metric in trial.Phase.HasEnded() ? spec.Goal : [])
         {
-            yield return StartComparison.WarnIfWorse(metric, trial.Report.StartMetrics, trial.Checkpoints);
+            yield return StartComparison.WarnIfWorse(metric, trial.Report.StartMetrics, [.. untilResult]);
         }
 
         var skips = (long)trial.Report.Metrics.GetValueOrDefault(MetricNames.SkippedUpdates);

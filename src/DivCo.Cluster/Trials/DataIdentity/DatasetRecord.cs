@@ -25,17 +25,20 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
     /// <exception cref="TrainingConfigException">The data set is of another kind than the trial's task needs.</exception>
     public Dataset Open(TrainingConfig config, Split split)
     {
-        var request = DatasetRequest.For(config, split, dataRoot);
+        var request = WithOwnReader(DatasetRequest.For(config, split, dataRoot));
         var place = Locate(request);
         var dataset = DatasetCatalog.Open(
             config with
             {
-                Dataset = config.Dataset with { Path = place },
+                Dataset = config.Dataset with { Path = place, Reader = request.Reader },
             },
             split,
             dataRoot
         );
-        var mine = new Entry(request.Name, request.Path, $"{split}", dataset.Sha256);
+        var mine = new Entry(request.Name, request.Path, $"{split}", dataset.Sha256)
+        {
+            Reader = request.Reader.Version,
+        };
         Compare(ReadOrWrite(FileOf(request), mine), dataset, place);
         if (request.Name == KnownDataset.ImageFolder)
         {
@@ -76,7 +79,7 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
     /// <exception cref="DatasetException">The images can't be used, or aren't those of the sweep.</exception>
     public void Check(DatasetRequest request, string? knownAs)
     {
-        var training = request with { Path = knownAs ?? request.Path };
+        var training = WithOwnReader(request with { Path = knownAs ?? request.Path });
         var test = training with { Split = Split.Test, Flip = false };
         foreach (var known in Read(test) is null ? [training] : new[] { training, test })
         {
@@ -98,6 +101,16 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
     /// <summary>Returns true if the sweep has recorded other images for a request. Records nothing.</summary>
     public bool IsOther(DatasetRequest request, Dataset found) =>
         Read(request) is { } recorded && recorded.Sha256 != found.Sha256;
+
+    /// <summary>
+    /// Returns a request with the reader that has first read its training images. Until then, the sweep's call names it, so a sweep keeps its reader
+    /// when it goes on in a new folder.
+    /// </summary>
+    private DatasetRequest WithOwnReader(DatasetRequest request)
+    {
+        var version = Read(request with { Split = Split.Train })?.Reader ?? SweepCall.Read(sweepFolder)?.ImageReader;
+        return version is null ? request : request with { Reader = new(version.Value) };
+    }
 
     private string? Locate(DatasetRequest request) =>
         new DatasetPlaces(sweepFolder).Locate(request, Read(request)?.Sha256, ReadPixels(request)?.Sha256);
@@ -159,7 +172,8 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
                 ? $"{request.Path}\n{request.Kind}\n{request.Patterns}"
                 : $"{request.Name}\n{request.ImageSize.Setting}\n{request.Channels}";
         var heldOut = request.Validation > 0 ? $"\n{request.Validation}" : "";
-        return FileFor($"{settings}\n{request.Split}{heldOut}");
+        var holdsOut = request.HoldsOut ? "\nhold_out" : "";
+        return FileFor($"{settings}\n{request.Split}{heldOut}{holdsOut}");
     }
 
     private string PixelsFileOf(DatasetRequest request) => FileFor($"{request.Path}\n{PackKey.For(request)}");
@@ -170,5 +184,9 @@ internal sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, S
         return sweepFolder.GetDatasetFile(Convert.ToHexStringLower(key.AsSpan(0, 8)));
     }
 
-    private sealed record Entry(string Name, string? Path, string Split, string Sha256);
+    private sealed record Entry(string Name, string? Path, string Split, string Sha256)
+    {
+        /// <summary>The <see cref="ImageReader.Version"/>.</summary>
+        public int Reader { get; init; }
+    }
 }

@@ -23,6 +23,9 @@ internal sealed record SweepCall(string Settings)
     /// <summary>Stands for the record of a sweep that has none.</summary>
     public static SweepCall None { get; } = new(Settings: "");
 
+    /// <summary>The build of divco that has observed the call. Null for the first release.</summary>
+    public string? Build { get; init; }
+
     /// <summary>Null for a built-in task, and for code that the caller couldn't open.</summary>
     public StepObservations? Step { get; init; }
 
@@ -31,6 +34,9 @@ internal sealed record SweepCall(string Settings)
 
     /// <summary>The inputs that the settings name. Those that the caller couldn't see are missing.</summary>
     public IReadOnlyList<NamedInput> Inputs { get; init; } = [];
+
+    /// <summary>The <see cref="DivCo.Sweeps.Settings.ImageReader.Version"/> that has hashed the images in <see cref="Inputs"/>.</summary>
+    public int ImageReader { get; init; }
 
     /// <summary>True if the call has continued trials that were trained with other code or data.</summary>
     public bool HasChanged { get; init; }
@@ -102,6 +108,12 @@ internal sealed record SweepCall(string Settings)
         var observed = earlier.Step is { } before ? Step?.ListDifferences(before) : null;
         return [.. inputs.Select(input => input.Name), .. (observed ?? []).Select(one => one.Name)];
     }
+
+    /// <summary>Returns the names of the differences that an upgrade could explain. Empty if this build has observed the earlier call too.</summary>
+    public IEnumerable<string> ListUpgradeEffects(SweepCall earlier) =>
+        Build != earlier.Build && Step is { } now && earlier.Step is { } before
+            ? now.ListDifferences(before).Where(StepObservations.DependsOnDivco).Select(one => one.Name)
+            : [];
 
     public IEnumerable<NamedInput> ListChangedInputs(SweepCall earlier)
     {

@@ -177,6 +177,7 @@ internal abstract class DeviceTrial<TReplica>(
             CheckpointWritten = checkpoint =>
                 reports.EnqueueCheckpoint(replica.IsInexact ? MarkIfKept(checkpoint) : checkpoint),
             StopRequested = stopRequested,
+            IsOutOfTime = () => Latest.IsOutOfTime,
             Halt = Halt,
             Patience = Ticket.FindPatience(),
             Goals = Ticket.Goals,

@@ -42,6 +42,7 @@ internal sealed class LocalDevice(
             Node = options.Settings.Node ?? Environment.MachineName,
             Model = options.Simulation is null ? ModelOf(slot) : Simulation.Name,
             MemoryBytes = slot.Gpu?.MemoryBytes ?? HostMemory.Bytes,
+            PlaceOnGpu = slot.PlaceOnGpu,
             SiloCores = slot.Gpu is null ? options.Devices.Count : 0,
             StopsWhenIdle = options.Settings.IdleMinutes is not null,
             Driver = slot.Gpu?.Driver ?? "",

@@ -52,7 +52,8 @@ internal sealed class SimulatedTrial(
         var found = source.Checkpoint is { } checkpoint
             ? _checkpoints.FindIntact(checkpoint.Name, Ticket.TrialHash)
             : null;
-        _unmeasured = found is { HasSampleMetrics: false } ? found : null;
+        var isDue = found is { HasSampleMetrics: false } && CheckpointSteps.Contain(Ticket.Trial, found.Manifest.Step);
+        _unmeasured = isDue ? found : null;
         _step = (int)(source.Commit.Updates / _updatesPerStep);
         _isCheckpoint = source.Checkpoint is not null;
         Held = source.Commit with { Sha256 = ComputeSha256() };
@@ -175,7 +176,14 @@ internal sealed class SimulatedTrial(
             TrialFile.Write(Ticket.Trial)
         );
         var written = Output.WriteWithRetry(() => _checkpoints.Write(snapshot, facts), abort);
-        Measure(written, reports, abort);
+        if (CheckpointSteps.Contain(Ticket.Trial, _step) || Latest.IsOutOfTime)
+        {
+            Measure(written, reports, abort);
+        }
+        else
+        {
+            reports.EnqueueCheckpoint(written);
+        }
     }
 
     /// <summary>Adds a checkpoint's metrics and reports it. A sweep only ranks a checkpoint that has been measured.</summary>

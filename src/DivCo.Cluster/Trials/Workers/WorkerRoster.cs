@@ -87,6 +87,7 @@ internal sealed class WorkerRoster(IGrainFactory grains, ActiveSilos silos, Time
             UnmeasuredUntil = state.Retries.UnmeasuredUntil,
             HasRetried = state.Retries.Last is not null,
             Stop = state.MustHalt,
+            IsOutOfTime = state.Order.StopsAs == Api.V1.State.CutShort,
             Inexact = state.Order.Inexact,
             Trace = state.Trace,
             Identity = state.Order.Identity,

@@ -53,6 +53,9 @@ public sealed record WorkerTicket(
     /// <inheritdoc cref="TrialState.MustHalt"/>
     public bool Stop { get; init; }
 
+    /// <summary>True if a time limit stops the trial.</summary>
+    public bool IsOutOfTime { get; init; }
+
     /// <summary>Tells the trial from one of a deleted sweep with the same id, whose quorum epochs it uses again.</summary>
     internal (string TrialId, string? Identity) Key => (TrialId, Identity);
 

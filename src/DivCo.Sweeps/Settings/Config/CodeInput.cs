@@ -65,7 +65,7 @@ public sealed record CodeInput(string Title, string? Content)
     /// <summary>Treats all numbers alike, because the search chooses them, and they can't name anything.</summary>
     public static CodeInput ForArgument(string path, Value value)
     {
-        var text = ArgumentValue.ToNumber(value) is null ? ArgumentValue.Format(value) : "0";
+        var text = ArgumentValue.ToNumber(value) is null ? YamlText.Canonicalize(ArgumentValue.Format(value)) : "0";
         return new($"the value of {path}", $"{Value.ForString(path)} {text}");
     }
 }

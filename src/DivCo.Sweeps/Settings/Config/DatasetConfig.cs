@@ -22,6 +22,9 @@ public sealed record DatasetConfig
     )]
     public string? Path { get; init; }
 
+    /// <summary>No setting: whoever opens the images of a stored sweep or checkpoint puts its version here.</summary>
+    public ImageReader Reader { get; init; } = ImageReader.Latest;
+
     [Setting(
         "dataset.load_size",
         "Size that images of an image-folder are resized to before model.image_size is cropped from them.",
@@ -57,7 +60,7 @@ public sealed record DatasetConfig
         "Pattern for the images of classes below dataset.path, in which {class} marks the class; or for files that each hold a pair. {train|val} names the training and the validation set.",
         RuleFrom = nameof(PatternRule),
         DefaultText = "the usual folders, such as train/CLASS",
-        OtherNames = ["subfolders", "recursive", "pattern", "glob", "files"]
+        OtherNames = ["recursive", "pattern", "glob", "files"]
     )]
     public string? Images { get; init; }
 
@@ -88,13 +91,20 @@ public sealed record DatasetConfig
 
     [Setting(
         "dataset.validation",
-        "Share of each class's or domain's images that only the metrics see, for an image-folder without a folder of validation images.",
+        "Share of each class's or domain's images that only the metrics see, for an image-folder without a folder of validation images. 0: train on all images.",
         Min = 0,
         Max = 0.5,
         WhenAbsent = 0.0,
-        OtherNames = ["test_size", "val_split", "validation_split", "holdout", "held_out"]
+        OtherNames = ["test_size", "val_split", "validation_split", "holdout"]
     )]
     public double Validation { get; init; }
+
+    [Setting(
+        HoldOut.Path,
+        "Keep validation images out of the training: leave out their copies, and set up to a tenth of the images aside if there are none. A new sweep of an image-folder gets true, unless dataset.validation is 0.",
+        WhenAbsent = false
+    )]
+    public bool HoldsOut { get; init; }
 
     [Setting(
         "dataset.balance",

@@ -50,7 +50,7 @@ public sealed record Trust
     /// <summary>Returns why the first untrusted input must not run. Null if all are trusted.</summary>
     public string? FindRefusal(IEnumerable<CodeInput> inputs) =>
         inputs.Distinct().FirstOrDefault(input => !Has(input)) is { } untrusted
-            ? $"{Violation.Shorten(HiddenCharacters.Reveal(untrusted.Title))} isn't known to be yours, and could run any code; "
+            ? $"{Violation.Shorten(untrusted.Title)} isn't known to be yours, and could run any code; "
                 + "if you trust all who had this sweep, open or resume it with --trust-code (in Python: trust_code=True)"
             : null;
 

@@ -14,7 +14,7 @@ public static class ClusterFields
     internal static FieldRule GroupsRule =>
         new FieldRule.List($"a list of 1 to {MaxGroups} names from a-z, 0-9 and -, such as [a100, h100]", items =>
             items.Count is > 0 and <= MaxGroups
-            && items.All(item => Regex.IsMatch(item.StringValue, @"\A[a-z0-9-]{1,40}\z"))
+            && items.All(item => Regex.IsMatch(item.StringValue, @"\A[a-z0-9-]{1,63}\z"))
         );
 
     internal static FieldRule PythonRule =>

@@ -23,6 +23,7 @@ public static class DatasetRules
             CheckUse(space, "dataset.flip", set => set.IsMirrored),
             CheckUse(space, "dataset.crop", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.validation", set => set.Name == KnownDataset.ImageFolder),
+            CheckUse(space, HoldOut.Path, set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.label_map", set => set.Name == KnownDataset.ImageFolder),
             CheckUse(space, "dataset.input_label_map", set => set.Name == KnownDataset.ImageFolder),
             CheckLoadSize(space),

@@ -81,6 +81,7 @@ public static class EpochFields
         "dataset.path",
         .. ImagePatterns.PatternFields,
         "dataset.validation",
+        HoldOut.Path,
     ];
 
     internal static FieldDefault StepsDefault =>

@@ -15,12 +15,14 @@ public static class GoalRules
         .. from objective in Objectives.All
         select (
             objective.Metric,
-            $"diversity_loss: {objective.Name}, or {objective.Weight} above 0",
-            (Func<TrialSpec, bool>)objective.IsIn
+            $"{objective.Weight} above 0, which diversity_loss: {objective.Name} has by default",
+            (Func<TrialSpec, bool>)(trial => objective.IsIn(trial) && objective.WeightIn(trial) > 0)
         ),
         (MetricNames.LossR1, "r1 above 0", trial => trial.R1 > 0),
         (MetricNames.LossL1, "task: paired", trial => trial.Task == TaskKinds.Paired),
-        (MetricNames.LossCycle, "task: unpaired", FieldConditions.Domains.Holds),
+        (MetricNames.LossCycle, "task: unpaired and lambda_l1 above 0", trial =>
+            FieldConditions.Domains.Holds(trial) && trial.LambdaL1 > 0
+        ),
         (MetricNames.SpreadRatio, "task: paired", trial => trial.Task == TaskKinds.Paired),
         (MetricNames.TargetError, "task: paired", trial => trial.Task == TaskKinds.Paired),
         (MetricNames.NearestError, "task: paired", trial => trial.Task == TaskKinds.Paired),

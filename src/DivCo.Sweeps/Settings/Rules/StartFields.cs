@@ -30,7 +30,7 @@ public static class StartFields
     internal static FieldRule NameRule =>
         new FieldRule.Text(
             "^[a-z0-9-]{1,63}(/[0-9]{1,9})?(@[a-z0-9-]{1,30})?$",
-            "SWEEP/INDEX for a trial, or SWEEP for its best trial; add @STEP for any step that it has trained, or @best"
+            "SWEEP/INDEX for a trial, or SWEEP for its best trial; both mean its last checkpoint; add @STEP for any step that it has trained, or @best"
         );
 
     internal static FieldRule OriginRule =>

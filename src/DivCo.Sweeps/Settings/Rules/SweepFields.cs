@@ -46,7 +46,9 @@ public static class SweepFields
         "Metric that ranks trials and checkpoints. List up to 4 to optimise them together: [coverage, density]. Your own metric needs its direction, minimize or maximize: {psnr: maximize}."
     )
     {
-        Default = new($"{MetricNames.ImageDistance}; {MetricNames.RecentLoss} for your own loop"),
+        Default = new(
+            $"{MetricNames.ImageDistance}; {MetricNames.RecentLoss} for your own loop with one optimizer, a loss and no validation; any other search needs a goal"
+        ),
         OtherNames = ["metric"],
     };
 
@@ -150,7 +152,7 @@ public static class SweepFields
             Default = new(
                 "a GPU for each shard of a loop; otherwise from 1 to all devices in divco run, and 1 on a cluster"
             ),
-            OtherNames = ["gpus", "gpu", "num_gpus", "ngpus", "devices", "world_size", "elastic"],
+            OtherNames = ["gpus", "gpu", "num_gpus", "ngpus", "devices", "world_size"],
         },
         new(
             "resources.activation_memory",
@@ -167,7 +169,7 @@ public static class SweepFields
         )
         {
             Default = new("num_workers of your DataLoader; else chosen by the number of free processors"),
-            OtherNames = ["num_workers", "dataloader_num_workers", "loader_workers", "loaders"],
+            OtherNames = ["num_workers", "dataloader_num_workers", "loader_workers"],
         },
         new(
             "resources.route",
@@ -330,9 +332,10 @@ public static class SweepFields
     public static string? CorrectOtherName(string path)
     {
         var parts = path.Split('.');
+        var plain = Array.ConvertAll(parts, Simplify);
         return (
             from field in All
-            let place = Array.FindIndex(parts, part => field.OtherNames.Contains(Simplify(part)))
+            let place = Array.FindIndex(plain, part => field.OtherNames.Contains(part))
             where place >= 0
             let name = field.Path.Split('.').Last(part => part != ParameterPath.AnyName)
             let meant = string.Join('.', [.. parts[..place], name, .. parts[(place + 1)..]])
@@ -353,8 +356,8 @@ public static class SweepFields
                 "your own networks train in Python: copy one of the scripts in docs/examples.md, and put your networks into it",
             ["", "metric" or "metrics"] or ["trial", "metric" or SweepGoal.Field] =>
                 $"to rank trials, write {GoalForms} below spec; your own modules belong in trial.metrics",
-            ["trial", "validation" or "held_out"] =>
-                "did you mean dataset.validation, a share of a folder's images? For a Dataset, write divco.Data(train, validation=rows)",
+            ["trial", "validation"] =>
+                "did you mean dataset.validation, a share of a folder's images? A loop validates with divco.Loop(..., validate=)",
             [.., "lambda_identity" or "lambda_idt"] =>
                 "the built-in tasks have no identity loss; add it to a copy of a script in docs/examples.md",
             [.., var last] when last.Contains("accum", StringComparison.Ordinal) =>

@@ -11,7 +11,7 @@ public static class SweepSpecRules
     public const string GridMethod = SearchMethods.Grid;
     public const string RandomMethod = SearchMethods.Random;
     public const string Minimize = "minimize";
-    public const string Maximize = "maximize";
+    public const string Maximize = SweepGoal.Maximize;
 
     /// <summary>
     /// The settings of each trial depend on the results of a fixed set of earlier trials, not on which results have arrived by then.

@@ -6,7 +6,7 @@ namespace DivCo.Sweeps.Settings;
 
 /// <summary>
 /// Fields that name a PyTorch module which a cluster must get: a Python step, a metric, or a network for features. In a sweep file, such a field
-/// names the user's code, as in <c>train.py:Step</c>, or a file of weights. On a cluster, it contains an <see cref="UploadName"/>.
+/// names the user's code, as in <c>train.py:main</c>, or a file of weights. On a cluster, it contains an <see cref="UploadName"/>.
 /// </summary>
 public static class UploadFields
 {

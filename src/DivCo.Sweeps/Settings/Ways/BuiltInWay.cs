@@ -30,6 +30,8 @@ internal sealed class BuiltInWay : TrainingWay
         || MetricNames.IsError(metric)
         || MetricNames.IsEvaluated(metric);
 
+    public override bool IsMeasured(string metric, IReadOnlyList<string> validated) => !MetricNames.IsReserved(metric);
+
     public override bool IsOfBatch(string metric, Trial trial) => MetricNames.IsLoss(metric);
 
     public override int FindPeriod(TrialSpec trial, IEnumerable<Metric> metrics)

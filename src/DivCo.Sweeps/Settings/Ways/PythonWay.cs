@@ -18,6 +18,8 @@ internal sealed class PythonWay : TrainingWay
 
     public override bool IsOfCheckpoint(string metric, Trial trial) => trial.ValidationMetrics.Contains(metric);
 
+    public override bool IsMeasured(string metric, IReadOnlyList<string> validated) => validated.Contains(metric);
+
     public override bool IsOfBatch(string metric, Trial trial)
     {
         var isOwn = trial.Metrics.ContainsKey(metric) || !MetricNames.IsDiagnostic(metric);

@@ -54,6 +54,10 @@ public abstract class TrainingWay
     /// <summary>Returns true if only checkpoints have a trial's metric, so that its latest value may be that of an earlier step.</summary>
     public abstract bool IsOfCheckpoint(string metric, Trial trial);
 
+    /// <summary>Returns true if a metric measures the weights of a checkpoint, and false if it comes from the training steps.</summary>
+    /// <param name="validated">The names that a loop's validation has returned.</param>
+    public abstract bool IsMeasured(string metric, IReadOnlyList<string> validated);
+
     /// <summary>Returns true if a trial's metric is a loss or another value of one training batch.</summary>
     public abstract bool IsOfBatch(string metric, Trial trial);
 

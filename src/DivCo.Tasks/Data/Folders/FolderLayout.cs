@@ -12,14 +12,24 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
     /// <summary>Files that match the pattern of the inputs or the targets, but have no partner.</summary>
     public IReadOnlyList<string> WithoutPartner { get; init; } = [];
 
+    /// <summary>Files that would be training images if they weren't copies of test images.</summary>
+    public IReadOnlyList<ImageFile> Copies { get; init; } = [];
+
     public IEnumerable<ImageFile> Files => Parts.SelectMany(part => part.Files);
 
     /// <summary>Finds a task's images in a folder.</summary>
     /// <param name="root">The folder that <c>dataset.path</c> names.</param>
     /// <exception cref="DatasetException">The folder doesn't fit the task or the patterns. The message says what it has.</exception>
     public static FolderLayout Read(FolderTree root, DatasetRequest request) =>
-        FolderSnapshot.GetOrRead((root, request.Kind, request.Split, request.Validation, request.Patterns), () =>
-            request.Validation > 0 ? HeldOutImages.Read(root, request) : new LayoutReader(root, request).Read()
+        FolderSnapshot.GetOrRead(
+            (root, request.Kind, request.Split, request.Validation, request.HoldsOut, request.Patterns, request.Reader),
+            () =>
+                request switch
+                {
+                    { HoldsOut: true } => HeldOutImages.Separate(root, request),
+                    { Validation: > 0 } => HeldOutImages.Read(root, request),
+                    _ => new LayoutReader(root, request).Read(),
+                }
         );
 
     /// <summary>Finds the test images. Null if there are none.</summary>
@@ -85,8 +95,15 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
             _ => pattern,
         };
 
-    private static FolderPart CreatePart(string name, string pattern, IEnumerable<string> paths) =>
-        new(name, PlaceOf(pattern), [.. paths.Order(StringComparer.Ordinal).Select(path => new ImageFile(path))]);
+    /// <summary>Returns the name by which a file is matched and ordered.</summary>
+    private string NameOf(string path) => request.Reader.Normalize(root.NameOf(path));
+
+    private FolderPart CreatePart(string name, string pattern, IEnumerable<string> paths) =>
+        new(
+            name,
+            PlaceOf(pattern),
+            [.. paths.OrderBy(NameOf, StringComparer.Ordinal).Select(path => new ImageFile(path))]
+        );
 
     private ImagePatterns FindUsualPatterns()
     {
@@ -113,12 +130,13 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
     }
 
     /// <summary>Returns at least one file. A file that matches the pattern of the test images is never for training.</summary>
-    private Matches Find(string field, string text)
+    private Matches Find(string field, string written)
     {
+        var text = request.Reader.Normalize(written);
         var comparison = request.Patterns.HasPatterns ? StringComparison.Ordinal : UsualFolders.Comparison;
         var test = new FilePattern(text, isValidation: true, comparison);
         var pattern = request.Split == Split.Test ? test : new FilePattern(text, isValidation: false, comparison);
-        var files = PatternFiles.Find(root, pattern).ToList();
+        var files = PatternFiles.Find(root, pattern, request.Reader).ToList();
         if (files.Count == 0)
         {
             throw new DatasetException(
@@ -128,7 +146,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
 
         if (request.Split == Split.Train && FilePattern.HasSplits(text))
         {
-            files.RemoveAll(file => test.Match(root.NameOf(file.Path)) is not null);
+            files.RemoveAll(file => test.Match(NameOf(file.Path)) is not null);
         }
 
         return files.Count > 0
@@ -138,7 +156,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
 
     private FolderLayout GroupClasses(Matches images)
     {
-        var only = Kind == DatasetKind.ImagePairs ? "pairs" : root.Name;
+        var only = Kind == DatasetKind.ImagePairs ? "pairs" : request.Reader.Normalize(root.Name);
         List<FolderPart> classes =
         [
             .. images
@@ -200,8 +218,8 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         }
 
         var ordered = pairs
-            .OrderBy(pair => Path.ChangeExtension(pair.Path, null), StringComparer.Ordinal)
-            .ThenBy(pair => $"{pair.Path}/{pair.Target}", StringComparer.Ordinal);
+            .OrderBy(pair => Path.ChangeExtension(NameOf(pair.Path), null), StringComparer.Ordinal)
+            .ThenBy(pair => request.Reader.Normalize($"{pair.Path}/{pair.Target}"), StringComparer.Ordinal);
         var place = $"{PlaceOf(inputs.Pattern.Text)} (inputs) and {PlaceOf(targets.Pattern.Text)} (targets)";
         return new([new FolderPart("pairs", place, [.. ordered])])
         {

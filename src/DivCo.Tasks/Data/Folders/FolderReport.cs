@@ -49,6 +49,9 @@ public sealed record FolderReport(
     /// <summary>Number of test images.</summary>
     public int HeldBack { get; init; }
 
+    /// <summary>Names of the files that the training leaves out, because they are copies of test images.</summary>
+    public IReadOnlyList<string> Copies { get; init; } = [];
+
     /// <summary>Files and folders that aren't used, with the reasons. Empty in the report on test images.</summary>
     public IReadOnlyList<IgnoredFiles> LeftOut { get; init; } = [];
 

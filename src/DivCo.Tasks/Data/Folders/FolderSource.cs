@@ -44,7 +44,7 @@ internal sealed class FolderSource : CachedSource
         var isPairs = kind == DatasetKind.ImagePairs;
         if (isPairs && _files[0].Target is not null)
         {
-            PairScales.RequireOne(root.Path, _training.Parts[0].Files);
+            PairScales.RequireOne(root.Path, _training.Parts[0].Files, request.Reader);
         }
 
         _form = ImageForm.For(request, crop: false) with { IsSideBySide = isPairs && _files[0].Target is null };
@@ -66,16 +66,17 @@ internal sealed class FolderSource : CachedSource
             null => "",
         }
         + string.Concat(Request.Patterns.List().Select(setting => $", {setting.Field}: {setting.Value}"))
-        + (Request.Validation > 0 ? $", validation: {Request.Validation}" : "");
+        + (Request.Validation > 0 ? $", validation: {Request.Validation}" : "")
+        + (Request.HoldsOut ? ", hold_out" : "");
 
     public override long Bytes =>
         _bytes ??= _form.Size is { } size
             ? _files.Length * Description.BytesOf(size)
             : ImageScan
-                .InParallel("checking sizes", _files.Length, perCore: 64, number =>
-                    ImageScan.ReadSize(_files[number].Path)
-                )
+                .InParallel("checking sizes", _files.Length, perCore: 64, number => ReadSize(_files[number].Path))
                 .Sum(own => Description.BytesOf(SizeOfPart(own)));
+
+    private ImageSize ReadSize(string? path) => ImageScan.ReadSize(path, Request.Reader);
 
     private UInt128[] ReadStamps() => _stamps ??= Stamp(_layout);
 
@@ -86,6 +87,7 @@ internal sealed class FolderSource : CachedSource
         return report with
         {
             HeldBack = test?.Files.Count() ?? 0,
+            Copies = [.. _layout.Copies.Select(file => _root.NameOf(file.Path))],
             LeftOut = IgnoredFiles.Find(_root, test is null ? [_layout] : [_layout, test]),
         };
     }
@@ -96,7 +98,8 @@ internal sealed class FolderSource : CachedSource
         ValueSurvey.Create(_form.Formats, _files.Length, isComplete, (number, part) =>
         {
             var path = part == 0 ? _files[number].Path : _files[number].Target ?? _files[number].Path;
-            var image = ImageDecoder.DecodeExactly(ImageScan.ReadBytes(path), keepsAlpha: true, keepsIndices: true);
+            var bytes = ImageScan.ReadBytes(path, Request.Reader);
+            var image = ImageDecoder.DecodeExactly(bytes, keepsAlpha: true, keepsIndices: true, Request.Reader);
             var width = SizeOfPart(image.Size).Width;
             return image.Window(new(_form.HalfOf(part) * (image.Width - width), 0, width, image.Height));
         });
@@ -169,14 +172,19 @@ internal sealed class FolderSource : CachedSource
         ReadingScope.Report("");
 
         // Fail before the previous pack is replaced. The files may be on a disk that is gone, and that pack may be their only copy.
+        List<string> emptied =
+        [
+            .. facts.Report!.Folders.Where(folder => folder.Value == 0).Select(folder => folder.Key),
+        ];
         if (
             skipped.Count > Math.Max(1, _files.Length / ImageLimits.FilesPerSkipped)
             || skipped.Exists(file => file.Fault == ImageDecoder.TooManyBits)
-            || facts.Report!.Folders.Any(folder => folder.Value == 0)
+            || emptied.Count > 0
         )
         {
+            var consequence = emptied.Count > 0 ? $", which leaves no image in {CountText.List(emptied)}" : "";
             throw new DatasetException(
-                $"dataset.path: {_root.Path}: {skipped.Count} of {CountText.Format(_files.Length, "file")} cannot be used (repair, convert or remove them): {Named(skipped)}"
+                $"dataset.path: {_root.Path}: {skipped.Count} of {CountText.Format(_files.Length, "file")} cannot be used{consequence} (repair, convert or remove them): {Named(skipped)}"
             );
         }
 
@@ -247,7 +255,7 @@ internal sealed class FolderSource : CachedSource
         (ImageSize, ImageSize) Measure(int number) =>
             _training == _layout && journal.Find(ReadStamps()[number]) is { } known
                 ? (known.Size, known.TargetSize)
-                : (ImageScan.ReadSize(files[number].Path), ImageScan.ReadSize(files[number].Target));
+                : (ReadSize(files[number].Path), ReadSize(files[number].Target));
     }
 
     /// <summary>Returns the size of one image in a file of this size.</summary>
@@ -317,7 +325,7 @@ internal sealed class FolderSource : CachedSource
 
             // With the user's own patterns, a file's name alone doesn't decide its class or domain.
             var label = Request.Patterns.HasPatterns && Description.Names.Count > 0 ? $"{image.Row.Label} " : "";
-            hash.AppendData(Encoding.UTF8.GetBytes(label + line));
+            hash.AppendData(Encoding.UTF8.GetBytes(label + Request.Reader.Normalize(line)));
         }
 
         return Convert.ToHexStringLower(hash.GetHashAndReset());

@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using DivCo.Formats;
 
 namespace DivCo.Tasks.Data.Folders;
 
@@ -45,7 +44,7 @@ internal static partial class FolderSummary
             lines.Add($"{all.Skip(MostShapes).Sum(shape => shape.Files.Count), 8}  others");
         }
 
-        return string.Join('\n', lines.Select(HiddenCharacters.Reveal));
+        return string.Join('\n', lines);
     }
 
     /// <param name="folders">Folders with images, and the names in their paths. The names before <paramref name="level"/> match the prefix.</param>

@@ -97,7 +97,7 @@ internal static class FileKinds
     /// <summary>The end of the advice for formats that divco can't read.</summary>
     public const string OrDataset = "or read such data with a torch Dataset (docs/datasets.md)";
 
-    private static readonly string[] _images = [".png", ".jpg", ".jpeg", ".webp"];
+    private static readonly string[] _images = [".png", ".jpg", ".jpeg", ".jfif", ".webp"];
     private static readonly string[] _foreign = [".gif", ".bmp", ".tif", ".tiff", ".heic", ".heif", ".avif"];
     private static readonly string[] _systemFiles = ["thumbs.db", "ehthumbs.db", "desktop.ini", "icon\r"];
     private static readonly string[] _systemFolders =

@@ -40,21 +40,64 @@ internal static class HeldOutImages
         };
     }
 
-    private static FolderPart Select(FolderTree root, FolderPart part, DatasetRequest request)
+    /// <summary>Returns one side of the split of <c>dataset.hold_out</c>. A folder that is too small for it has no test images.</summary>
+    /// <inheritdoc cref="FolderLayout.Read" path="/exception"/>
+    public static FolderLayout Separate(FolderTree root, DatasetRequest request)
     {
-        // Pairs that share a file stay together, so that no test image is trained on.
+        var plain = request with { HoldsOut = false };
+        if (request.Validation == 0 && FolderLayout.FindTest(root, plain) is null)
+        {
+            var all = FolderLayout.Read(root, plain with { Split = Split.Train });
+            var counts = all.Parts.Select(part => ListNames(part).Distinct().Count()).ToList();
+            plain = plain with
+            {
+                Validation = (double)HeldOutShare.Choose(counts, request.Kind == DatasetKind.ImageDomains),
+            };
+        }
+
+        var layout = FolderLayout.Read(root, plain);
+        return request.Split == Split.Train && FolderLayout.FindTest(root, plain) is { } test
+            ? RemoveCopies(layout, test)
+            : layout;
+    }
+
+    /// <summary>A class or domain that has nothing but copies keeps them, so that it still trains.</summary>
+    private static FolderLayout RemoveCopies(FolderLayout training, FolderLayout test)
+    {
+        List<ImageFile> files = [.. training.Files];
+        var copies = EqualFiles.Find([.. test.Files], files).Select(found => files[found.Other]).ToHashSet();
+        var parts = training.Parts.Select(part =>
+            part.Files.All(copies.Contains)
+                ? part
+                : part with
+                {
+                    Files = [.. part.Files.Where(file => !copies.Contains(file))],
+                }
+        );
+        var rest = training with { Parts = [.. parts] };
+        return rest with { Copies = [.. files.Except(rest.Files)] };
+    }
+
+    /// <summary>Returns the name by which each file gets its side. Pairs that share a file stay together, so that no test image is trained on.</summary>
+    private static List<string> ListNames(FolderPart part)
+    {
         var sharesTargets =
             part.Files[0].Target is not null && part.Files.CountBy(file => file.Target!).Any(uses => uses.Value > 1);
-        var names = part.Files.Select(NameOf).Distinct().ToList();
+        return [.. part.Files.Select(file => sharesTargets ? file.Target! : file.Path)];
+    }
+
+    private static FolderPart Select(FolderTree root, FolderPart part, DatasetRequest request)
+    {
+        var ofFiles = ListNames(part);
+        var names = ofFiles.Distinct().ToList();
 
         // In binary, 0.29 times 100 would be less than 29.
         var count = (int)((decimal)request.Validation * names.Count);
         var heldOut = names.OrderBy(HashName).Take(count).ToHashSet();
         var isTest = request.Split == Split.Test;
-        return part with { Files = [.. part.Files.Where(file => heldOut.Contains(NameOf(file)) == isTest)] };
+        return part with { Files = [.. part.Files.Where((_, at) => heldOut.Contains(ofFiles[at]) == isTest)] };
 
-        string NameOf(ImageFile file) => sharesTargets ? file.Target! : file.Path;
-
-        ulong HashName(string path) => XxHash3.HashToUInt64(Encoding.UTF8.GetBytes(path[root.Path.Length..]));
+        ulong HashName(string path) =>
+            XxHash3.HashToUInt64(Encoding.UTF8.GetBytes(request.Reader.Normalize(path[root.Path.Length..])));
     }
 }

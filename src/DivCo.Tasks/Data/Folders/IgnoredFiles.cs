@@ -21,7 +21,10 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
     /// <param name="layouts">The images that training and evaluation use.</param>
     internal static IReadOnlyList<IgnoredFiles> Find(FolderTree root, params IReadOnlyList<FolderLayout> layouts)
     {
-        var taken = layouts.SelectMany(layout => layout.Files).SelectMany(file => file.Paths).ToHashSet();
+        var taken = layouts
+            .SelectMany(layout => layout.Files.Concat(layout.Copies))
+            .SelectMany(file => file.Paths)
+            .ToHashSet();
         var lone = layouts.SelectMany(layout => layout.WithoutPartner).ToHashSet();
         var entered = new HashSet<string> { root.Path };
         foreach (var path in taken.Concat(lone))

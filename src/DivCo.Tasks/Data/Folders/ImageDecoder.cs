@@ -10,7 +10,7 @@ namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>
 /// Decoder for PNG, JPEG and WebP. The same bytes always give the same pixels, because colour profiles are ignored. Transparent pixels are blended
-/// with white, and the EXIF orientation is applied. The size in the file's header is checked against <see cref="ImageLimits"/> before memory is
+/// with white, and the orientation is applied. The size in the file's header is checked against the <see cref="ImageReader"/>'s limits before memory is
 /// allocated.
 /// </summary>
 internal static class ImageDecoder
@@ -23,20 +23,25 @@ internal static class ImageDecoder
         PngColourType = 25,
         Palette = 3;
 
+    /// <summary>An image with more pixels may take gigabytes while it's decoded, so only one thread at a time does that.</summary>
+    private const int ManyPixels = 1 << 26;
+
+    private static readonly Lock _decodingMany = new();
+
     /// <summary>Decodes a file with the channels that a format needs. The result still has to be converted to it.</summary>
-    /// <inheritdoc cref="Decode(byte[], ArrayPool{byte})"/>
-    public static Pixels Decode(byte[] file, PixelFormat format, ArrayPool<byte>? pool = null) =>
+    /// <inheritdoc cref="Decode(byte[], ImageReader, ArrayPool{byte})"/>
+    public static Pixels Decode(byte[] file, PixelFormat format, ImageReader reader, ArrayPool<byte>? pool = null) =>
         format.IsPhoto
-            ? Decode(file, pool)
-            : DecodeExactly(file, format.Channels is 2 or 4, format is { Labels: not null, HasColours: false });
+            ? Decode(file, reader, pool)
+            : DecodeExactly(file, format.Channels is 2 or 4, format is { Labels: not null, HasColours: false }, reader);
 
     /// <summary>Decodes a file with the values that it stores. Skia can't do that for PNG, so another library does.</summary>
     /// <param name="keepsAlpha">True to return the transparency of a PNG as its last channel.</param>
     /// <param name="keepsIndices">True to return the indices of a PNG with a palette, instead of their colours.</param>
     /// <exception cref="InvalidDataException">The bytes aren't a usable image. The message says why.</exception>
-    public static Pixels DecodeExactly(byte[] file, bool keepsAlpha, bool keepsIndices)
+    public static Pixels DecodeExactly(byte[] file, bool keepsAlpha, bool keepsIndices, ImageReader reader)
     {
-        using var codec = Open(file);
+        using var codec = Open(file, reader);
         if (
             codec.EncodedFormat != SKEncodedImageFormat.Png
             || file[PngColourType] switch
@@ -47,7 +52,7 @@ internal static class ImageDecoder
             }
         )
         {
-            return Decode(file);
+            return Decode(file, reader);
         }
 
         var png = PngReader.TryDecode(file, out var read)
@@ -56,18 +61,36 @@ internal static class ImageDecoder
         var samples = png.Pixels;
         var channels = png.SamplesPerPixel;
         var plane = png.Width * png.Height;
-        var image = Pixels.Create(new(png.Height, png.Width), new(channels), i =>
-            samples[(i % plane * channels) + (i / plane)]
+        var origin = FindOrigin(codec, new MemoryStream(file), reader);
+        var upright = new Upright(png.Width, png.Height, origin);
+        var image = Pixels.Create(new(upright.Height, upright.Width), new(channels), i =>
+            samples[(upright.FindStored(i % plane) * channels) + (i / plane)]
         );
         return image with { IsIndexed = png.ColorType == Palette };
     }
 
     /// <summary>Decodes a file as a photo: grey or in colour.</summary>
+    /// <param name="reader">Null for the latest.</param>
     /// <param name="pool">Provides the array of a photo's levels. Null for a new array.</param>
     /// <exception cref="InvalidDataException">The bytes aren't a usable image. The message says why.</exception>
-    public static Pixels Decode(byte[] file, ArrayPool<byte>? pool = null)
+    public static Pixels Decode(byte[] file, ImageReader? reader = null, ArrayPool<byte>? pool = null)
     {
-        using var codec = Open(file);
+        reader ??= ImageReader.Latest;
+        using var codec = Open(file, reader);
+        var origin = FindOrigin(codec, new MemoryStream(file), reader);
+        if (codec.Info.Width * codec.Info.Height <= ManyPixels)
+        {
+            return ReadPixels(file, codec, origin, pool);
+        }
+
+        lock (_decodingMany)
+        {
+            return ReadPixels(file, codec, origin, pool);
+        }
+    }
+
+    private static Pixels ReadPixels(byte[] file, SKCodec codec, SKEncodedOrigin origin, ArrayPool<byte>? pool)
+    {
         var width = codec.Info.Width;
         var height = codec.Info.Height;
         var channels = codec.EncodedFormat switch
@@ -79,12 +102,13 @@ internal static class ImageDecoder
         using var bitmap = new SKBitmap(new SKImageInfo(width, height, SKColorType.Rgba8888, SKAlphaType.Unpremul));
         var result = codec.GetPixels(bitmap.Info, bitmap.GetPixels());
         return result == SKCodecResult.Success
-            ? Planes(bitmap.GetPixelSpan(), width, height, channels, codec.EncodedOrigin, pool) with
+            ? Planes(bitmap.GetPixelSpan(), width, height, channels, origin, pool) with
             {
                 IsAnimated = codec.FrameCount > 1,
             }
             : throw new InvalidDataException(
-                result == SKCodecResult.IncompleteInput ? "is cut off" : $"is damaged ({result})"
+                DescribeDeepJpeg(file)
+                    ?? (result == SKCodecResult.IncompleteInput ? "is cut off" : $"is damaged ({result})")
             );
     }
 
@@ -92,7 +116,7 @@ internal static class ImageDecoder
     /// Reads an image's width and height from the file's header, and swaps them if the EXIF orientation turns the image on its side. Null if the file
     /// isn't an image.
     /// </summary>
-    public static (int Width, int Height)? SizeOf(string path)
+    public static (int Width, int Height)? SizeOf(string path, ImageReader reader)
     {
         using var codec = SKCodec.Create(path);
         if (codec is null)
@@ -100,9 +124,9 @@ internal static class ImageDecoder
             return null;
         }
 
-        return IsRotated(codec.EncodedOrigin)
-            ? (codec.Info.Height, codec.Info.Width)
-            : (codec.Info.Width, codec.Info.Height);
+        using var file = File.OpenRead(path);
+        var upright = new Upright(codec.Info.Width, codec.Info.Height, FindOrigin(codec, file, reader));
+        return (upright.Width, upright.Height);
     }
 
     /// <summary>Returns true if the header of a file says that it's a PNG with 16 bits.</summary>
@@ -117,7 +141,7 @@ internal static class ImageDecoder
         file.Length > PngDepth && file[1..].StartsWith("PNG"u8) && file[PngDepth] == 16;
 
     /// <summary>Reads the header of a file, and checks its format and size.</summary>
-    private static SKCodec Open(byte[] file)
+    private static SKCodec Open(byte[] file, ImageReader reader)
     {
         if (HasTooManyBits(file))
         {
@@ -125,13 +149,17 @@ internal static class ImageDecoder
         }
 
         using var data = SKData.CreateCopy(file);
-        var codec = SKCodec.Create(data) ?? throw new InvalidDataException(DescribeUnsupported(file));
+        var codec = SKCodec.Create(data)
+            ?? throw new InvalidDataException(DescribeDeepJpeg(file) ?? DescribeUnsupported(file));
         var format = codec.EncodedFormat;
         var width = codec.Info.Width;
         var height = codec.Info.Height;
         var isKnown = format is SKEncodedImageFormat.Png or SKEncodedImageFormat.Jpeg or SKEncodedImageFormat.Webp;
         var fits =
-            Math.Max(width, height) <= ImageLimits.MaxSide && (long)width * height is > 0 and <= ImageLimits.MaxPixels;
+            Math.Max(width, height) <= reader.MaxSide
+            && width > 0
+            && height > 0
+            && (long)width * height <= reader.MaxPixels;
         if (isKnown && fits)
         {
             return codec;
@@ -140,7 +168,7 @@ internal static class ImageDecoder
         codec.Dispose();
         throw new InvalidDataException(
             isKnown
-                ? $"has {width} x {height} pixels; at most {ImageLimits.MaxSide} per side and {ImageLimits.MaxPixels} in total are allowed"
+                ? $"has {width} x {height} pixels; at most {reader.MaxSide} per side and {reader.MaxPixels} in total are allowed"
                 : $"is {format}, not PNG, JPEG or WebP"
         );
     }
@@ -156,28 +184,20 @@ internal static class ImageDecoder
             _ when start.Contains("/annex/objects/", StringComparison.Ordinal) =>
                 "is a git-annex pointer, not the image itself: run 'git annex get' in its repository",
             _ when start.StartsWith('<') => "is a web page or another text, not an image: download it again",
-            _ when FormatOf(file) is { } format =>
+            _ when FileSignature.Identify(file) is { } format =>
                 $"is {format}, despite its name; convert it to JPEG or PNG, {FileKinds.OrDataset}",
             _ => "is not an image",
         };
     }
 
-    /// <summary>
-    /// Recognises formats that often have the extension .jpg by mistake, such as HEIC photos of an iPhone. Null if the format is unknown.
-    /// </summary>
-    private static string? FormatOf(ReadOnlySpan<byte> file) =>
-        file switch
-        {
-            [_, _, _, _, .. var rest] when rest.StartsWith("ftypavif"u8) => "AVIF",
-            [_, _, _, _, .. var rest] when rest.StartsWith("ftyphei"u8) || rest.StartsWith("ftypmif1"u8) => "HEIC",
-            _ when file.StartsWith("II*\0"u8) || file.StartsWith("MM\0*"u8) => "TIFF",
-            _ when file.StartsWith("%PDF"u8) => "PDF",
-            _ when file.StartsWith("8BPS"u8) => "PSD",
-            _ when file.StartsWith("PK"u8) => "a ZIP archive",
-            _ => null,
-        };
+    /// <summary>Returns the fault of a JPEG file with 12 or 16 bits, as medical devices write it. Null for any other file.</summary>
+    private static string? DescribeDeepJpeg(byte[] file) =>
+        ImageMetadata.FindJpegBits(new MemoryStream(file)) is > 8 and var bits
+            ? $"is a JPEG with {bits} bits per value, but divco reads only 8; convert it, {FileKinds.OrDataset}"
+            : null;
 
-    private static bool IsRotated(SKEncodedOrigin origin) => origin >= SKEncodedOrigin.LeftTop;
+    private static SKEncodedOrigin FindOrigin(SKCodec codec, Stream file, ImageReader reader) =>
+        (reader.ReadsAllOrientations ? ImageMetadata.FindOrientation(file) : null) ?? codec.EncodedOrigin;
 
     /// <summary>Converts RGBA pixels to one plane for each channel, and rotates or mirrors the image as its EXIF orientation says.</summary>
     private static Pixels Planes(
@@ -194,8 +214,9 @@ internal static class ImageDecoder
         var onWhite = pixels.ContainsAnyInRange(0u, Opaque - 1) && LayOnWhite(rgba, channels);
         if (origin != SKEncodedOrigin.TopLeft)
         {
-            pixels = TurnUpright(pixels, width, height, origin);
-            (width, height) = IsRotated(origin) ? (height, width) : (width, height);
+            var upright = new Upright(width, height, origin);
+            pixels = upright.Turn(pixels);
+            (width, height) = (upright.Width, upright.Height);
         }
 
         var levels = pool?.Rent(channels * pixels.Length) ?? new byte[channels * pixels.Length];
@@ -225,32 +246,6 @@ internal static class ImageDecoder
         {
             plane[i] = (byte)(pixels[i] >> shift);
         }
-    }
-
-    private static uint[] TurnUpright(ReadOnlySpan<uint> pixels, int width, int height, SKEncodedOrigin origin)
-    {
-        var lastColumn = width - 1;
-        var lastRow = width * (height - 1);
-        var (first, across, along) = origin switch
-        {
-            SKEncodedOrigin.TopRight => (lastColumn, -1, width),
-            SKEncodedOrigin.BottomRight => (lastColumn + lastRow, -1, -width),
-            SKEncodedOrigin.BottomLeft => (lastRow, 1, -width),
-            SKEncodedOrigin.LeftTop => (0, width, 1),
-            SKEncodedOrigin.RightTop => (lastRow, -width, 1),
-            SKEncodedOrigin.RightBottom => (lastColumn + lastRow, -width, -1),
-            SKEncodedOrigin.LeftBottom => (lastColumn, width, -1),
-            _ => (0, 1, width),
-        };
-        var upright = new uint[pixels.Length];
-        var columns = IsRotated(origin) ? height : width;
-        for (var i = 0; i < upright.Length; i++)
-        {
-            var (y, x) = Math.DivRem(i, columns);
-            upright[i] = pixels[first + (x * across) + (y * along)];
-        }
-
-        return upright;
     }
 
     /// <summary>Blends the first channels of all pixels with white. Returns true if that changes a level.</summary>

@@ -16,6 +16,8 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
     /// <summary>True if the input is the right half of such a file.</summary>
     public bool IsInputRight { get; private init; }
 
+    public ImageReader Reader { get; private init; } = ImageReader.Latest;
+
     /// <param name="packed">The formats in a pack. Null for image files, which are converted to what the trial needs.</param>
     /// <exception cref="DatasetException">The settings contradict each other or the pack.</exception>
     public static ImageForm For(DatasetRequest request, bool crop, IReadOnlyList<PixelFormat>? packed = null)
@@ -43,6 +45,7 @@ internal sealed record ImageForm(IReadOnlyList<PixelFormat> Formats, ImageSize? 
         )
         {
             IsInputRight = request.Patterns.InputHalf == ImagePatterns.Right,
+            Reader = request.Reader,
         };
     }
 

@@ -1,14 +1,12 @@
 namespace DivCo.Tasks.Data.Folders;
 
 /// <summary>Limits for folders of images. The files aren't trusted, and a small file can decode to a huge image.</summary>
+/// <remarks><c>ImageReader</c> has those of a single file.</remarks>
 internal static class ImageLimits
 {
     /// <summary>Most images or pairs in one split of a data set. The rows of their pack still have less than 2 GiB.</summary>
     public const int MaxImages = 30_000_000;
 
-    public const int MaxFileBytes = 64 << 20;
-    public const int MaxSide = 16_384;
-    public const int MaxPixels = 64 << 20;
     public const int MaxSampleBytes = 1 << 30;
 
     /// <summary>

@@ -41,9 +41,9 @@ internal static class ImageScan
         var failing = file.Path;
         try
         {
-            var bytes = ReadBytes(file.Path);
+            var bytes = ReadBytes(file.Path, form.Reader);
             failing = file.Target ?? file.Path;
-            var targetBytes = file.Target is null ? null : ReadBytes(file.Target);
+            var targetBytes = file.Target is null ? null : ReadBytes(file.Target, form.Reader);
             var sha256 = Digest.Of(bytes);
             var targetSha256 = targetBytes is null ? default : Digest.Of(targetBytes);
             if (findKnown?.Invoke(sha256, targetSha256) is { } known)
@@ -51,9 +51,9 @@ internal static class ImageScan
                 return known;
             }
 
-            var target = targetBytes is null ? null : ImageDecoder.Decode(targetBytes, form.Formats[1]);
+            var target = targetBytes is null ? null : ImageDecoder.Decode(targetBytes, form.Formats[1], form.Reader);
             failing = file.Path;
-            var input = ImageDecoder.Decode(bytes, form.Formats[0], ArrayPool<byte>.Shared);
+            var input = ImageDecoder.Decode(bytes, form.Formats[0], form.Reader, ArrayPool<byte>.Shared);
             failing = file.Target ?? file.Path;
             var second = target is null ? null : form.Prepare(target, part: 1);
             failing = file.Path;
@@ -61,7 +61,10 @@ internal static class ImageScan
             if (form.IsSideBySide)
             {
                 var areAlike = form.Formats.All(format => format.IsPhoto);
-                second = form.Prepare(areAlike ? input : ImageDecoder.Decode(bytes, form.Formats[1]), part: 1);
+                second = form.Prepare(
+                    areAlike ? input : ImageDecoder.Decode(bytes, form.Formats[1], form.Reader),
+                    part: 1
+                );
             }
 
             var size = first.Size;
@@ -93,8 +96,9 @@ internal static class ImageScan
     }
 
     /// <exception cref="InvalidDataException">The file is empty, missing, not a regular file, too large, or named like another format.</exception>
-    public static byte[] ReadBytes(string path)
+    public static byte[] ReadBytes(string path, ImageReader? reader = null)
     {
+        var limit = (reader ?? ImageReader.Latest).MaxFileBytes;
         if (FileKinds.IsUnsupportedFormat(path))
         {
             throw new InvalidDataException($"is not PNG, JPEG or WebP; convert it, {FileKinds.OrDataset}");
@@ -106,9 +110,9 @@ internal static class ImageScan
         }
 
         using var file = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.Read);
-        if (file.Length is 0 or > ImageLimits.MaxFileBytes)
+        if (file.Length == 0 || file.Length > limit)
         {
-            throw new InvalidDataException($"has {file.Length} bytes; 1 to {ImageLimits.MaxFileBytes} are allowed");
+            throw new InvalidDataException($"has {file.Length} bytes; 1 to {limit} are allowed");
         }
 
         var bytes = new byte[file.Length];
@@ -117,8 +121,8 @@ internal static class ImageScan
     }
 
     /// <summary>Reads the size of an image from its header. 0 x 0 if there is no such image.</summary>
-    public static ImageSize ReadSize(string? path) =>
-        path is not null && HasContent(path) && ImageDecoder.SizeOf(path) is var (width, height)
+    public static ImageSize ReadSize(string? path, ImageReader reader) =>
+        path is not null && HasContent(path) && ImageDecoder.SizeOf(path, reader) is var (width, height)
             ? new ImageSize(height, width)
             : default;
 

@@ -1,4 +1,5 @@
 using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Tasks.Data.Folders;
 
@@ -14,16 +15,16 @@ internal sealed record PairScales(int A, int B)
 
     /// <summary>Reads the sizes of some pairs. Resizing pairs of two scales would hide that no built-in task can learn them.</summary>
     /// <exception cref="DatasetException">Most of them differ by one whole factor.</exception>
-    public static void RequireOne(string folder, IReadOnlyList<ImageFile> pairs)
+    public static void RequireOne(string folder, IReadOnlyList<ImageFile> pairs, ImageReader reader)
     {
         var count = Math.Min(pairs.Count, MostPairs);
         List<PairScales?> found =
         [
             .. from i in Enumerable.Range(0, count)
             let pair = pairs[(int)((long)i * pairs.Count / count)]
-            let b = ImageScan.ReadSize(pair.Target)
+            let b = ImageScan.ReadSize(pair.Target, reader)
             where b != default
-            let a = ImageScan.ReadSize(pair.Path)
+            let a = ImageScan.ReadSize(pair.Path, reader)
             where a != default
             select Between(a, b),
         ];

@@ -9,8 +9,13 @@ internal static class PatternFiles
     private const int MostRepeatedFolders = 10_000;
 
     /// <summary>Lists the matching images lazily.</summary>
+    /// <param name="pattern">In the form of <see cref="ImageReader.Normalize"/>, which the matched texts have too.</param>
     /// <exception cref="DatasetException">A matching folder can't be read, or links lead to the same folders too often.</exception>
-    public static IEnumerable<(string Path, PatternMatch Match)> Find(FolderTree root, FilePattern pattern)
+    public static IEnumerable<(string Path, PatternMatch Match)> Find(
+        FolderTree root,
+        FilePattern pattern,
+        ImageReader reader
+    )
     {
         IEnumerable<FolderTree> folders = [root];
         foreach (var level in Enumerable.Range(0, pattern.Depth))
@@ -19,13 +24,14 @@ internal static class PatternFiles
                 .SelectMany(folder =>
                     level == pattern.DeepLevel
                         ? folder.WithSubfolders()
-                        : folder.Folders.Where(inner => pattern.MatchesFolder(level, inner.Name))
+                        : folder.Folders.Where(inner => pattern.MatchesFolder(level, reader.Normalize(inner.Name)))
                 );
         }
 
         return from folder in Check(folders)
             from path in folder.Images
-            let match = pattern.Match(root.NameOf(path))
+            where reader.Reads(path)
+            let match = pattern.Match(reader.Normalize(root.NameOf(path)))
             where match is not null
             select (path, match);
     }

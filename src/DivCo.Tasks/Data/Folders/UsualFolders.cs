@@ -49,7 +49,9 @@ internal static class UsualFolders
     /// <summary>The files of pix2pix's data sets hold two squares side by side.</summary>
     private static ImagePatterns? FindPix2Pix(FolderTree root)
     {
-        var sizes = FindTraining(root).Images.Take(MeasuredFiles).Select(ImageScan.ReadSize);
+        var sizes = FindTraining(root)
+            .Images.Take(MeasuredFiles)
+            .Select(path => ImageScan.ReadSize(path, ImageReader.Latest));
         return sizes.All(size => size.Width == 2 * size.Height) ? FindImages(root, "*") : null;
     }
 
@@ -96,7 +98,9 @@ internal static class UsualFolders
         _trainNames.Concat(_testNames).Contains(folder.Name, StringComparer.OrdinalIgnoreCase);
 
     private static bool Matches(FolderTree root, string pattern) =>
-        PatternFiles.Find(root, new(pattern, isValidation: false, Comparison)).Any();
+        PatternFiles
+            .Find(root, new(ImageReader.Latest.Normalize(pattern), isValidation: false, Comparison), ImageReader.Latest)
+            .Any();
 
     private static string Join(string train, string? test) => test is null ? train : $"{{{train}|{test}}}";
 }

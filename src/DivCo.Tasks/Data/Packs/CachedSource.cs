@@ -29,7 +29,7 @@ internal abstract class CachedSource(DatasetRequest request) : IImageSource
     public PackedImages Open()
     {
         var decoder = typeof(SkiaSharp.SKCodec).Assembly.GetName().Version;
-        var key = Digest.Of($"{Version} {decoder} {Title}").ToString()[..CacheFiles.KeyLength];
+        var key = Digest.Of($"{Version} {request.Reader.Version} {decoder} {Title}").ToString()[..CacheFiles.KeyLength];
         var files = new CacheFiles(request.Cache ?? CacheFolder.Root, key);
         if (FindPack(files) is { } images)
         {

@@ -35,7 +35,7 @@ internal sealed record PackDescription(DatasetKind Kind, IReadOnlyList<string> N
     /// <summary>Returns true if a row has a valid size and label.</summary>
     public bool Allows(PackRow row) =>
         row.Size.Shorter > 0
-        && row.Size.Longer <= ImageLimits.MaxSide
+        && row.Size.Longer <= ImageReader.Latest.MaxSide
         && BytesOf(row) <= ImageLimits.MaxSampleBytes
         && (uint)row.Label < Math.Max(1, Names.Count);
 

@@ -27,6 +27,7 @@ public static class PackKey
             ("target", ToJson(request.Patterns.Target)),
             ("input_half", request.Patterns.InputHalf),
             ("held_out", request.Validation > 0 ? ToJson(request.Validation) : null),
+            ("hold_out", IfSet(request.HoldsOut)),
         ];
         return string.Join(' ', settings.Where(one => one.Value is not null).Select(one => $"{one.Name}={one.Value}"));
     }

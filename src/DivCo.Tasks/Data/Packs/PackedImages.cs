@@ -1,7 +1,6 @@
 using System.Buffers;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Inputs;
-using DivCo.Formats;
 using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Tasks.Data.Packs;
@@ -45,6 +44,9 @@ internal sealed class PackedImages(
             var height = (Form.Size ?? request.ImageSize).Height;
             return facts.Report is not null
                 ? new(height, Form.Crop, formats[^1], formats.Count == 2 ? formats[0] : null)
+                {
+                    Reader = request.Reader,
+                }
                 : null;
         }
     }
@@ -74,7 +76,7 @@ internal sealed class PackedImages(
     {
         const int MaxLength = 200;
         var end = name.Length <= MaxLength ? name : $"...{name[^MaxLength..]}";
-        return HiddenCharacters.Reveal(end.ReplaceLineEndings(" "));
+        return end.ReplaceLineEndings(" ");
     }
 
     /// <summary>Returns each sample of <paramref name="other"/> that is also one of these, with the number of the first such sample here.</summary>

@@ -52,15 +52,6 @@ internal static class ImageDistance
     public static Dictionary<string, double> ReportPairs(Estimate realism, EnergyScore energy) =>
         new(Report(realism, energy.Score, RealismOfPairs)) { [MetricNames.SpreadRatio] = energy.SpreadRatio };
 
-    /// <summary>Returns the mean of some results of <see cref="Report"/> for independent samples, with its error.</summary>
-    public static Dictionary<string, double> AverageReports(Dictionary<string, double>[] reports)
-    {
-        var means = reports[0].ToDictionary(metric => metric.Key, metric => reports.Average(one => one[metric.Key]));
-        var errors = reports.Select(report => report[MetricNames.ImageDistanceError]);
-        means[MetricNames.ImageDistanceError] = errors.Aggregate(double.Hypot) / reports.Length;
-        return means;
-    }
-
     /// <summary>Returns the mean of independent estimates.</summary>
     public static Estimate Average(IReadOnlyList<Estimate> parts) => Divide(parts.Aggregate(Add), parts.Count);
 

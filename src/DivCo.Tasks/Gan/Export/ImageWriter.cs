@@ -4,6 +4,7 @@ using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
+using DivCo.Tasks.Data.Folders;
 using DivCo.Tasks.Pictures;
 
 namespace DivCo.Tasks.Gan;
@@ -55,14 +56,27 @@ public sealed class ImageWriter(
     public static float[][] ReadLatents(string path, int latentDim, int most)
     {
         using var file = File.OpenRead(path);
+        var start = new byte[16];
+        _ = RandomAccess.Read(file.SafeFileHandle, start, fileOffset: 0);
+        if (FileSignature.Identify(start) is { } format)
+        {
+            throw new InvalidDataException(
+                $"is {format}, not a safetensors file; load it in Python, and write it with safetensors.numpy.save_file or safetensors.torch.save_file"
+            );
+        }
+
         var tensors =
             file.Length <= MaxLatentBytes
                 ? Safetensors.Read(file, file.Length)
                 : throw new InvalidDataException($"has {file.Length} bytes; at most {MaxLatentBytes} are allowed");
         var found = string.Join(", ", tensors.Take(3).Select(tensor => $"[{string.Join(", ", tensor.Shape)}]"));
-        return tensors is [{ Shape: [> 0 and var rows, > 0 and var dim] } one] && dim == latentDim && rows <= most
-            ? [.. MemoryMarshal.ToEnumerable(one.Values).Chunk(latentDim)]
-            : throw new InvalidDataException($"expected one tensor [1 to {most}, {latentDim}], found {found}");
+        float[][] latents =
+            tensors is [{ Shape: [> 0 and var rows, > 0 and var dim] } one] && dim == latentDim && rows <= most
+                ? [.. MemoryMarshal.ToEnumerable(one.Values).Chunk(latentDim)]
+                : throw new InvalidDataException($"expected one tensor [1 to {most}, {latentDim}], found {found}");
+        return Array.FindIndex(latents, row => !row.All(float.IsFinite)) is >= 0 and var bad
+            ? throw new InvalidDataException($"row {bad} has a NaN or an infinity; give only finite numbers")
+            : latents;
     }
 
     /// <summary>Returns the latent that gives a condition's images the look of an image file.</summary>

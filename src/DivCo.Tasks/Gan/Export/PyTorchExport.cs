@@ -230,7 +230,7 @@ internal static class ModelCard
 
     private static string Classes(ExportedModel model) =>
         model.ClassNames is { Count: > 0 } names
-            ? $"\n\nClasses, numbered from 0: {string.Join(", ", names.Select(name => name.ReplaceLineEndings(" ")))}."
+            ? $"\n\nClasses, numbered from 0: {string.Join(", ", names.Select(MarkdownText.Escape))}."
             : "";
 
     private static string PyTorch(ExportedModel model) =>

@@ -1,3 +1,4 @@
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan;
@@ -19,7 +20,7 @@ internal static class DiscriminatorLosses
         AdversarialLoss adversarial
     )
     {
-        long[] rows = [reals.shape[0], fakes.shape[0]];
+        long[] rows = [reals.Shape[0], fakes.Shape[0]];
         Tensor[][] logits = [.. maps(cat([reals, fakes.detach()])).Select(map => map.split(rows))];
         return (
             MultiScaleLoss.Sum([.. logits.Select(map => map[0])], adversarial.Real),

@@ -7,6 +7,7 @@ namespace DivCo.Tasks.Gan;
 /// <summary>
 /// The loss terms that make images of the same condition differ if their latents differ. The trial's config sets their names and weights. To add a
 /// term, write a class derived from <see cref="DiversityTerm"/>, and declare it in <see cref="Objectives"/>. Tasks need no change.
+/// Terms with the weight 0 are left out, with the latents and images that only they need.
 /// </summary>
 internal sealed class DiversityTerms : IDisposable
 {
@@ -27,7 +28,7 @@ internal sealed class DiversityTerms : IDisposable
             );
         }
 
-        var weights = config.Terms.ToDictionary(term => term.Name, term => term.Weight);
+        var weights = config.Terms.Where(term => term.Weight > 0).ToDictionary(term => term.Name, term => term.Weight);
         Contrast = weights.TryGetValue(Objectives.Contrastive.Name, out var weight)
             ? new ContrastiveTerm(
                 weight,
@@ -45,6 +46,9 @@ internal sealed class DiversityTerms : IDisposable
         ];
         var needed = SummedTerms.Any(term => term.Objective.ComparesCodes) ? SecondCode.Compared : SecondCode.None;
         SecondCode = config.ExtraCode ? SecondCode.Judged : needed;
+        EstimatesLatents = Objectives.All.Any(objective =>
+            objective.EstimatesLatents && config.Terms.Any(term => term.Name == objective.Name)
+        );
     }
 
     /// <summary>The contrastive term, the only one that compares feature vectors. Null if the trial doesn't use it.</summary>
@@ -56,8 +60,11 @@ internal sealed class DiversityTerms : IDisposable
     /// <summary>Samples have a second latent if <c>extra_code</c> is set, or if a term needs it.</summary>
     public SecondCode SecondCode { get; }
 
-    /// <summary>True if a term needs a network that estimates latents from images.</summary>
-    public bool EstimatesLatents => SummedTerms.Any(term => term.Objective.EstimatesLatents);
+    /// <summary>
+    /// True if the trial has a network that estimates latents from images. A term with the weight 0 counts, so that the tensors of a checkpoint
+    /// don't depend on weights.
+    /// </summary>
+    public bool EstimatesLatents { get; }
 
     /// <summary>Returns the names of all sums that <see cref="Sums"/> can return.</summary>
     /// <param name="directions">2 if the task translates images in both directions.</param>

@@ -31,7 +31,7 @@ internal static class MultiScaleLoss
 
     /// <summary>Divides a loss that was summed over maps of logits by the number of logits for one image.</summary>
     public static Tensor AverageOverMap(Tensor sum, Tensor map) =>
-        map.shape.Length == 1 ? sum : sum / Layers.Number(sum, Patches(map));
+        map.Shape.Length == 1 ? sum : sum / Layers.Number(sum, Patches(map));
 
-    private static double Patches(Tensor map) => map.NumberOfElements / map.shape[0];
+    private static double Patches(Tensor map) => map.NumberOfElements / map.Shape[0];
 }

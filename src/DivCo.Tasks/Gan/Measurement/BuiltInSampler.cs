@@ -85,7 +85,7 @@ public sealed class BuiltInSampler : Sampler
             )
         );
         var values = ComputeDevice.Read<float>(images.contiguous());
-        var shape = images.shape[1..];
+        var shape = images.Shape[1..];
         return [.. values.Chunk(values.Length / draws.Length).Select(image => new RowTensor(name, shape, image))];
     }
 }

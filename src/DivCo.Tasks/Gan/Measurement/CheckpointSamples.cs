@@ -25,8 +25,7 @@ internal sealed class CheckpointSamples(BuiltInReplica replica, TrainingRun run,
 
     /// <summary>Makes the samples of a saved checkpoint without the other ranks, on any thread.</summary>
     /// <exception cref="CheckpointException">The checkpoint is gone or damaged.</exception>
-    public FinishSamples MakeAlone(WrittenCheckpoint checkpoint) =>
-        replica.UseSampler(checkpoint, sampler => Make(sampler, checkpoint.Manifest.Step));
+    public FinishSamples MakeAlone(WrittenCheckpoint checkpoint) => replica.UseSampler(checkpoint, Make);
 
     /// <summary>Makes the samples of the current state, after all earlier results. All ranks must call it between the same two steps.</summary>
     /// <returns>A function that only rank 0 may use. Other ranks may get null.</returns>
@@ -36,8 +35,7 @@ internal sealed class CheckpointSamples(BuiltInReplica replica, TrainingRun run,
         exchange.WaitForResults(unfinished: 0, cancel);
         return replica.UseSampler(checkpoint: null, Use);
 
-        FinishSamples? Use(BuiltInSampler own) =>
-            Share(own, exchange) is { } sampler ? Make(sampler, replica.Step) : null;
+        FinishSamples? Use(BuiltInSampler own) => Share(own, exchange) is { } sampler ? Make(sampler) : null;
     }
 
     public void Dispose() => _ownMetrics?.Dispose();
@@ -60,11 +58,11 @@ internal sealed class CheckpointSamples(BuiltInReplica replica, TrainingRun run,
         return exchange.Gather(own).All(other => other.SequenceEqual(own));
     }
 
-    private FinishSamples Make(Sampler sampler, int step)
+    private FinishSamples Make(Sampler sampler)
     {
         var config = replica.Config;
         var draw = Judge.PreparePicture(sampler, config.Seed);
-        var judge = Judge.PrepareMetrics(sampler, seed: 0, isLast: step == config.Steps);
+        var judge = Judge.PrepareMetrics(sampler, seed: 0);
         List<MetricSet> own = [];
         if (config.Metrics.Count > 0)
         {

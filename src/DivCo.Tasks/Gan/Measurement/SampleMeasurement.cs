@@ -52,7 +52,7 @@ internal sealed class SampleMeasurement(
     public override void Complete(Task<WrittenCheckpoint?> saved, int step, WrittenCheckpoint? found)
     {
         var sampled = AddSamples(saved, made: null);
-        if (found?.Evaluation is null && _evaluation?.IsDue(step, isLast: step == run.LastStep) == true)
+        if (found?.Evaluation is null && _evaluation?.IsDue(step, isLast: step == replica.Config.Steps) == true)
         {
             Add(sampled, one => WriteEvaluation(one, _evaluation.ComputeAlone(one, results!.Leaving)));
         }

@@ -69,6 +69,11 @@ internal sealed record LatentRows(int Samples, int Contrasted, int Negatives, bo
         return cat([rows.narrow(0, 0, Contrasted), rows.narrow(0, Samples, Others)]);
     }
 
+    /// <summary>Repeats per-sample values so that each of a number of rows has the value of its sample.</summary>
+    /// <param name="order">Order of the rows. Null if there is one for each sample, or several such groups one after the other.</param>
+    public static Tensor Expand(Tensor samples, long rows, LatentRows? order) =>
+        order?.Expand(samples) ?? Repeat(samples, rows / samples.Shape[0]);
+
     /// <summary>Repeats all rows as a block: 1, 2, 1, 2. Returns the same tensor if <paramref name="times"/> is 1.</summary>
     public static Tensor Repeat(Tensor rows, long times) => times == 1 ? rows : Layers.Repeat(rows, times);
 }

@@ -56,7 +56,10 @@ internal sealed class GradientLayout
                 leaf.grad = place;
             }
 
-            autograd.backward(outputs, gradients, inputs: Array.ConvertAll(_leaves, each => each.Leaf));
+            // Otherwise, all trials of a GPU would share one thread for their backward passes.
+            LibTorch.OnThisThread(() =>
+                autograd.backward(outputs, gradients, inputs: Array.ConvertAll(_leaves, each => each.Leaf))
+            );
         }
         finally
         {

@@ -123,7 +123,7 @@ internal sealed class RankExchange : IDisposable
 
         // 1. Fetch this rank's part from the other GPUs of the group, and add as far as the tree allows.
         var tree = new ReductionTree<Tensor>(Layers.Add);
-        var fetched = _copies?.Swap(first, peers, PartsFor, (_, _, given) => _device.Empty(given.shape, given.dtype));
+        var fetched = _copies?.Swap(first, peers, PartsFor, (_, _, given) => _device.Empty(given.Shape, given.dtype));
         foreach (var (node, sum) in PartsFor(self).Concat(fetched ?? []))
         {
             tree.Put(node, sum);
@@ -231,7 +231,7 @@ internal sealed class RankExchange : IDisposable
         );
         foreach (var (shard, rows) in others)
         {
-            rows.copy_(_device.From<float>(gathered[shard], rows.shape));
+            rows.copy_(_device.From<float>(gathered[shard], rows.Shape));
         }
     }
 

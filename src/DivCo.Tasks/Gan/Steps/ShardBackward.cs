@@ -31,7 +31,7 @@ internal sealed class ShardBackward(GanTask task, GanUpdate update, GradientLayo
         if (output.Rows is { } rows)
         {
             outputs.Add(rows);
-            gradients.Add(slice!.Gradient!.narrow(0, RowsBefore(shard) / rows.shape[1], rows.shape[0]));
+            gradients.Add(slice!.Gradient!.narrow(0, RowsBefore(shard) / rows.Shape[1], rows.Shape[0]));
         }
 
         if (outputs.Count > 0)
@@ -70,10 +70,12 @@ internal sealed record LossGradient(IReadOnlyList<LossTerm> Terms, Tensor? Gradi
         }
 
         // Compute the gradient of the weighted sum without computing the sum itself.
-        autograd.backward(
-            [.. computed.Select(term => term.Value)],
-            [.. computed.Select(term => Layers.Number(leaf, term.Weight))],
-            inputs: [leaf]
+        LibTorch.OnThisThread(() =>
+            autograd.backward(
+                [.. computed.Select(term => term.Value)],
+                [.. computed.Select(term => Layers.Number(leaf, term.Weight))],
+                inputs: [leaf]
+            )
         );
         return new LossGradient(computed, leaf.grad);
     }

@@ -29,7 +29,7 @@ internal sealed class StepBackup(ComputeDevice device) : IDisposable
         {
             if (!_copies.TryGetValue(tensor, out var copy))
             {
-                copy = device.Empty(tensor.shape, tensor.dtype).DetachFromDisposeScope();
+                copy = device.Empty(tensor.Shape, tensor.dtype).DetachFromDisposeScope();
                 _copies.Add(tensor, copy);
             }
 

@@ -153,7 +153,7 @@ internal sealed class UpdateRunner : IDisposable
             .Keys.Select(_grid.SliceOf)
             .Distinct()
             .ToDictionary(slice => slice, slice => Enumerable.Range(_grid.Slice(slice).Start, _grid.Negatives));
-        var width = own.Values.FirstOrDefault()?.shape[1] ?? 0;
+        var width = own.Values.FirstOrDefault()?.Shape[1] ?? 0;
         var others = slices
             .Values.SelectMany(shards => shards)
             .Except(own.Keys)

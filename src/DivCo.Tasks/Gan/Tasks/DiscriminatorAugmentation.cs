@@ -77,9 +77,9 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
         return Multiply(Multiply(rows, images), columns.transpose(2, 3)) * masks;
 
         // Don't use matmul: TorchSharp doesn't catch its errors, so a lack of memory would end the process.
-        Tensor Multiply(Tensor left, Tensor right) => Flatten(left).bmm(Flatten(right)).view(images.shape);
+        Tensor Multiply(Tensor left, Tensor right) => Flatten(left).bmm(Flatten(right)).view(images.Shape);
 
-        Tensor Flatten(Tensor matrices) => matrices.expand(-1, images.shape[1], -1, -1).flatten(0, 1);
+        Tensor Flatten(Tensor matrices) => matrices.expand(-1, images.Shape[1], -1, -1).flatten(0, 1);
     }
 
     /// <summary>Fills a matrix that shifts an image along one axis, by at most an eighth of its size. Pixels from outside the image are 0.</summary>

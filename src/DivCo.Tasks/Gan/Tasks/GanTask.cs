@@ -242,9 +242,9 @@ internal abstract class GanTask : IDisposable
         using var _ = no_grad();
         using var scope = NewDisposeScope();
         var given = input ?? UploadCondition(condition).unsqueeze(0);
-        var rows = latents.shape[0];
-        var perCall = Config.Model.CountRowsPerCall((int)latents.shape[0]);
-        if (latents.shape[1] == 0)
+        var rows = latents.Shape[0];
+        var perCall = Config.Model.CountRowsPerCall((int)latents.Shape[0]);
+        if (latents.Shape[1] == 0)
         {
             return LatentRows.Repeat(Call(latents.narrow(0, 0, 1)), rows).MoveToOuterDisposeScope();
         }
@@ -264,7 +264,7 @@ internal abstract class GanTask : IDisposable
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
-        var perCall = Config.Model.CountRowsPerCall((int)inputs.shape[0]);
+        var perCall = Config.Model.CountRowsPerCall((int)inputs.Shape[0]);
         var condition = isFromB ? Conditions - 1 : 0;
         var parts = latents
             .split(perCall)

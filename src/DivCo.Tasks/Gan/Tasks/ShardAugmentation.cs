@@ -1,3 +1,4 @@
+using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan;
@@ -12,7 +13,7 @@ internal sealed class ShardAugmentation(Tensor[]? drawn)
         drawn is null
             ? images
             : DiscriminatorAugmentation.Apply(images, drawn, samples =>
-                order?.Expand(samples) ?? LatentRows.Repeat(samples, images.shape[0] / samples.shape[0])
+                LatentRows.Expand(samples, images.Shape[0], order)
             );
 
     /// <summary>Returns the samples' conditions as a discriminator sees them. Input images move with their targets, and labels stay.</summary>

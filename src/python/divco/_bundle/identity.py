@@ -28,7 +28,7 @@ from torch import Tensor, nn
 from torch.nn.utils import parametrize
 from torch.utils.hooks import RemovableHandle
 
-from divco._bundle import environment, pickling
+from divco._bundle import environment, pickling, stored_names
 from divco._bundle.sources import is_own
 from divco._core import compiled
 from divco._core.tensors import is_wrapper
@@ -199,7 +199,7 @@ class Identity:
             return f"module {value.__name__}"
         if isinstance(value, (type, types.FunctionType)) and _is_importable(value):
             self.modules.add(value.__module__)
-            return f"{value.__module__}.{value.__qualname__}"
+            return stored_names.format_name(value)
         if kind is RemovableHandle:  # its id counts all hooks of the process
             return "handle"
         return None

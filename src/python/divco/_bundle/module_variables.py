@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import torch
 
+from divco._bundle import stored_names
 from divco._bundle.sources import is_own
 
 _ATOMS = (type(None), bool, int, float, complex, enum.Enum, pathlib.PurePath, torch.dtype, torch.device)
@@ -71,7 +72,7 @@ def _describe(path: str, root: object) -> dict[str, str]:
         elif isinstance(value, (str, bytes)):  # it could be a secret
             found[path] = _HASHED + hashlib.sha256(ascii(value).encode()).hexdigest()
         elif isinstance(value, (type, types.FunctionType)):
-            found[path] = f"{value.__module__}.{value.__qualname__}"
+            found[path] = stored_names.format_name(value)
         elif (members := _list_members(value)) is not None and len(pending) + len(members) <= _MOST_VALUES:
             found[path] = f"a {type(value).__name__} with {len(members)} entries"
             pending += [(path + key, member) for key, member in members]

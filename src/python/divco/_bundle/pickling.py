@@ -17,6 +17,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn.utils import parametrize
 
+from divco._bundle import stored_names
 from divco._core import compiled
 from divco._core.errors import StepError
 from divco._core.placement import add_index
@@ -73,7 +74,7 @@ def load(file: IO[bytes], relocate: Callable[[str], str] | None, needs_data: boo
 
     class Unpickler(base):  # type: ignore[misc]  # mypy can't follow a chosen base
         def find_class(self, module: str, name: str) -> Any:
-            found = super().find_class(module, name)
+            found = super().find_class(*stored_names.locate(module, name))
             if found is _restore_gpu:
                 return functools.partial(_restore_gpu, locations)
             return end_step if found is _StepEnd else found
@@ -110,6 +111,8 @@ def create_pickler_class() -> Any:
 
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]  # cloudpickle has no types
         def reducer_override(self, value: Any) -> Any:
+            if isinstance(value, (type, types.FunctionType)) and not stored_names.may_store(value):
+                raise pickle.PicklingError(f"{stored_names.format_name(value)} is a private part of divco")
             if isinstance(value, getattr(sys.modules.get("torch._dynamo.eval_frame"), "OptimizeContext", ())):
                 return compiled.reduce_compiler(value)
             if isinstance(value, nn.Module) and compiled.unwrap(value) is not value:

@@ -50,7 +50,7 @@ def _refuse_autocast() -> None:
 
 
 def _locate_step(step: Any) -> Any:
-    """Makes the path in a step such as train.py:Step absolute."""
+    """Makes the path in a step such as train.py:main absolute."""
     if not isinstance(step, str):
         return step
     file, _, attribute = step.rpartition(":")

@@ -133,7 +133,7 @@ def run(
 
     Raises:
         InputError: The settings, the data or the module can't be trained, or a difference needs `resume`.
-            This ValueError lists all errors, also in its attribute `errors`.
+            This ValueError lists up to 20 errors, also in its attribute `errors`.
         FileNotFoundError: `data`, `spec` or the program divco doesn't exist.
         ConnectionError: The cluster doesn't answer.
         RuntimeError: The sweep has failed, or can't continue.

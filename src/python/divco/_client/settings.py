@@ -1,6 +1,5 @@
 """Writes the fields of a sweep as YAML for the program's command line."""
 
-import json
 import os
 import re
 from collections.abc import Iterable, Mapping
@@ -52,13 +51,16 @@ def _format(value: Any, path: str, errors: list[tuple[str, str]]) -> str:
 
     if isinstance(value, Mapping):
         prefix = f"{path}." if path else ""
-        entries = [f"{json.dumps(str(key))}: {_format(part, f'{prefix}{key}', errors)}" for key, part in value.items()]
+        entries = [
+            f"{arguments.format_scalar(str(key))}: {_format(part, f'{prefix}{key}', errors)}"
+            for key, part in value.items()
+        ]
         return f"{{{', '.join(entries)}}}"
     if isinstance(value, (list, tuple, range)):
         items = [_format(item, f"{path}[{index}]", errors) for index, item in enumerate(value)]
         return f"[{', '.join(items)}]"
     if value is None or isinstance(value, (int, float, str)):
-        return json.dumps(value, ensure_ascii=False)
+        return arguments.format_scalar(value)
 
     message = f"{path}: expected a number, a string, a list or a dictionary, found {type(value).__name__}"
     if callable(value):

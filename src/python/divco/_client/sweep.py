@@ -107,7 +107,7 @@ class Sweep:
 
         To find the best trials, sort by rank (1 is the best). Settings with several seeds are ranked by their mean,
         which has the standard error mean_error. Only `verdict` says whether a lead is real.
-        Values of different steps can't be compared, and a collapsed trial may have a good one.
+        The value is that of best_step. Unfinished trials rank after finished ones, whatever their values.
         The weights of an inexact trial can't be reproduced bit for bit.
         changed_at lists the steps after which `resume="ID"` gave a trial other code or data.
         """
@@ -121,11 +121,13 @@ class Sweep:
             {
                 "value": trial.value,
                 **{f"params.{name}": trial.parameters.get(name, math.nan) for name in searched},
+                "baseline": trial.is_baseline,
                 "rank": trial.rank,
                 "state": trial.state,
                 "mean": means[trial.index].get("mean", math.nan),
                 "mean_error": means[trial.index].get("error", math.nan),
                 "step": trial.step,
+                "best_step": trial.best_step,
                 **{f"metrics.{name}": value for name, value in trial.metrics.items()},
                 "reason": trial.reason,
                 "warning": trial.warning,
@@ -142,7 +144,8 @@ class Sweep:
                 table[f"params.{name}"] = pandas.Series(values, index=table.index, dtype=object)
         if any(trial.skipped_updates for trial in trials):
             table["metrics.skipped_updates"] = [trial.skipped_updates for trial in trials]
-        empty = [name for name in ("reason", "warning", "inexact", "changed_at") if not any(row[name] for row in rows)]
+        optional = ("baseline", "best_step", "reason", "warning", "inexact", "changed_at")
+        empty = [name for name in optional if not any(row[name] for row in rows)]
         if not status.get("means"):
             empty += ["mean", "mean_error"]
         return table.drop(columns=empty, errors="ignore")
@@ -195,19 +198,22 @@ class Sweep:
         self,
         trials: int = 0,
         *,
+        steps: int | None = None,
+        epochs: int | None = None,
         hours: float | None = None,
         confirm: bool = False,
         wait: bool = True,
         trust_code: bool = False,
         callback: Callback | None = None,
     ) -> Sweep:
-        """Adds a number of trials, or sets a new limit on the sweep's hours, and continues like `resume`.
+        """Adds a number of trials, or sets new steps, epochs or hours, and continues like `resume`.
 
         With `confirm`, it trains the winner and its rival with four new seeds each; see `verdict`.
         """
         self._keep_callback(callback)
-        limit = None if hours is None else f"limits.max_hours={hours}"
-        limits = to_options(trials=trials or None, set=limit, confirm=confirm)
+        fields = {"steps": steps, "epochs": epochs, "limits.max_hours": hours}
+        changes = [f"{field}={value}" for field, value in fields.items() if value is not None]
+        limits = to_options(trials=trials or None, set=changes, confirm=confirm)
         if self._server is None:
             return self._train("extend", *limits, *to_options(trust_code=trust_code))
         self._call("extend", self.id, *limits)
@@ -241,9 +247,12 @@ class Sweep:
 class Trial:
     """A trial of a sweep. Its attributes are those of the moment when it was read.
 
-    Methods with `at_step` use the last checkpoint by default. Give "best", or any step that the trial has trained:
-    this machine recomputes one without a checkpoint, as docs/any-step.md explains. If that can't give the trial's bits,
-    they raise RuntimeError, unless you accept an approximation with `inexact=True`.
+    `value` is the goal's best measurement, and `best_step` its step. That step is None if the trial counts with its
+    end: it has no goal, several goals, or one that `train_step` returns. `metrics` and `weights_sha256` are the latest.
+
+    Methods with `at_step` use the checkpoint of `value` by default. Give "last", or any step that the trial has
+    trained: this machine recomputes one without a checkpoint, as docs/any-step.md explains. If that can't give the
+    trial's bits, they raise RuntimeError, unless you accept an approximation with `inexact=True`.
     `trust_code=True` allows code, arguments, stored files and states that aren't yours.
     """
 
@@ -261,6 +270,8 @@ class Trial:
         self.step: int = status["step"]
         self.rank: int | None = status.get("rank")
         self.value: float | None = None if status.get("value") is None else float(status["value"])
+        self.is_baseline: bool = status.get("is_baseline", False)
+        self.best_step: int | None = status.get("best_step")
         self.parameters: dict[str, Any] = read_parameters(status)
         self._arguments = read_arguments(status)
         self.metrics: dict[str, float] = read_metrics(status)
@@ -443,7 +454,8 @@ class Trial:
             raise RuntimeError(
                 f"{self.id} had finished at step {self.step} when you got this Trial, but now has other weights, of "
                 f"step {now.step}. For those, take the trial from its sweep again. For the earlier ones, give "
-                f"at_step={self.step}, or open the snapshot that divco list shows, such as {self._sweep.id}-before-1"
+                f"at_step={self.best_step or self.step}, or open the snapshot that divco list shows, such as "
+                f"{self._sweep.id}-before-1"
             )
         return self.id
 

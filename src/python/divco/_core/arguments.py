@@ -44,7 +44,18 @@ def to_yaml(value: Any, path: str, errors: list[tuple[str, str]], outer: tuple[i
         return f"!tuple [{items}]" if isinstance(value, tuple) else f"[{items}]"
     if isinstance(value, float):
         return _NON_FINITE.get(repr(value), repr(value))
-    return json.dumps(value)
+    return format_scalar(value)
+
+
+def format_scalar(value: str | float | None) -> str:
+    """Formats a string, a number, a boolean or None as YAML.
+
+    Python's escapes mean the same in YAML, but JSON's strings don't: YAML would fold U+2028, and has no surrogates.
+    """
+    if not isinstance(value, str):
+        return json.dumps(value)
+    escaped = value.encode("unicode_escape").decode().replace('"', '\\"')
+    return f'"{escaped}"'
 
 
 def decode(encoded: Any) -> Any:

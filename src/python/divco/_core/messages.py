@@ -180,6 +180,7 @@ class ChildMemory(TypedDict):
 
 class ProbeResult(TypedDict):
     curves: list[str]
+    optimizers: int
     first_validation: int | None
     summary: list[str]
     warnings: list[str]
@@ -189,7 +190,7 @@ class ProbeResult(TypedDict):
 
 
 class ChecksRole(Protocol):
-    def audit(self, *, step: int, batch: DatasetBatch, may_train: bool) -> AuditResult: ...
+    def audit(self, *, step: int, batch: DatasetBatch, may_train: bool, span_file: File) -> AuditResult: ...
 
     def examine(
         self,

@@ -7,7 +7,7 @@ Lightning's loops call all hooks, optimizers and schedulers, and also run the va
 import contextlib
 import dataclasses
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 from unittest import mock
 
@@ -17,7 +17,7 @@ from torch.utils.data import DataLoader, IterableDataset
 from divco._core import progress
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE, FixedData
-from divco._lightning import averages, logs, refusals, streams
+from divco._lightning import averages, logs, refusals, shard_metrics, streams
 from divco._lightning.fit import Fit, find_package
 from divco._lightning.trainer import connect, create_trainer, verify_loops
 from divco.data import Data
@@ -169,12 +169,12 @@ class LightningStep(nn.Module):
         """Validates a trial that ends between two of the Trainer's validations. divco undoes that afterwards."""
         trainer = self.trainer
         trainer.validating = True
-        with self._running(), logs.diverting(self._logger) as logged, averages.noting_swap(trainer) as swapped:
-            outputs = self._validation_loop.run()
+        with self._running():
+            metrics, swapped = self._run_validation(self._validation_loop.run)
         self.has_lost_weights = averages.are_lost(self._lightning, trainer, swapped)
         if trainer.fit_loop.total_batch_idx + 1 == self._length.steps or trainer.current_epoch == self._length.epochs:
             self._lightning.trainer.call._call_teardown_hook(trainer)
-        return _merge([logged, *outputs])
+        return metrics
 
     def count_steps_to_validation(self) -> int | None:
         """Returns the steps until the Trainer's first validation. None if that depends on the end of a stream."""
@@ -338,9 +338,8 @@ class LightningStep(nn.Module):
 
         def run_and_keep_metrics() -> None:
             nonlocal swapped
-            with logs.diverting(self._logger) as logged, averages.noting_swap(self.trainer) as swapped:
-                outputs = run()
-            self._validated = _merge([logged, *outputs]) if self.validates else None
+            metrics, swapped = self._run_validation(run)
+            self._validated = metrics if self.validates else None
 
         def end_with_fixed_data() -> Any:
             with self._fixed_data.checking("on_validation_epoch_end or on_validation_end"):
@@ -357,6 +356,16 @@ class LightningStep(nn.Module):
         with mock.patch.multiple(epoch_loop.val_loop, run=run_and_keep_metrics, on_run_end=end_with_fixed_data):
             epoch_loop.on_advance_end(fetcher)
         return swapped
+
+    def _run_validation(self, run: Callable[[], Any]) -> tuple[dict[str, Any], dict[str, str]]:
+        """Returns the metrics of all shards, and the result of `averages.noting_swap`."""
+        with (
+            shard_metrics.joining(self.trainer) as joined,
+            logs.diverting(self._logger) as logged,
+            averages.noting_swap(self.trainer) as swapped,
+        ):
+            outputs = run()
+        return _merge([logged, *outputs, joined]), swapped
 
     @contextlib.contextmanager
     def _running(self) -> Iterator[None]:

@@ -43,7 +43,6 @@ loaded_loops: weakref.WeakSet[nn.Module] = weakref.WeakSet()
 @suggest(
     validation=_OWN_VALIDATION,
     val_loader=_OWN_VALIDATION,
-    sample=_OWN_VALIDATION,
     val_check_interval="validate_every",
     epochs="divco.run(epochs=)",
 )

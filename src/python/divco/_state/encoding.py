@@ -79,12 +79,12 @@ class Encoder:
         self._tensors = found
         self._stacks = stacks
         self._seen: dict[int, tuple[Any, Node]] = {}
-        self._packs: list[tuple[dict[int, Any], Node]] = []
+        self._packed: dict[int, tuple[Any, Node, int]] = {}  # by id: the item, its node and its position
         self._ids = 0
 
     def list_objects(self) -> list[Any]:
         """Returns the mutable objects whose content has been encoded."""
-        packed = [item for items, _ in self._packs for item in items.values()]
+        packed = [item for item, _, _ in self._packed.values()]
         seen = [value for value, _ in self._seen.values()]
         return seen + [split.get_part(value) for value in seen if split.is_split(value)] + packed
 
@@ -135,9 +135,9 @@ class Encoder:
             return {"same": self._identify(self._seen[key][1])}
         if key in self._catalog.links.by_id and key not in self._originals.by_id:
             return {"link": self._catalog.links.by_id[key]}
-        for items, node in self._packs:
-            if key in items:
-                return {"same": self._identify(node), "index": list(items).index(key)}
+        if key in self._packed:
+            _, node, index = self._packed[key]
+            return {"same": self._identify(node), "index": index}
         if type(value) is Tensor and key not in self._originals.by_id:
             return self._views.describe(value)
         return None
@@ -185,12 +185,11 @@ class Encoder:
 
         node: Node = {}
         if kind is not tuple:
-            by_id = dict(zip(map(id, items), items))
-            named = [one for one, _ in self._packs]
-            named += [self._seen, self._originals.by_id, self._catalog.links.by_id]
+            by_id = {id(item): (item, node, index) for index, item in enumerate(items)}
+            named: list[dict[int, Any]] = [self._packed, self._seen, self._originals.by_id, self._catalog.links.by_id]
             if len(by_id) < len(items) or not all(by_id.keys().isdisjoint(one.keys()) for one in named):
                 return None
-            self._packs.append((by_id, node))
+            self._packed |= by_id
         if kind is Tensor:
             with torch.no_grad():
                 node |= self._encode_tensor(torch.stack(items), path)

@@ -256,7 +256,7 @@ public sealed class FolderLayoutTests : IDisposable
     {
         Add(
             "train/cats/1.png train/cats/Thumbs.db train/cats/.DS_Store train/cats/older/2.png train/cats/older/3.png train/4.png train/labels.csv "
-                + "train/cats/5.jfif train/empty/notes.txt test/cats/6.png extra/7.png __MACOSX/8.png"
+                + "train/cats/5.jxl train/empty/notes.txt test/cats/6.png extra/7.png __MACOSX/8.png"
         );
         var root = new FolderTree(_tree.Root);
         var request = _tree.Request(DatasetKind.LabelledImages, 8);
@@ -269,7 +269,7 @@ public sealed class FolderLayoutTests : IDisposable
                 (4, "image", "extra train/4.png train/cats/older"),
                 (2, "file", "train/cats/.DS_Store train/cats/Thumbs.db"),
                 (1, "folder", "train/empty"),
-                (2, "file", "train/labels.csv train/cats/5.jfif"),
+                (2, "file", "train/labels.csv train/cats/5.jxl"),
             ],
             IgnoredFiles
                 .Find(root, [.. layouts])

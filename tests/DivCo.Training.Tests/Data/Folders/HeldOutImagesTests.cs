@@ -50,6 +50,33 @@ public sealed class HeldOutImagesTests : IDisposable
         Assert.Mentions(error.Message, "dataset.validation", "0.25", "validation images");
     }
 
+    [Theory]
+    [InlineData(60, 12)]
+    [InlineData(49, 0)]
+    public void By_default_a_tenth_is_set_aside_unless_that_is_too_few(int perClass, int heldOut)
+    {
+        foreach (var number in Enumerable.Range(0, 2 * perClass))
+        {
+            _tree.Add($"{number % 2}/{number}.png", number, 4, 4);
+        }
+
+        var report = FolderReport.Create(_tree.Request(DatasetKind.LabelledImages, 4) with { HoldsOut = true });
+        Assert.Equal(((2 * perClass) - heldOut, heldOut), (report.Count, report.HeldBack));
+    }
+
+    [Fact]
+    public void Copies_of_validation_images_are_left_out_unless_a_class_has_nothing_else()
+    {
+        Add("train/cats", 5);
+        Add("test/cats", 2);
+        _tree.Add("train/dogs/0.png", 77, 4, 4).Add("test/dogs/9.png", 77, 4, 4);
+        var request = _tree.Request(DatasetKind.LabelledImages, 4);
+        var report = FolderReport.Create(request with { HoldsOut = true });
+        Assert.Equal(["train/cats/0.png", "train/cats/1.png"], report.Copies);
+        Assert.Equal((4, 3, 0), (report.Count, report.HeldBack, report.LeftOut.Count));
+        Assert.Equal(6, FolderReport.Create(request).Count);
+    }
+
     private DatasetRequest Request(DatasetKind kind) => _tree.Request(kind, 4) with { Validation = 0.25 };
 
     private List<string> List(DatasetRequest request) =>

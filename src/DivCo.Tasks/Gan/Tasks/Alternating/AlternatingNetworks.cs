@@ -17,13 +17,15 @@ internal interface IGenerator
     (int Least, int Multiple)? InputSides => null;
 
     /// <param name="latents">[rows, latent dim].</param>
-    /// <param name="conditions">One-hot labels [rows, classes], or images [rows, C, H, W].</param>
+    /// <param name="conditions">One-hot labels [samples, classes], or images [samples, C, H, W].</param>
+    /// <param name="order">Order of the latents. Null if there is one for each sample, or several such groups one after the other.</param>
     /// <returns>Images [rows, C, H, W] in [-1, 1].</returns>
     Tensor Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
         Tensor latents,
-        Tensor conditions
+        Tensor conditions,
+        LatentRows? order = null
     );
 }
 
@@ -75,6 +77,7 @@ internal sealed class AlternatingNetworks
         DiscriminatorParameters = task.Allocate(Discriminator.Parameters);
         DiscriminatorStatistics = task.AllocateIfAny(Discriminator.Statistics);
         FrozenHead = task.AllocateIfAny(Heads.Frozen);
+        MixesRows = model.Norm == Norm.Batch && task.Config.Paired is null;
         LatentHead = task.AllocateIfAny(task.Terms.EstimatesLatents ? Heads.LatentHeadParameters : null);
     }
 
@@ -97,6 +100,9 @@ internal sealed class AlternatingNetworks
 
     /// <summary>Weights of the layer that estimates latents from the discriminator's last feature maps. Null if no loss term needs it.</summary>
     public FlatTensors? LatentHead { get; }
+
+    /// <summary>True if the networks have batch norm, so that a row's result depends on the other rows of its call.</summary>
+    public bool MixesRows { get; }
 
     /// <summary>Creates the generator. Networks for pairs ignore the number of classes.</summary>
     public static IGenerator CreateGenerator(ModelConfig model, int classes) =>

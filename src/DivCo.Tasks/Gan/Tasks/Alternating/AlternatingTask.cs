@@ -16,6 +16,7 @@ internal sealed class AlternatingTask : GanTask
     private readonly AlternatingNetworks _networks;
     private readonly ShardedSampler _sampler;
     private readonly AugmentationStream _augmentations;
+    private readonly ShardLatents _judged;
 
     /// <inheritdoc/>
     public AlternatingTask(
@@ -33,6 +34,7 @@ internal sealed class AlternatingTask : GanTask
         };
         _networks = new AlternatingNetworks(this);
         _augmentations = new AugmentationStream(config.Seed);
+        _judged = Latents.OnlyJudged();
         NameNetwork(TrainedNetworks.Discriminator, _networks.DiscriminatorParameters);
         Generating = [_networks.GeneratorParameters];
         Updates =
@@ -65,7 +67,7 @@ internal sealed class AlternatingTask : GanTask
             Find(state, _networks.Generator.Parameters)!.Constants,
             new CallBuffers(Find(state, _networks.Generator.Statistics), Result: null),
             Device.Upload(latents),
-            LatentRows.Repeat(input, latents.shape[0] / input.shape[0])
+            input
         );
 
     private ShardTensors TensorsOfLast(int shard) => TensorsOf(shard, Config.DiscriminatorUpdates - 1);
@@ -74,8 +76,15 @@ internal sealed class AlternatingTask : GanTask
         {
             using var scope = NewDisposeScope();
             var inputs = Inputs.GetOrCreate((shard, batch), step => Fill(step, batch, shard));
-            return new ShardTensors(this, _networks, shard, batch, inputs);
+            return new ShardTensors(this, _networks, shard, batch, LatentsOf(batch).RowsAt(Inputs.Step, shard), inputs);
         });
+
+    /// <summary>
+    /// Returns the source of a batch's latents. Only the last batch trains the generator, so the others need only the images that the discriminator
+    /// judges, unless batch norm makes these depend on the rest.
+    /// </summary>
+    private ShardLatents LatentsOf(int batch) =>
+        batch == Config.DiscriminatorUpdates - 1 || _networks.MixesRows ? Latents : _judged;
 
     /// <summary>Creates the inputs of a shard for one batch.</summary>
     /// <returns>The inputs of <see cref="ShardTensors"/>, in host memory.</returns>
@@ -84,7 +93,7 @@ internal sealed class AlternatingTask : GanTask
         var time = Time(step, batch);
         var samples = Latents.Samples;
         var first = Latents.FirstOf(shard);
-        var latents = Latents.Draw(Latents.RowsAt(step, shard), time, shard);
+        var latents = LatentsOf(batch).Draw(LatentsOf(batch).RowsAt(step, shard), time, shard);
         var conditions = new HostTensor<float>([samples, .. _dataset.ConditionShape]);
         var images = new HostTensor<float>([samples, .. _dataset.ImageSize.Shape(_dataset.Channels)]);
         var given = conditions.Values;

@@ -3,7 +3,6 @@ using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
-using static TorchSharp.torch.nn;
 
 namespace DivCo.Tasks.Gan.Alternating;
 
@@ -91,25 +90,20 @@ internal sealed class DcganDiscriminator : IDiscriminator
         var norms = new NormLayers(_model.Norm, statistics);
         var weight = Weight(parameters, statistics, 1);
         var bias = parameters[$"{Layer(1)}.bias"];
-        var x = Projects
-            ? functional.conv2d(images, weight, bias, [2, 2], [1, 1])
-            : ConvolveWithPlanes(weight, bias, images, labels);
-        LayerWatch.Note(Layer(1), x);
+        var x = Projects ? Halve(images, weight, bias) : ConvolveWithPlanes(weight, bias, images, labels);
+        x = Torch.Layers.LeakyRelu(LayerWatch.Note(Layer(1), x));
         foreach (var layer in Layers.Skip(1))
         {
-            x = functional.conv2d(
-                Torch.Layers.LeakyRelu(x),
-                Weight(parameters, statistics, layer),
-                parameters[$"{Layer(layer)}.bias"],
-                [2, 2],
-                [1, 1]
-            );
+            x = Halve(x, Weight(parameters, statistics, layer), parameters[$"{Layer(layer)}.bias"]);
             LayerWatch.Note(Layer(layer), x);
-            x = norms.Apply($"{Layer(layer)}.norm", parameters, x);
+            x = norms.Apply($"{Layer(layer)}.norm", parameters, x, Activation.LeakyRelu);
         }
 
-        return Torch.Layers.LeakyRelu(x);
+        return x;
     }
+
+    private static Tensor Halve(Tensor x, Tensor weight, Tensor? bias) =>
+        Torch.Layers.Convolve(x, weight, bias, stride: 2, padding: 1);
 
     /// <summary>
     /// Convolves each image together with a plane of ones for its class. That plane contributes the same map to every image of a class, so the map is
@@ -117,24 +111,18 @@ internal sealed class DcganDiscriminator : IDiscriminator
     /// </summary>
     private static Tensor ConvolveWithPlanes(Tensor weight, Tensor bias, Tensor images, Tensor labels)
     {
-        var channels = images.shape[1];
-        var classes = labels.shape[1];
+        var channels = images.Shape[1];
+        var classes = labels.Shape[1];
         var parts = weight.split([channels, classes], 1);
-        var x = functional.conv2d(images, parts[0].contiguous(), bias, [2, 2], [1, 1]);
+        var x = Halve(images, parts[0].contiguous(), bias);
         var ofClasses = parts[1].transpose(0, 1).reshape(-1, 1, 4, 4);
-        var maps = functional.conv2d(
-            images.new_ones(1, 1, images.shape[2], images.shape[3]),
-            ofClasses,
-            null,
-            [2, 2],
-            [1, 1]
-        );
-        return addmm(x.flatten(1), labels, maps.view(classes, -1), 1, 1).view(x.shape);
+        var maps = Halve(images.new_ones(1, 1, images.Shape[2], images.Shape[3]), ofClasses, bias: null);
+        return Torch.Layers.AddMixtures(x, labels, maps.view(classes, -1, x.Shape[2], x.Shape[3]));
     }
 
     private Tensor Logits(IReadOnlyDictionary<string, Tensor> parameters, CallBuffers statistics, Tensor trunk) =>
-        functional
-            .conv2d(
+        Torch
+            .Layers.Convolve(
                 trunk,
                 Weight(parameters, statistics, _channels.Length),
                 parameters[$"{Layer(_channels.Length)}.bias"]

@@ -2,7 +2,6 @@ using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
-using static TorchSharp.torch.nn;
 
 namespace DivCo.Tasks.Gan.Alternating;
 
@@ -53,11 +52,13 @@ internal sealed class DcganGenerator : IGenerator
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
         Tensor latents,
-        Tensor labels
+        Tensor conditions,
+        LatentRows? order = null
     )
     {
+        var labels = LatentRows.Expand(conditions, latents.Shape[0], order);
         var norms = new NormLayers(_model.Norm, statistics);
-        var x = cat([latents, Resizes ? labels.mul(_labelGain) : labels], 1).view(latents.shape[0], -1, 1, 1);
+        var x = cat([latents, Resizes ? labels.mul(_labelGain) : labels], 1).view(latents.Shape[0], -1, 1, 1);
         foreach (var layer in Layers)
         {
             var name = Layer(layer);
@@ -66,12 +67,12 @@ internal sealed class DcganGenerator : IGenerator
             {
                 1 => LayerWatch.Note(
                     name,
-                    functional.conv_transpose2d(x, parameters[$"{name}.weight"], parameters[$"{name}.bias"])
+                    Torch.Layers.ConvolveTransposed(x, parameters[$"{name}.weight"], parameters[$"{name}.bias"])
                 ),
                 _ when Resizes => Torch.Layers.ResizeAndConvolve(parameters, name, x, size),
                 _ => Torch.Layers.ConvolveTransposed(parameters, name, x, size: size),
             };
-            x = layer == _channels.Length - 1 ? x.tanh() : norms.Apply($"{name}.norm", parameters, x).relu();
+            x = layer == _channels.Length - 1 ? x.tanh() : norms.Apply($"{name}.norm", parameters, x, Activation.Relu);
         }
 
         return x;

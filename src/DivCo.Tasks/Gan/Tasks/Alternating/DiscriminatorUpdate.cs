@@ -44,12 +44,12 @@ internal sealed class DiscriminatorUpdate(
         var fake = Discriminate(fakeCall, fakes, Judged(ofFakes.ApplyToConditions(tensors.Conditions)));
         List<NamedSum> sums =
         [
-            new(Real, MultiScaleLoss.Sum(real.Logits, adversarial.Real), reals.shape[0]),
-            new(Fake, MultiScaleLoss.Sum(fake.Logits, adversarial.Fake), fakes.shape[0]),
+            new(Real, MultiScaleLoss.Sum(real.Logits, adversarial.Real), reals.Shape[0]),
+            new(Fake, MultiScaleLoss.Sum(fake.Logits, adversarial.Fake), fakes.Shape[0]),
         ];
         if (config.R1 > 0)
         {
-            sums.Add(new(Penalty, GradientPenalty.Sum(real.Logits, reals), reals.shape[0]));
+            sums.Add(new(Penalty, GradientPenalty.Sum(real.Logits, reals), reals.Shape[0]));
         }
 
         return new ShardOutput(

@@ -1,7 +1,6 @@
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
-using static TorchSharp.torch.nn;
 
 namespace DivCo.Tasks.Gan.Alternating;
 
@@ -44,7 +43,7 @@ internal sealed class FeatureHeads(ModelConfig model, long[] trunk, EncoderHead 
         (
             Frozen.Tensors.Count == 0
                 ? trunk
-                : functional.conv2d(trunk, frozen[$"{Projection}.weight"], frozen[$"{Projection}.bias"])
+                : Layers.Convolve(trunk, frozen[$"{Projection}.weight"], frozen[$"{Projection}.bias"])
         ).flatten(1);
 
     /// <summary>Estimates the latents that images were generated from.</summary>
@@ -52,5 +51,5 @@ internal sealed class FeatureHeads(ModelConfig model, long[] trunk, EncoderHead 
     /// <param name="trunk">[rows, C, H, W].</param>
     /// <returns>[rows, latent dim].</returns>
     public static Tensor EstimateLatents(IReadOnlyDictionary<string, Tensor> head, Tensor trunk) =>
-        functional.conv2d(trunk, head[$"{LatentHead}.weight"], head[$"{LatentHead}.bias"]).flatten(1);
+        Layers.Convolve(trunk, head[$"{LatentHead}.weight"], head[$"{LatentHead}.bias"]).flatten(1);
 }

@@ -33,10 +33,11 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
     public override ShardOutput Forward(int shard)
     {
         var tensors = shards(shard);
-        var output = Discriminate(tensors);
+        var seen = ChooseSeenRows(tensors.Rows);
+        var output = Discriminate(tensors, seen);
         return new ShardOutput(
             tensors.Rows.HoldsQueries ? Pack(Sums(tensors, output)) : null,
-            tensors.Rows.Contrasted > 0 ? Features(tensors.Rows.Contrast(output.Trunk)) : null,
+            tensors.Rows.Contrasted > 0 ? Features(seen.Contrast(output.Trunk)) : null,
             [.. new[] { tensors.GeneratorStatistics }.OfType<FlatTensors>()]
         );
     }
@@ -52,14 +53,19 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         return [.. terms, .. Task.Terms.Losses(means)];
     }
 
-    private DiscriminatorOutput Discriminate(ShardTensors tensors)
+    /// <summary>Returns the rows that go through the discriminator. No term reads its result for second codes that it doesn't judge.</summary>
+    private LatentRows ChooseSeenRows(LatentRows all) =>
+        all.Second == SecondCode.Compared && !networks.MixesRows ? all with { Second = SecondCode.None } : all;
+
+    private DiscriminatorOutput Discriminate(ShardTensors tensors, LatentRows rows)
     {
+        var images = rows == tensors.Rows ? tensors.Generate() : tensors.Generate().narrow(0, 0, rows.Count);
         var augmentation = tensors.DrawAugmentation(real: false);
         return networks.Discriminator.Forward(
             networks.DiscriminatorParameters.Constants,
             tensors.NewCall(),
-            augmentation.Apply(tensors.Generate(), tensors.Rows),
-            tensors.Rows.Expand(augmentation.ApplyToConditions(tensors.Conditions))
+            augmentation.Apply(images, rows),
+            rows.Expand(augmentation.ApplyToConditions(tensors.Conditions))
         );
     }
 
@@ -74,7 +80,7 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
             code => (rows.Code(images, code), rows.Code(tensors.Latents, code)),
             () => (FeatureHeads.EstimateLatents(networks.LatentHead!.Leaves, judged.Trunk), codes)
         );
-        List<NamedSum> sums = [new(Adversarial, adversarial, judged.Logits.shape[0]), .. Task.Terms.Sums(samples)];
+        List<NamedSum> sums = [new(Adversarial, adversarial, judged.Logits.Shape[0]), .. Task.Terms.Sums(samples)];
         if (Config.Paired is not null)
         {
             sums.Add(Distance.Sum(TargetDistance, rows.Queries(images), tensors.Reals));

@@ -45,9 +45,11 @@ internal sealed class ModulatedUNet : IGenerator
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
         Tensor latents,
-        Tensor conditions
+        Tensor conditions,
+        LatentRows? order = null
     )
     {
+        // The latent first acts after the innermost resize convolution. Everything before that runs once for each condition.
         List<Tensor> levels = [conditions];
         for (var level = 1; level <= _depth; level++)
         {
@@ -61,14 +63,17 @@ internal sealed class ModulatedUNet : IGenerator
             using var scope = NewDisposeScope();
             var skip = levels[level - 1];
             var style = Layers.Linear(parameters, Style(level), latents).mul(_styleGain);
-            var scaleAndShift = style.view(latents.shape[0], 2, -1, 1, 1).unbind(1);
-            x = Layers.Normalize(Layers.ResizeAndConvolve(parameters, Up(level), x, Layers.SizeOf(skip)));
-            x = Layers.Add(x * scaleAndShift[0].add(Layers.One, Layers.One), scaleAndShift[1]).relu();
-            x = level > 1 ? cat([x, skip], 1) : x;
+            var scaleAndShift = style.view(latents.Shape[0], 2, -1).unbind(1);
+            x = Layers.ResizeAndConvolve(parameters, Up(level), x, Layers.SizeOf(skip));
+            var scales = scaleAndShift[0].add(Layers.One, Layers.One);
+            x = Norms.Instance(level == _depth ? Expand(x) : x, scales, scaleAndShift[1], Activation.Relu);
+            x = level > 1 ? cat([x, Expand(skip)], 1) : x;
             x.MoveToOuterDisposeScope();
         }
 
         return Layers.Convolve(parameters, ToImage, x).tanh();
+
+        Tensor Expand(Tensor samples) => LatentRows.Expand(samples, latents.Shape[0], order);
     }
 
     private static string Down(int level) => $"generator.down{level}";

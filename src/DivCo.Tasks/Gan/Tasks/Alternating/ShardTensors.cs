@@ -18,13 +18,20 @@ internal sealed class ShardTensors : IDisposable
 
     /// <param name="batch">Number of the batch within the step.</param>
     /// <param name="inputs">Latents, conditions and real images.</param>
-    public ShardTensors(AlternatingTask task, AlternatingNetworks networks, int shard, int batch, Tensor[] inputs)
+    public ShardTensors(
+        AlternatingTask task,
+        AlternatingNetworks networks,
+        int shard,
+        int batch,
+        LatentRows rows,
+        Tensor[] inputs
+    )
     {
         _task = task;
         _networks = networks;
         _shard = shard;
         _batch = batch;
-        Rows = task.RowsOf(shard);
+        Rows = rows;
         var typed = Array.ConvertAll(inputs, input => input.to(task.Type).DetachFromDisposeScope());
         Latents = typed[0];
         Conditions = typed[1];
@@ -83,7 +90,8 @@ internal sealed class ShardTensors : IDisposable
                 _networks.GeneratorParameters.Leaves,
                 new CallBuffers(_networks.GeneratorStatistics, GeneratorStatistics),
                 Latents,
-                Rows.Expand(Conditions)
+                Conditions,
+                Rows
             )
             .DetachFromDisposeScope();
         return _images;

@@ -41,11 +41,10 @@ internal sealed class TargetDiscriminator : IDiscriminator
         Tensor conditions
     )
     {
-        var trunk = images;
-        for (var layer = 1; layer <= _halvings; layer++)
+        var trunk = Layers.LeakyRelu(Layers.Convolve(parameters, Layer(1), images, stride: 2));
+        for (var layer = 2; layer <= _halvings; layer++)
         {
-            var halved = Layers.Convolve(parameters, Layer(layer), trunk, stride: 2);
-            trunk = Layers.LeakyRelu(layer == 1 ? halved : Layers.Normalize(halved));
+            trunk = Layers.ConvolveAndNormalize(parameters, Layer(layer), trunk, Activation.LeakyRelu, stride: 2);
         }
 
         return new(trunk, select =>

@@ -39,7 +39,7 @@ internal sealed class AdversarialTerms(GanTask task, PairedNetworks networks)
         Tensor WithInputs(Tensor rows, ShardAugmentation augmentation)
         {
             var inputs = augmentation.ApplyToConditions(images.Inputs);
-            return cat([LatentRows.Repeat(inputs, rows.shape[0] / inputs.shape[0]), augmentation.Apply(rows)], 1);
+            return cat([LatentRows.Repeat(inputs, rows.Shape[0] / inputs.Shape[0]), augmentation.Apply(rows)], 1);
         }
     }
 
@@ -53,14 +53,14 @@ internal sealed class AdversarialTerms(GanTask task, PairedNetworks networks)
     )
     {
         var cost = MultiScaleLoss.Sum(discriminator.Forward(parameters.Constants, fakes), task.Adversarial.Generator);
-        sums.Add(new(terms.Cost, cost, fakes.shape[0]));
+        sums.Add(new(terms.Cost, cost, fakes.Shape[0]));
         var (real, fake) = DiscriminatorLosses.Sum(
             images => discriminator.Forward(parameters.Leaves, images),
             reals,
             fakes,
             task.Adversarial
         );
-        sums.Add(new(terms.Real, real, reals.shape[0]));
-        sums.Add(new(terms.Fake, fake, fakes.shape[0]));
+        sums.Add(new(terms.Real, real, reals.Shape[0]));
+        sums.Add(new(terms.Fake, fake, fakes.Shape[0]));
     }
 }

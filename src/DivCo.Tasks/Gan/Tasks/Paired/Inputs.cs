@@ -67,7 +67,7 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
             return new ShardImages(inputs, targets, rows, codes, null, images);
         }
 
-        var parts = images.split([Samples, codes.shape[0]]);
+        var parts = images.split([Samples, codes.Shape[0]]);
         return new ShardImages(inputs, targets, rows, codes, parts[0], parts[1]);
     }
 
@@ -94,7 +94,7 @@ internal sealed class ShardBatch(GanTask task, PairedNetworks networks, ImagePai
     {
         var noise = task.DrawNoise(StreamPurpose.PosteriorNoise, task.Grid.SliceOf(shard), index: 0, task.LatentDim);
         var (mean, logVariance) = networks.Encoder!.Forward(networks.EncoderParameters!.Leaves, targets);
-        sums.Add(new(Quantity.Divergence, GaussianPrior.Divergence(mean, logVariance), targets.shape[0]));
+        sums.Add(new(Quantity.Divergence, GaussianPrior.Divergence(mean, logVariance), targets.Shape[0]));
         return GaussianPrior.Sample(mean, logVariance, noise);
     }
 

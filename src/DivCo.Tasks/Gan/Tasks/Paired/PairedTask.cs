@@ -47,7 +47,7 @@ internal sealed class PairedTask : GanTask
     ) =>
         _networks.Generator.Forward(
             Find(state, _networks.Generator.Parameters)!.Constants,
-            input.repeat(latents.shape[0] / input.shape[0], 1, 1, 1),
+            input.repeat(latents.Shape[0] / input.Shape[0], 1, 1, 1),
             Device.Upload(latents)
         );
 }

@@ -45,18 +45,16 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
             _adversarialTerms.Add(shard, images, judged, () => batch.OtherTargets(shard), sums);
         }
 
-        Tensor? found = null;
-        var samples = new ShardSamples(order.HoldsQueries ? Code : null, () => (Found(), images.Codes));
+        var found = Task.Terms.SummedTerms.Any(term => term.Objective.EstimatesLatents)
+            ? EstimateLatents(images.Random)
+            : null;
+        var samples = new ShardSamples(order.HoldsQueries ? Code : null, () => (found!, images.Codes));
         sums.AddRange(Task.Terms.Sums(samples));
-        var rows = order.Contrasted > 0 ? Features(images, Found) : null;
+        var rows = order.Contrasted > 0 ? Normalize(Features(images, found)) : null;
         return new ShardOutput(Pack(sums)?.MoveToOuterDisposeScope(), rows?.MoveToOuterDisposeScope(), []);
 
         (Tensor Images, Tensor Latents) Code(int code) =>
             (order.Code(images.Random, code), order.Code(images.Codes, code));
-
-        // Estimates the latents of the images. The encoder's parameters are constants here, so the encoder gets no gradient.
-        Tensor Found() =>
-            found ??= networks.Encoder!.Forward(networks.EncoderParameters!.Constants, images.Random).Mean;
     }
 
     protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means)
@@ -87,13 +85,19 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
                 : Layers.Add(means[first], means[ofSecondDiscriminator]);
     }
 
-    private Tensor Features(ShardImages images, Func<Tensor> found) =>
-        Normalize(
-            ComparesMeans
-                ? images.Rows.Contrast(found())
-                : networks.Generator.Features(
-                    networks.GeneratorParameters.Constants,
-                    images.Rows.Contrast(images.Random)
-                )
-        );
+    /// <summary>Estimates the latents of images. The encoder's parameters are constants here, so the encoder gets no gradient.</summary>
+    private Tensor EstimateLatents(Tensor images) =>
+        networks.Encoder!.Forward(networks.EncoderParameters!.Constants, images).Mean;
+
+    /// <param name="found">The estimated latents of all images. Null if no other term has needed them.</param>
+    private Tensor Features(ShardImages images, Tensor? found)
+    {
+        var order = images.Rows;
+        if (!ComparesMeans)
+        {
+            return networks.Generator.Features(networks.GeneratorParameters.Constants, order.Contrast(images.Random));
+        }
+
+        return found is null ? EstimateLatents(order.Contrast(images.Random)) : order.Contrast(found);
+    }
 }

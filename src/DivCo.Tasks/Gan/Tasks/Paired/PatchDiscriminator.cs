@@ -51,10 +51,11 @@ internal sealed class PatchDiscriminator(ModelConfig model, string name, long ch
     private Tensor Judge(IReadOnlyDictionary<string, Tensor> parameters, int scale, Tensor x)
     {
         var last = _halvings + 2;
-        for (var layer = 1; layer < last; layer++)
+        x = Layers.LeakyRelu(Layers.Convolve(parameters, Layer(name, scale, 1), x, stride: 2));
+        for (var layer = 2; layer < last; layer++)
         {
-            x = Layers.Convolve(parameters, Layer(name, scale, layer), x, stride: layer <= _halvings ? 2 : 1);
-            x = Layers.LeakyRelu(layer == 1 ? x : Layers.Normalize(x));
+            var stride = layer <= _halvings ? 2 : 1;
+            x = Layers.ConvolveAndNormalize(parameters, Layer(name, scale, layer), x, Activation.LeakyRelu, stride);
         }
 
         return Layers.Convolve(parameters, Layer(name, scale, last), x);

@@ -33,14 +33,19 @@ internal sealed class ResNetEncoder(ModelConfig model)
         var x = Layers.Convolve(parameters, $"{Prefix}.layer1", images, stride: 2);
         for (var block = 1; block <= _blocks; block++)
         {
-            var residual = Layers.Convolve(parameters, $"{Block(block)}.layer1", Layers.LeakyRelu(Layers.Normalize(x)));
-            residual = Layers.Convolve(
+            var residual = Norms.Instance(x, Activation.LeakyRelu);
+            residual = Layers.ConvolveAndNormalize(
                 parameters,
-                $"{Block(block)}.layer2",
-                Layers.LeakyRelu(Layers.Normalize(residual))
+                $"{Block(block)}.layer1",
+                residual,
+                Activation.LeakyRelu
             );
+
+            // BicycleGAN pools the result of a convolution. Pooling its input instead gives the same values with a quarter of the multiplications.
+            var means = nn.functional.avg_pool2d(residual, [2, 2], [1, 1], [1, 1], false, count_include_pad: true);
+            residual = Layers.Convolve(parameters, $"{Block(block)}.layer2", means, stride: 2, padding: 0);
             var shortcut = Layers.Convolve(parameters, $"{Block(block)}.shortcut", Layers.Pool(x, 2), padding: 0);
-            x = Layers.Add(Layers.Pool(residual, 2), shortcut);
+            x = Layers.Add(residual, shortcut);
         }
 
         var pooled = Layers.PoolToGrid(Layers.LeakyRelu(x), cells: 1).flatten(1);

@@ -52,7 +52,7 @@ internal sealed class UNet(ModelConfig model)
         {
             using var scope = NewDisposeScope();
             using var skip = outputs[level - 1]; // the level's input without the latent and before the activation
-            x = cat([Layers.Normalize(Double(parameters, level, x, skip)), skip], 1).MoveToOuterDisposeScope();
+            x = cat([Norms.Instance(Double(parameters, level, x, skip)), skip], 1).MoveToOuterDisposeScope();
         }
 
         return Double(parameters, 1, x, inputs).tanh();
@@ -66,7 +66,7 @@ internal sealed class UNet(ModelConfig model)
     /// <returns>[rows, features], not normalised.</returns>
     public Tensor Features(IReadOnlyDictionary<string, Tensor> parameters, Tensor images)
     {
-        var latents = images.new_zeros([images.shape[0], model.LatentDim], images.dtype);
+        var latents = images.new_zeros([images.Shape[0], model.LatentDim], images.dtype);
         var pooled = new List<Tensor>();
         var x = images;
         for (var level = 1; level <= _depth; level++)
@@ -115,5 +115,5 @@ internal sealed class UNet(ModelConfig model)
         return Layers.ConvolveTransposed(parameters, Up(level), active, size: Layers.SizeOf(skip));
     }
 
-    private Tensor Norm(int level, Tensor x) => level == 1 || level == _depth ? x : Layers.Normalize(x);
+    private Tensor Norm(int level, Tensor x) => level == 1 || level == _depth ? x : Norms.Instance(x);
 }

@@ -48,9 +48,10 @@ internal sealed class AttributeEncoder
             .ConvolveReflected(parameters, $"{block}.layer1", x.leaky_relu(Layers.Slope), 1, 1)
             .leaky_relu(Layers.Slope);
         var shortcut = Layers.ConvolveReflected(parameters, $"{block}.shortcut", functional.avg_pool2d(x, 2, 2), 1, 0);
-        return functional
-            .avg_pool2d(Layers.ConvolveReflected(parameters, $"{block}.layer2", inner, 1, 1), 2, 2)
-            .add(shortcut, Layers.One);
+
+        // DRIT pools the result of a convolution. Pooling its input instead gives the same values with a quarter of the multiplications.
+        var means = functional.avg_pool2d(Layers.PadReflected(inner, 1), 2, 1);
+        return Layers.Add(Layers.Convolve(parameters, $"{block}.layer2", means, stride: 2, padding: 0), shortcut);
     }
 
     private static string Name(Domain domain) => domain == Domain.A ? $"{Prefix}.a" : $"{Prefix}.b";

@@ -47,8 +47,8 @@ internal sealed class ContentEncoder
     public static Tensor Forward(IReadOnlyDictionary<string, Tensor> parameters, Domain domain, Tensor images)
     {
         var x = Layers.ConvolveReflected(parameters, Layer(domain, 1), images, 1, 3).leaky_relu(Layers.SmallSlope);
-        x = Layers.Normalize(Layers.ConvolveReflected(parameters, Layer(domain, 2), x, 2, 1)).relu();
-        x = Layers.Normalize(Layers.ConvolveReflected(parameters, Layer(domain, 3), x, 2, 1)).relu();
+        x = Halve(parameters, Layer(domain, 2), x);
+        x = Halve(parameters, Layer(domain, 3), x);
         for (var block = 1; block <= Blocks; block++)
         {
             x = Layers.Residual(parameters, Block(domain, block), x);
@@ -63,6 +63,16 @@ internal sealed class ContentEncoder
     /// </summary>
     /// <returns>[rows, features], not normalised.</returns>
     public static Tensor Features(Tensor contents) => Layers.PoolToGrid(contents, FeatureGrid).flatten(1);
+
+    private static Tensor Halve(IReadOnlyDictionary<string, Tensor> parameters, string layer, Tensor x) =>
+        Layers.ConvolveAndNormalize(
+            parameters,
+            layer,
+            Layers.PadReflected(x, 1),
+            Activation.Relu,
+            stride: 2,
+            padding: 0
+        );
 
     private static string Layer(Domain domain, int layer) => $"{Prefix}.{DomainName(domain)}.layer{layer}";
 

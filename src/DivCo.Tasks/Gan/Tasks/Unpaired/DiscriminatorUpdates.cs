@@ -71,7 +71,7 @@ internal sealed class ImageDiscriminatorUpdate(
     private Tensor SumLosses(DiscriminatorLoss loss, int shard)
     {
         var (reals, fakes) = loss.Images(shard);
-        using var latents = (fakes.shape[0] / reals.shape[0]).ToScalar();
+        using var latents = (fakes.Shape[0] / reals.Shape[0]).ToScalar();
         var (real, fake) = DiscriminatorLosses.Sum(
             images => loss.Network.Forward(networks.DiscriminatorParameters.Leaves, images),
             inputs.Augment(shard, reals, real: true),

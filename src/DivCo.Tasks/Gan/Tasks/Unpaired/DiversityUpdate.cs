@@ -39,6 +39,8 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
             UnpairedEncoder.Attribute => Config.Model.LatentDim,
         };
 
+    private bool HasCycleTerm => Config.Unpaired is { EncodesAttributes: false, LambdaL1: > 0 };
+
     public override ShardOutput Forward(int shard)
     {
         var slice = inputs.SliceOf(shard);
@@ -73,9 +75,9 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
             new("loss_adv_random", 1, means[Adversarial]),
             .. Task.Terms.Losses(means, Directions),
         ];
-        if (!Config.Unpaired!.EncodesAttributes)
+        if (HasCycleTerm)
         {
-            losses.Add(new(MetricNames.LossCycle, Config.Unpaired.LambdaL1, means[Cycle]));
+            losses.Add(new(MetricNames.LossCycle, Config.Unpaired!.LambdaL1, means[Cycle]));
         }
 
         return losses;
@@ -86,7 +88,7 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
     private List<NamedSum> Sums(int shard, LatentRows order, Tensor[] reals, Tensor[] images, Tensor latents)
     {
         List<NamedSum> sums = [];
-        if (!Config.Unpaired!.EncodesAttributes)
+        if (HasCycleTerm)
         {
             using var elements = (Config.Model.Channels * Config.Model.ImageSize.Pixels).ToScalar();
             var distance = Reconstruct(inputs.SliceOf(shard), order, reals, images);

@@ -9,6 +9,11 @@ namespace DivCo.Tasks.Gan.Unpaired;
 /// variants, this is the one that joins the latent to the feature maps: each element of the latent becomes a map with this value in every pixel. The
 /// latent is joined before the domain's own residual blocks, and again before each later layer.
 /// </summary>
+/// <remarks>
+/// The residual blocks and most of the next layer run once for each content, however many latents it has. A latent's maps are constant, and so is
+/// their convolution, because the padding reflects. Instance norm removes that constant. So the latent only passes the blocks on their shortcuts,
+/// and the blocks can run with latent 0. The next layer is linear, so the latent's part of its result can be added afterwards.
+/// </remarks>
 internal sealed class Generator
 {
     private const string Prefix = "generator";
@@ -25,38 +30,80 @@ internal sealed class Generator
     public TensorLayout Parameters { get; }
 
     /// <summary>Generates images.</summary>
-    /// <param name="contents">[rows, 4 width, H / 4, W / 4].</param>
+    /// <param name="contents">[samples, 4 width, H / 4, W / 4].</param>
     /// <param name="latents">[rows, latent dim].</param>
+    /// <param name="order">Order of the latents. Null if there is one for each content, or several such groups one after the other.</param>
     /// <returns>Images of the domain [rows, C, H, W] in (-1, 1).</returns>
     public static Tensor Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
         Domain domain,
         Tensor contents,
-        Tensor latents
+        Tensor latents,
+        LatentRows? order = null
     )
     {
-        var x = Layers.AppendLatents(Layers.Residual(parameters, Shared, contents), latents);
+        var maps = RunDomainBlocks(parameters, domain, RunSharedBlock(parameters, contents), latents.Shape[1]);
+        return Finish(parameters, domain, LatentRows.Expand(maps, latents.Shape[0], order), latents);
+    }
+
+    /// <summary>Runs the first part of <see cref="Forward"/>, which is the same for both domains.</summary>
+    public static Tensor RunSharedBlock(IReadOnlyDictionary<string, Tensor> parameters, Tensor contents) =>
+        Layers.Residual(parameters, Shared, contents);
+
+    /// <summary>Runs the second part of <see cref="Forward"/>, which is the same for all latents.</summary>
+    /// <param name="shared">The result of <see cref="RunSharedBlock"/>.</param>
+    /// <returns>The result of the first transposed convolution for latent 0.</returns>
+    public static Tensor RunDomainBlocks(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        Domain domain,
+        Tensor shared,
+        long latentDim
+    )
+    {
+        var zero = shared.new_zeros([shared.Shape[0], latentDim], shared.dtype);
+        var x = Layers.AppendLatents(shared, zero);
         for (var block = 1; block <= Blocks; block++)
         {
             x = Layers.Residual(parameters, $"{Name(domain)}.block{block}", x);
         }
 
-        for (var layer = 1; layer <= 2; layer++)
-        {
-            x = Layers.ConvolveTransposed(
-                parameters,
-                $"{Name(domain)}.layer{layer}",
-                Layers.AppendLatents(x, latents),
-                kernel: 3
-            );
-            x = Layers.LayerNorm(parameters, $"{Name(domain)}.layer{layer}.norm", x).relu();
-        }
+        return Layers.ConvolveTransposed(parameters, Layer(domain, 1), Layers.AppendLatents(x, zero), kernel: 3);
+    }
 
-        var last = $"{Name(domain)}.layer3";
-        x = Layers.AppendLatents(x, latents);
-        x = nn.functional.conv_transpose2d(x, parameters[$"{last}.weight"], parameters[$"{last}.bias"]);
+    /// <summary>Runs the last part of <see cref="Forward"/>, which depends on the latents.</summary>
+    /// <param name="maps">The result of <see cref="RunDomainBlocks"/>, with one row for each latent.</param>
+    public static Tensor Finish(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        Domain domain,
+        Tensor maps,
+        Tensor latents
+    )
+    {
+        var x = Layers.Add(maps, ConvolveLatents(parameters[$"{Layer(domain, 1)}.weight"], latents, maps));
+        x = Norms.Layer(parameters, $"{Layer(domain, 1)}.norm", x, Activation.Relu);
+        x = Layers.ConvolveTransposed(parameters, Layer(domain, 2), Layers.AppendLatents(x, latents), kernel: 3);
+        x = Norms.Layer(parameters, $"{Layer(domain, 2)}.norm", x, Activation.Relu);
+
+        // The last kernel has one pixel, so the latent's maps only shift each channel. That saves a copy of the largest tensor.
+        var last = Layer(domain, 3);
+        var weights = parameters[$"{last}.weight"].split([x.Shape[1], latents.Shape[1]]);
+        var shift = addmm(parameters[$"{last}.bias"], latents, weights[1].flatten(1), 1, 1);
+        x = Layers.Add(Layers.ConvolveTransposed(x, weights[0], bias: null), shift.view(latents.Shape[0], -1, 1, 1));
         return LayerWatch.Note(last, x).tanh();
     }
+
+    /// <summary>Returns the latents' part of the first transposed convolution's result.</summary>
+    /// <param name="weight">Its last inputs are the latent's maps, twice: from the blocks' shortcuts, and joined again.</param>
+    /// <param name="maps">The rest of the result.</param>
+    private static Tensor ConvolveLatents(Tensor weight, Tensor latents, Tensor maps)
+    {
+        var dim = latents.Shape[1];
+        var both = weight.narrow(0, weight.Shape[0] - (2 * dim), 2 * dim).unflatten(0, 2, dim).sum(dim: 0);
+        var planes = latents.view(-1, dim, 1, 1).expand(-1, -1, maps.Shape[2] / 2, maps.Shape[3] / 2);
+        return Layers.ConvolveTransposed(planes, both, bias: null, stride: 2, padding: 1, extra: [1, 1]);
+    }
+
+    private static string Layer(Domain domain, int layer) => $"{Name(domain)}.layer{layer}";
 
     private static string Name(Domain domain) => domain == Domain.A ? $"{Prefix}.a" : $"{Prefix}.b";
 

@@ -17,24 +17,27 @@ namespace DivCo.Tasks.Gan.Unpaired;
 /// <param name="Mean">Mean of the attribute distribution that the encoder returns for each original image, [samples, latent dim].</param>
 /// <param name="LogVariance">Log variance of the same distributions.</param>
 /// <param name="Translated">Images generated from the contents of the other domain's images and the attributes of this domain's images.</param>
-/// <param name="Rebuilt">Images generated from the content and the attribute of the same original image.</param>
+/// <param name="Rebuilt">Images generated from the content and the attribute of the same original image. Null if <c>lambda_l1</c> is 0.</param>
 /// <param name="Random">
 /// Images generated from the contents of the other domain's images and random latents: first with all queries, then with the second codes, if there
 /// are any.
 /// </param>
-/// <param name="Cycled">Reconstructions of <paramref name="Reals"/> from the contents and attributes of the translated images.</param>
+/// <param name="Cycled">
+/// Reconstructions of <paramref name="Reals"/> from the contents and attributes of the translated images. Null if <c>lambda_l1</c> is 0.
+/// </param>
 internal sealed record DomainImages(
     Tensor Reals,
     Tensor Content,
     Tensor Mean,
     Tensor LogVariance,
     Tensor Translated,
-    Tensor Rebuilt,
+    Tensor? Rebuilt,
     Tensor Random,
-    Tensor Cycled
+    Tensor? Cycled
 )
 {
-    public IEnumerable<Tensor> Tensors => [Reals, Content, Mean, LogVariance, Translated, Rebuilt, Random, Cycled];
+    public IEnumerable<Tensor> Tensors =>
+        new[] { Reals, Content, Mean, LogVariance, Translated, Rebuilt, Random, Cycled }.OfType<Tensor>();
 }
 
 /// <summary>

@@ -31,12 +31,7 @@ internal static class Translation
     {
         var content = ContentEncoder.Forward(encoder, OtherDomain(domain), images);
         content = noise is null ? content : Layers.Add(content, noise);
-        return Generator.Forward(
-            generator,
-            domain,
-            order?.Expand(content) ?? LatentRows.Repeat(content, latents.shape[0] / images.shape[0]),
-            latents
-        );
+        return Generator.Forward(generator, domain, content, latents, order);
     }
 
     public static Domain OtherDomain(Domain domain) => (Domain)(1 - (int)domain);
@@ -60,7 +55,8 @@ internal sealed class AttributePass : IDisposable
     private readonly int _slice;
     private readonly DomainImages[] _domains;
 
-    public AttributePass(UnpairedNetworks networks, StepInputs inputs, int shard)
+    /// <param name="reconstructs">False if no loss term needs the reconstructions.</param>
+    public AttributePass(UnpairedNetworks networks, StepInputs inputs, int shard, bool reconstructs)
     {
         using var scope = NewDisposeScope();
         _networks = networks;
@@ -69,16 +65,20 @@ internal sealed class AttributePass : IDisposable
         var latents = inputs.JudgedLatents(shard);
         var reals = Array.ConvertAll(_both, domain => inputs.Images(domain, _slice));
         var own = Array.ConvertAll(_both, domain => Encode(domain, reals[(int)domain], EncoderCall.Originals));
+        var shared = Generator.RunSharedBlock(Weights, cat([own[0].Content, own[1].Content])).chunk(2);
         var made = Array.ConvertAll(_both, domain =>
-            Generate(domain, own[(int)domain], own[(int)Translation.OtherDomain(domain)].Content, latents)
+            Generate(
+                domain,
+                reconstructs ? shared[(int)domain] : null,
+                shared[(int)Translation.OtherDomain(domain)],
+                own[(int)domain].Attribute,
+                latents
+            )
         );
-        var again = Array.ConvertAll(_both, domain =>
-            Encode(domain, made[(int)domain].Translated, EncoderCall.Translations)
-        );
+        var cycled = reconstructs ? TranslateBack(Array.ConvertAll(made, images => images.Translated)) : null;
         _domains = Array.ConvertAll(_both, domain =>
         {
             var i = (int)domain;
-            var content = again[(int)Translation.OtherDomain(domain)].Content;
             return new DomainImages(
                 reals[i],
                 own[i].Content,
@@ -87,7 +87,7 @@ internal sealed class AttributePass : IDisposable
                 made[i].Translated,
                 made[i].Rebuilt,
                 made[i].Random,
-                Generator.Forward(networks.GeneratorParameters.Leaves, domain, content, again[i].Attribute)
+                cycled?[i]
             );
         });
         foreach (var tensor in _domains.SelectMany(domain => domain.Tensors))
@@ -97,6 +97,8 @@ internal sealed class AttributePass : IDisposable
     }
 
     public DomainImages this[Domain domain] => _domains[(int)domain];
+
+    private IReadOnlyDictionary<string, Tensor> Weights => _networks.GeneratorParameters.Leaves;
 
     public void Dispose()
     {
@@ -125,23 +127,37 @@ internal sealed class AttributePass : IDisposable
     }
 
     /// <summary>Generates all images of a domain in one call of the generator.</summary>
-    private (Tensor Translated, Tensor Rebuilt, Tensor Random) Generate(
-        Domain domain,
-        Parts own,
-        Tensor otherContent,
-        Tensor latents
-    )
+    /// <param name="own">The domain's contents after the generator's shared block. Null to rebuild no image.</param>
+    /// <param name="other">The same for the other domain.</param>
+    private Images Generate(Domain domain, Tensor? own, Tensor other, Tensor attribute, Tensor latents)
     {
         var samples = _inputs.Samples;
-        var images = Generator.Forward(
-            _networks.GeneratorParameters.Leaves,
-            domain,
-            cat([otherContent, own.Content, LatentRows.Repeat(otherContent, latents.shape[0] / samples)]),
-            cat([own.Attribute, own.Attribute, latents])
-        );
-        var parts = images.split([samples, samples, latents.shape[0]]);
-        return (parts[0], parts[1], parts[2]);
+        var contents = own is null ? other : cat([other, own]);
+        var maps = Generator.RunDomainBlocks(Weights, domain, contents, latents.Shape[1]);
+        var forLatents = LatentRows.Expand(maps.narrow(0, 0, samples), latents.Shape[0], order: null);
+        var attributes = LatentRows.Expand(attribute, contents.Shape[0], order: null);
+        var parts = Generator
+            .Finish(Weights, domain, cat([maps, forLatents]), cat([attributes, latents]))
+            .split([samples, contents.Shape[0] - samples, latents.Shape[0]]);
+        return new(Translated: parts[0], Rebuilt: own is null ? null : parts[1], Random: parts[2]);
     }
+
+    /// <summary>Encodes the translations of both domains, and swaps their contents and attributes back.</summary>
+    private Tensor[] TranslateBack(Tensor[] translated)
+    {
+        var again = Array.ConvertAll(_both, domain =>
+            Encode(domain, translated[(int)domain], EncoderCall.Translations)
+        );
+        var shared = Generator.RunSharedBlock(Weights, cat([again[1].Content, again[0].Content])).chunk(2);
+        return Array.ConvertAll(_both, domain =>
+        {
+            var attribute = again[(int)domain].Attribute;
+            var maps = Generator.RunDomainBlocks(Weights, domain, shared[(int)domain], attribute.Shape[1]);
+            return Generator.Finish(Weights, domain, maps, attribute);
+        });
+    }
+
+    private sealed record Images(Tensor Translated, Tensor? Rebuilt, Tensor Random);
 
     private sealed record Parts(Tensor Content, Tensor Mean, Tensor LogVariance, Tensor Attribute);
 }

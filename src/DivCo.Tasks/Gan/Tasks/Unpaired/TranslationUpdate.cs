@@ -37,7 +37,7 @@ internal sealed class TranslationUpdate(
         var pass = passes(shard);
         var a = OfDomain(shard, Domain.A, pass[Domain.A]);
         var b = OfDomain(shard, Domain.B, pass[Domain.B]);
-        var sums = SumNames.Select(name => new NamedSum(name, Layers.Add(a[name], b[name]), inputs.Samples));
+        var sums = a.Keys.Select(name => new NamedSum(name, Layers.Add(a[name], b[name]), inputs.Samples));
         return new ShardOutput(Pack([.. sums]), Rows: null, []);
     }
 
@@ -46,11 +46,16 @@ internal sealed class TranslationUpdate(
         [
             new("loss_adv", 1, means[Adversarial]),
             new("loss_content", 1, means[Content]),
-            new("loss_self", config.Unpaired!.LambdaL1, means[Self]),
-            new("loss_cycle", config.Unpaired.LambdaL1, means[Cycle]),
-            new("loss_content_norm", config.Unpaired.LambdaKl, means[ContentNorm]),
+            .. CreateReconstructionTerms(means),
+            new("loss_content_norm", config.Unpaired!.LambdaKl, means[ContentNorm]),
             new("loss_kl", config.Unpaired.LambdaKl, means[Kl]),
         ];
+
+    private LossTerm[] CreateReconstructionTerms(IReadOnlyDictionary<string, Tensor> means)
+    {
+        var weight = config.Unpaired!.LambdaL1;
+        return weight > 0 ? [new("loss_self", weight, means[Self]), new("loss_cycle", weight, means[Cycle])] : [];
+    }
 
     /// <summary>
     /// Returns the sums over a domain's samples, by name. Absolute differences and squares are averaged over the elements of a sample.
@@ -68,14 +73,19 @@ internal sealed class TranslationUpdate(
         );
         var pixels = Layers.Number(content, pass.Reals.NumberOfElements / inputs.Samples);
         var elements = Layers.Number(content, pass.Content.NumberOfElements / inputs.Samples);
-        return new()
+        var sums = new Dictionary<string, Tensor>
         {
             [Adversarial] = MultiScaleLoss.Sum(maps, adversarial.Generator),
             [Content] = _bce.Confusion(content),
-            [Self] = Distance.Sum(pass.Rebuilt, pass.Reals) / pixels,
-            [Cycle] = Distance.Sum(pass.Cycled, pass.Reals) / pixels,
             [ContentNorm] = GaussianPrior.SquaredNorm(pass.Content) / elements,
             [Kl] = GaussianPrior.Divergence(pass.Mean, pass.LogVariance),
         };
+        if (pass is { Rebuilt: { } rebuilt, Cycled: { } cycled })
+        {
+            sums[Self] = Distance.Sum(rebuilt, pass.Reals) / pixels;
+            sums[Cycle] = Distance.Sum(cycled, pass.Reals) / pixels;
+        }
+
+        return sums;
     }
 }

@@ -27,8 +27,9 @@ internal sealed class UnpairedTask : GanTask
         : base(config, dataset, device, type)
     {
         // With the contrastive term, the generator is judged on two images of each sample. Without extra_code, the second image is the first
-        // negative. If some samples have no negatives, a second code takes its place.
-        if (config.ContrastEvery > 1)
+        // negative. If some samples have no negatives, a second code takes its place. That includes a baseline in which the term has weight 0.
+        var isBaseline = config.Terms.Contains(new ObjectiveTerm(Objectives.Contrastive.Name, Weight: 0));
+        if (config.ContrastEvery > 1 || isBaseline)
         {
             Latents = new ShardLatents(config, Grid, Terms.Contrast is not null, SecondCode.Judged);
         }
@@ -99,7 +100,9 @@ internal sealed class UnpairedTask : GanTask
         );
 
     private AttributePass PassOf(int shard) =>
-        Cache(shard, nameof(AttributePass), () => new AttributePass(_networks, _inputs, shard));
+        Cache(shard, nameof(AttributePass), () =>
+            new AttributePass(_networks, _inputs, shard, reconstructs: Config.Unpaired!.LambdaL1 > 0)
+        );
 
     /// <summary>Returns images of a domain that were generated with random latents, as input for the discriminators.</summary>
     private Tensor Random(Domain domain, int shard)

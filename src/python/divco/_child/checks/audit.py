@@ -5,7 +5,7 @@ it fails, and names what a checkpoint lacks. It repairs nothing, and it never co
 which may have times.
 
 This child's rehearsal computes just what the real step would. So if the proofs are equal, the audit may keep that
-rehearsal as the step.
+rehearsal as the step. If the run stops before this rehearsal has begun, the audit leaves it out: it may validate.
 
 Several shards run both rehearsals together. Only if one of them finds a difference, each records the collectives of
 a third rehearsal, and looks for the cause alone.
@@ -16,6 +16,7 @@ import dataclasses
 
 from divco._child.checks.rehearsals import Plan, Rehearsals, muting
 from divco._child.checks.spared_files import sparing_files
+from divco._child.process import spans
 from divco._child.process.device import Device
 from divco._child.training.exchange.collectives import Collectives, RollCall
 from divco._child.training.results import Record, download_records
@@ -49,7 +50,8 @@ class _Result:
 class Audit:
     """One audit of the present state."""
 
-    def __init__(self, rehearsals: Rehearsals, plan: Plan, device: Device, collectives: Collectives):
+    def __init__(self, rehearsals: Rehearsals, plan: Plan, device: Device, collectives: Collectives, span_file: int):
+        self._span_file = span_file
         self._collectives = collectives
         self._rehearsals = rehearsals
         self._state = rehearsals.state
@@ -80,6 +82,8 @@ class Audit:
             old = self._rehearse(is_new=False)
             if old.error:
                 raise old.error
+            if skipped := self._skip_if_stopped(old):
+                return skipped
             new = self._rehearse(is_new=True)
             if old.proof != new.proof:
                 raise self._explain(old, new)
@@ -87,31 +91,43 @@ class Audit:
 
     def _compare_together(self, roll_call: RollCall, may_train: bool) -> messages.AuditResult | None:
         """Like `_train`, for all shards at once. Returns None in all of them if any has found a difference."""
-        result = None
+        result = skipped = None
         with muting() as output, contextlib.ExitStack() as undo:
             undo.callback(self._savepoint.restore)
             try:
                 with muting(), sparing_files():
                     new = self._rehearse(is_new=True)
-                with contextlib.nullcontext() if may_train else sparing_files():
-                    old = self._run_step(is_new=False)
-                if old.proof and old.proof == new.proof:
-                    result = self._accept(old, new, is_kept=may_train)
+                # The server only ends a span while all shards wait for it.
+                if roll_call.agree("has rehearsed"):
+                    skipped = self._skip_if_stopped(new)
+                if not skipped:
+                    with contextlib.nullcontext() if may_train else sparing_files():
+                        old = self._run_step(is_new=False)
+                    if old.proof and old.proof == new.proof:
+                        result = self._accept(old, new, is_kept=may_train)
             except StepError as error:
                 # Its subclasses are faults of a row or of this machine. Any other comes again, with its explanation.
                 if type(error) is not StepError:
                     raise
-            if not roll_call.agree("differs" if result is None else "is alike"):
+            if not roll_call.agree(f"is alike: {bool(result)}, has skipped: {bool(skipped)}"):
                 return None
             if result and may_train:
                 output.release()
                 undo.pop_all()
-        return result
+        return result or skipped
+
+    def _skip_if_stopped(self, first: _Result) -> messages.AuditResult | None:
+        """Returns the proof of the first rehearsal if the run stops. The next run audits this state again."""
+        if first.proof and spans.must_end(self._span_file):
+            return {"proof": first.proof, "failure": None, "carried": None, "record": None}
+        return None
 
     def _train(self, expected: messages.StateProof | None) -> messages.AuditResult:
         """Runs the step as a new child, and then as this one. Only undoes that if they differ."""
         with muting():
             new = _Result(expected) if expected else self._rehearse(is_new=True)
+        if skipped := self._skip_if_stopped(new):
+            return skipped
         with muting() as output:
             with contextlib.ExitStack() as undo:
                 undo.callback(self._savepoint.restore)

@@ -104,6 +104,7 @@ class Checks(messages.ChecksRole):
         rare = training.validation.list_warnings(length.steps, length.epochs)
         return {
             "curves": curves,
+            "optimizers": len(training.optimizers.entries),
             "first_validation": training.validation.first_step,
             "summary": step_summary.describe(training) + self.constructor.describe(),
             "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *lengths, *rare],
@@ -128,7 +129,9 @@ class Checks(messages.ChecksRole):
         with self.device.checking():
             return self.rehearsals.prove_trained(self.trainer.dataset.read(batch))
 
-    def audit(self, *, step: int, batch: messages.DatasetBatch, may_train: bool) -> messages.AuditResult:
+    def audit(
+        self, *, step: int, batch: messages.DatasetBatch, may_train: bool, span_file: int
+    ) -> messages.AuditResult:
         self.trainer.check_steps()
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
@@ -139,7 +142,7 @@ class Checks(messages.ChecksRole):
             try:
                 self.trainer.dataset.audit(batch)
                 with self.device.checking():
-                    return Audit(self.rehearsals, plan, self.device, collectives).run(may_train, expected)
+                    return Audit(self.rehearsals, plan, self.device, collectives, span_file).run(may_train, expected)
             except StepError as error:
                 # Its subclasses are faults of a row or of this machine.
                 if type(error) is not StepError or not transcript.is_complete:

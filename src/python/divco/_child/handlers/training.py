@@ -1,10 +1,9 @@
 """Answers the messages that train: see TrainingRole.cs."""
 
-import os
 import time
 
 from divco._child.handlers.dataset import OwnDataset
-from divco._child.process import breakpoints
+from divco._child.process import breakpoints, spans
 from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
 from divco._child.training.exchange.direct_route import Route
@@ -64,9 +63,9 @@ class Trainer(messages.TrainingRole):
             # The server only ends a span while all shards wait for it, so they all end after the same step.
             if self.collectives.count_calls() == calls:
                 self.collectives.meet()
-            if _must_end(span_file):
+            if spans.must_end(span_file):
                 break
-            _note_step(span_file, shard, current + 1)
+            spans.note_step(span_file, shard, current + 1)
         self._device.check()
         return {"records": [record.describe() for record in download_records(records)], "data_seconds": seconds}
 
@@ -98,12 +97,3 @@ class Trainer(messages.TrainingRole):
         self.route = route
         if self.collectives.link:
             self.collectives.link.route = route
-
-
-def _must_end(span_file: int) -> bool:
-    """See StepSpan.cs for this file."""
-    return os.pread(span_file, 1, 0) == b"\1"
-
-
-def _note_step(span_file: int, shard: int, completed: int) -> None:
-    os.pwrite(span_file, completed.to_bytes(4, "little"), 4 * (1 + shard))

@@ -1,4 +1,4 @@
-"""Deterministic replacements for the operators that PyTorch refuses on GPUs in deterministic mode.
+"""Deterministic replacements for the operators that PyTorch refuses in deterministic mode, most of them only on GPUs.
 
 Most of these operators only vary in their backward pass, which adds with atomics. So PyTorch's kernels still compute
 the forward pass, with their own checks and autocast's types. The replacements consist of differentiable operators, and
@@ -8,6 +8,7 @@ so have second derivatives. Their results differ from PyTorch's only by rounding
 import contextlib
 import functools
 import math
+import warnings
 from collections.abc import Callable, Sequence
 from typing import Any
 from unittest import mock
@@ -15,6 +16,7 @@ from unittest import mock
 import torch
 from torch import Tensor
 from torch._decomp import decompositions
+from torch._functorch.eager_transforms import enable_inplace_requires_grad
 from torch.nn import functional as F
 
 aten = torch.ops.aten
@@ -61,18 +63,31 @@ def register(backend: str = "CUDA") -> contextlib.ExitStack:
         "max_unpool3d": _unpool,
         "nll_loss2d": _map_loss,
     }
-    library = torch.library.Library("aten", "IMPL")
-    for name, function in (gradients | forward).items():
-        library.impl(name, _without_autocast(function, backend.lower()), f"Autograd{backend}")
-
-    # Inference mode skips autograd's keys.
-    library.impl("nll_loss2d", _map_loss, backend)
-    undo = contextlib.ExitStack()
-    undo.callback(library._destroy)
+    undo = _replace(gradients, forward, backend)
 
     # In deterministic mode, F.interpolate calls this function, which indexes all neighbours of each pixel. That takes
     # many times the kernel's time and memory. If a later PyTorch has another name for it, only the speed is lost.
     undo.enter_context(mock.patch.object(decompositions, "_upsample_linear_vec", _resize_linearly, create=True))
+    return undo
+
+
+def register_for_cpu() -> contextlib.ExitStack:
+    """Like `register`, for the operators that PyTorch also refuses on CPUs. All others keep PyTorch's bits there."""
+    return _replace({}, {"max_unpool2d": _unpool, "max_unpool3d": _unpool}, "CPU")
+
+
+def _replace(gradients: dict[str, _Operator], forward: dict[str, _Operator], backend: str) -> contextlib.ExitStack:
+    library = torch.library.Library("aten", "IMPL")
+    undo = contextlib.ExitStack()
+    undo.callback(library._destroy)
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", "(?s).*Overriding a previously registered kernel")
+        for name, function in (gradients | forward).items():
+            library.impl(name, _without_autocast(function, backend.lower()), f"Autograd{backend}", allow_override=True)
+
+        # Inference mode skips autograd's keys.
+        for name, function in forward.items():
+            library.impl(name, _without_autocast(function, backend.lower()), backend, allow_override=True)
     return undo
 
 
@@ -253,7 +268,8 @@ def _grid_sample_gradients(
 def _create_alias(tensor: Tensor, keeps_history: bool) -> Tensor:
     if keeps_history and tensor.requires_grad:
         return tensor.view_as(tensor)
-    return tensor.detach().requires_grad_()
+    with enable_inplace_requires_grad(True):  # torch.func.grad forbids it otherwise
+        return tensor.detach().requires_grad_()
 
 
 def _grid_sample(input: Tensor, grid: Tensor, mode: int, padding: int, align_corners: bool) -> Tensor:

@@ -46,7 +46,7 @@ class Device:
         self._counts_ooms = False
         self._may_pin = self.is_gpu
         self._pinned: set[int] = set()
-        self._replacements: contextlib.ExitStack | None = None
+        self._replacements = contextlib.ExitStack()
         if self.is_gpu and torch.version.cuda is None:
             raise MissingError(
                 f"{_describe_pytorch()} only supports CPUs; install one for CUDA there, "
@@ -55,6 +55,8 @@ class Device:
 
     def start(self, is_exact: bool) -> None:
         """Tests and prepares the device, before the step moves to it."""
+        if is_exact:
+            self._replacements.enter_context(deterministic_operators.register_for_cpu())
         if not self.is_gpu:
             return
         _start_cuda()
@@ -69,13 +71,11 @@ class Device:
         if is_exact:
             _require_count_of_ooms()
             self._counts_ooms = True
-            self._replacements = deterministic_operators.register()
+            self._replacements.enter_context(deterministic_operators.register())
 
     def stop(self) -> None:
         """Gives PyTorch its own operators back. Only a process that outlives its worker needs this."""
-        if self._replacements is not None:
-            self._replacements.close()
-            self._replacements = None
+        self._replacements.close()
 
     def test_training(self) -> None:
         """Makes one update of a tiny network. cuDNN only loads for the first convolution, and often doesn't fit."""

@@ -8,6 +8,10 @@ using static TorchSharp.torch;
 namespace DivCo.Training.Tests.Gan.ClassConditional;
 
 /// <summary>Tests that gradients and losses, summed over all shards, equal those of a single autograd graph for the whole step.</summary>
+/// <remarks>
+/// The close comparisons use libtorch's kernels on both sides. With other rounding, about one value in a million lands on the other side of a ReLU,
+/// and each such value changes a small network's gradient by up to a percent.
+/// </remarks>
 public sealed class GradientTests
 {
     private const int Step = 3;
@@ -49,6 +53,13 @@ public sealed class GradientTests
     [Fact]
     public void Float32_is_enough() => Check(TestTrials.Config(4, 5, Norm.None), float64);
 
+    [Theory]
+    [InlineData(Norm.None)]
+    [InlineData(Norm.Instance)]
+    [InlineData(Norm.Batch)]
+    public void Our_own_kernels_give_the_same_losses_and_nearly_the_same_gradients(Norm norm) =>
+        Check(TestTrials.Config(2, 2, norm).With(Terms.Named(nameof(Terms.All))), float64, usesOwnKernels: true);
+
     [Fact]
     public void Gradients_are_right_with_sums_raw_features_and_no_head() =>
         Check(
@@ -86,10 +97,10 @@ public sealed class GradientTests
     [InlineData(Norm.Instance)]
     public void The_grid_changes_nothing_but_rounding(Norm norm)
     {
-        var whole = Sums(TestTrials.Config(1, 1, norm));
+        var whole = SumWithLibTorch(TestTrials.Config(1, 1, norm));
         foreach (var (data, negatives) in ((int, int)[])[(2, 1), (8, 1), (1, 2), (1, 5), (4, 10)])
         {
-            var sharded = Sums(TestTrials.Config(data, negatives, norm));
+            var sharded = SumWithLibTorch(TestTrials.Config(data, negatives, norm));
             Assert.All(whole.Zip(sharded), pair =>
                 Assert.InRange(Distance(pair.First.Gradient, pair.Second.Gradient), 0, 1e-5)
             );
@@ -173,11 +184,11 @@ public sealed class GradientTests
         }
     }
 
-    private static void Check(TrainingConfig config, ScalarType type)
+    private static void Check(TrainingConfig config, ScalarType type, bool usesOwnKernels = false)
     {
         using var scope = NewDisposeScope();
         using var task = TaskCatalog.Create(config, TestTrials.Modes, ComputeDevice.Cpu);
-        var sums = Sums(config);
+        var sums = usesOwnKernels ? Sums(config) : SumWithLibTorch(config);
         var reference = new ReferenceGan(config, TestTrials.Modes, task, Step, type);
 
         var loss = reference.DiscriminatorLoss();
@@ -215,7 +226,7 @@ public sealed class GradientTests
                         .CopyTo(expected.AsSpan(layout.Offsets[i]));
                 }
 
-                Assert.InRange(Distance(expected, rest[..layout.Length]), 0, 1e-5);
+                Assert.InRange(Distance(expected, rest[..layout.Length]), 0, usesOwnKernels ? 2e-2 : 1e-5);
                 rest = rest[layout.Length..];
             }
         }
@@ -239,13 +250,18 @@ public sealed class GradientTests
     /// <summary>Computes both updates of one step from the initial weights, on one rank.</summary>
     private static PythonStepSums[] Sums(TrainingConfig config) => AllSums(config, workers: 1)[0];
 
+    private static PythonStepSums[] SumWithLibTorch(TrainingConfig config) =>
+        AllSums(config, workers: 1, usesOwnKernels: false)[0];
+
     /// <returns>The sums of each rank.</returns>
     private static PythonStepSums[][] AllSums(
         TrainingConfig config,
         int workers,
-        ActivationMemory memory = ActivationMemory.AllShards
+        ActivationMemory memory = ActivationMemory.AllShards,
+        bool usesOwnKernels = true
     ) => Ranks.Run(workers, communicator =>
         {
+            OwnOperators.Replacement = usesOwnKernels ? null : [];
             using var task = TaskCatalog.Create(config, TestTrials.Modes, ComputeDevice.Cpu);
             task.Begin(Step);
             return task

@@ -86,7 +86,7 @@ public sealed class NetworksTests
     public void Layers_have_the_values_of_their_formulas()
     {
         using var scope = NewDisposeScope();
-        Assert.Equal(-1.584736644244, Layers.Normalize(Waves(0.2, 2, 2, 3))[0, 0, 0, 0].item<double>(), 1e-12);
+        Assert.Equal(-1.584736644244, Norms.Instance(Waves(0.2, 2, 2, 3))[0, 0, 0, 0].item<double>(), 1e-12);
         var blurred = Layers.Halve(Waves(0, 1, 5, 5));
         Assert.Equal([1L, 1, 3, 3], blurred.shape);
         Assert.Equal(0.148505738526, blurred[0, 0, 0, 0].item<double>(), 1e-12);

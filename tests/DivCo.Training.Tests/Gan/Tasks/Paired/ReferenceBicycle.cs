@@ -287,9 +287,7 @@ internal sealed class ReferenceBicycle(TrainingConfig config, ImagePairs pairs, 
                 [
                     .. _parameters.Keys.Where(name => name.StartsWith(part.Prefix, StringComparison.Ordinal)),
                 ];
-                return names.Zip(
-                    autograd.grad([part.Loss], [.. names.Select(name => _parameters[name])], retain_graph: true)
-                );
+                return names.Zip(ExactGradient.Differentiate(part.Loss, [.. names.Select(name => _parameters[name])]));
             })
             .ToDictionary(pair => pair.First, pair => pair.Second.contiguous().data<double>().ToArray());
 

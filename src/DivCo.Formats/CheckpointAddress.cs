@@ -1,16 +1,22 @@
 using DivCo.Api.V1;
-using DivCo.Formats;
-using DivCo.Sweeps;
-using DivCo.Sweeps.Settings;
 using Grpc.Core;
 
-namespace DivCo.Cluster.Results;
+namespace DivCo.Formats;
 
-/// <summary>A checkpoint as users name it: SWEEP/INDEX, or SWEEP for its best trial, optionally with @STEP or @best.</summary>
+/// <summary>A checkpoint as users name it: SWEEP/INDEX, or SWEEP for its best trial, optionally with @STEP, @best or @last.</summary>
 /// <param name="Trial">Null for the best trial.</param>
-/// <param name="Step">Step or name of the checkpoint, or "best". Null for the last checkpoint.</param>
-internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? Step)
+/// <param name="Step">Step or name of the checkpoint, "best" or "last". Null for the checkpoint with which the trial counts.</param>
+public sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? Step)
 {
+    public const string Best = "best";
+
+    public const string Last = "last";
+
+    /// <summary>Parses the value of <c>start_from</c>. A training continues from the last checkpoint, unless the text names another one.</summary>
+    /// <inheritdoc cref="Parse" path="/returns"/>
+    public static CheckpointAddress? ParseStart(string text) =>
+        Parse(text) is { } address ? address with { Step = address.Step ?? Last } : null;
+
     /// <returns>Null if the text isn't an address.</returns>
     public static CheckpointAddress? Parse(string text)
     {
@@ -29,10 +35,12 @@ internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? S
     /// </summary>
     public static Checkpoint? FindBest(IEnumerable<Checkpoint> kept, Metric? metric) =>
         kept.Reverse()
-            .Select(checkpoint => (Checkpoint: checkpoint, Estimate.Read(checkpoint.Metrics, metric?.Name ?? "").Value))
+            .Select(checkpoint =>
+                (Checkpoint: checkpoint, Value: checkpoint.Metrics.GetValueOrDefault(metric?.Name ?? "", double.NaN))
+            )
             .Where(one => double.IsFinite(one.Value))
             .OrderBy(one => one.Checkpoint.HasEarlierMetrics)
-            .ThenBy(one => metric!.Direction == SweepSpecRules.Maximize ? -one.Value : one.Value)
+            .ThenBy(one => metric!.Direction == SweepGoal.Maximize ? -one.Value : one.Value)
             .Select(one => one.Checkpoint)
             .FirstOrDefault();
 
@@ -57,10 +65,12 @@ internal sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? S
             );
         }
 
+        var counted = kept.LastOrDefault(one => one.IsBest);
         var (chosen, wanted) = Step switch
         {
-            null => (kept[^1], ""),
-            "best" => (FindBest(kept, metric), $"with a value of {metric?.Name ?? "its goal"}"),
+            null => (counted ?? kept[^1], ""),
+            Last => (kept[^1], ""),
+            Best => (counted ?? FindBest(kept, metric), $"with a value of {metric?.Name ?? "its goal"}"),
             _ => (
                 kept.LastOrDefault(one => one.Name == Step || (int.TryParse(Step, out var step) && one.Step == step)),
                 $"at step {Step}"

@@ -1,0 +1,73 @@
+using System.Globalization;
+using DivCo.Api.V1;
+using Grpc.Core;
+
+namespace DivCo.Board;
+
+/// <summary>Handles the forms that change a sweep or a trial. Each has a request id, so that it acts once, however often the browser sends it.</summary>
+internal static class SweepActions
+{
+    private const string RequestId = "request";
+
+    /// <param name="id">Id of a sweep or a trial.</param>
+    public static async Task<IResult> Stop(HttpContext call, Api cluster, string id)
+    {
+        var form = await Routes.ReadForm(call);
+        await cluster.Sweeps.StopAsync(new() { Id = id, RequestId = $"{form[RequestId]}" }, cluster.Deadline);
+        return Results.NoContent();
+    }
+
+    /// <param name="id">Id of a sweep or a trial.</param>
+    public static async Task<IResult> Resume(HttpContext call, Api cluster, string id)
+    {
+        var form = await Routes.ReadForm(call);
+        await cluster.Sweeps.ResumeAsync(new() { Id = id, RequestId = $"{form[RequestId]}" }, cluster.Deadline);
+        return Results.NoContent();
+    }
+
+    public static async Task<IResult> Extend(HttpContext call, Api cluster, string id)
+    {
+        var form = await Routes.ReadForm(call);
+        var request = new ExtendRequest
+        {
+            Id = id,
+            RequestId = $"{form[RequestId]}",
+            MoreTrials = ReadNumber<int>(form, "trials") ?? 0,
+            Limits = ReadNumber<double>(form, "hours") is { } hours ? new() { MaxHours = hours } : null,
+        };
+        if (ReadNumber<int>(form, "steps") is { } steps)
+        {
+            request.Steps = steps;
+        }
+
+        if (ReadNumber<int>(form, "epochs") is { } epochs)
+        {
+            request.Epochs = epochs;
+        }
+
+        if (request is { MoreTrials: 0, Limits: null, HasSteps: false, HasEpochs: false })
+        {
+            throw new RpcException(new(StatusCode.InvalidArgument, "Nothing to change. Enter a number."));
+        }
+
+        await cluster.Sweeps.ExtendAsync(request, cluster.CheckDeadline);
+        return Results.NoContent();
+    }
+
+    /// <summary>Returns null if the field is empty.</summary>
+    private static T? ReadNumber<T>(IFormCollection form, string field)
+        where T : struct, System.Numerics.INumber<T>
+    {
+        var text = $"{form[field]}";
+        if (text == "")
+        {
+            return null;
+        }
+
+        return T.TryParse(text, CultureInfo.InvariantCulture, out var number) && number > T.Zero
+            ? number
+            : throw new RpcException(
+                new(StatusCode.InvalidArgument, $"{field}: expected a number above 0, found '{text}'")
+            );
+    }
+}

@@ -1,0 +1,128 @@
+using DivCo.Tasks.Kernels;
+using TorchSharp;
+using static TorchSharp.torch;
+using static TorchSharp.torch.nn;
+
+namespace DivCo.Tasks.Torch;
+
+/// <summary>The function that follows a norm.</summary>
+internal enum Activation
+{
+    None,
+    Relu,
+
+    /// <summary>With the slope <see cref="Layers.Slope"/>.</summary>
+    LeakyRelu,
+}
+
+/// <summary>Norms together with their scales, shifts and activations. Our CPU kernel computes all of these at once.</summary>
+internal static class Norms
+{
+    private const double Epsilon = NormShape.Epsilon;
+
+    public static Tensor Activate(Tensor x, Activation activation) =>
+        activation switch
+        {
+            Activation.None => x,
+            Activation.Relu => x.relu(),
+            Activation.LeakyRelu => Layers.LeakyRelu(x),
+        };
+
+    /// <summary>
+    /// Applies instance norm without parameters. Each channel of each image gets mean 0 and biased variance 1, in training and in evaluation.
+    /// </summary>
+    public static Tensor Instance(Tensor x, Activation activation = Activation.None) =>
+        OwnOperators.Suit(x)
+            ? Fuse(x, NormExtent.Instance, null, null, activation).Output
+            : Activate(functional.instance_norm(x, null, null, null, null, true, 0, Epsilon), activation);
+
+    /// <summary>Applies instance norm, and then a scale and a shift.</summary>
+    /// <param name="scales">[C], or [rows, C].</param>
+    /// <param name="shifts">Like <paramref name="scales"/>.</param>
+    public static Tensor Instance(Tensor x, Tensor scales, Tensor shifts, Activation activation)
+    {
+        if (OwnOperators.Suit(x))
+        {
+            return Fuse(x, NormExtent.Instance, scales, shifts, activation).Output;
+        }
+
+        // This is how libtorch's instance_norm works, but that needs six times as many operators to repeat the parameters. libtorch needs memory
+        // for running statistics, although they aren't used here.
+        var maps = x.Shape[0] * x.Shape[1];
+        var type = x.dtype == float64 ? float64 : float32; // also for x in bfloat16
+        using var mean = scales.new_empty(maps, type);
+        using var variance = scales.new_empty(maps, type);
+        var normalised = functional.batch_norm(
+            x.reshape(1, maps, x.Shape[2], x.Shape[3]),
+            mean,
+            variance,
+            ForEachMap(scales),
+            ForEachMap(shifts),
+            training: true,
+            momentum: 0,
+            Epsilon
+        );
+        return Activate(normalised.view(x.Shape), activation);
+
+        Tensor ForEachMap(Tensor values) => values.to(type).expand(x.Shape[0], x.Shape[1]).contiguous().view(maps);
+    }
+
+    /// <summary>Applies batch norm, and then a scale and a shift for each channel.</summary>
+    /// <param name="mean">Gets the batch's mean in training, and is used in evaluation.</param>
+    /// <param name="variance">The same for the unbiased variance.</param>
+    public static Tensor Batch(
+        Tensor x,
+        Tensor scales,
+        Tensor shifts,
+        Tensor mean,
+        Tensor variance,
+        bool training,
+        Activation activation
+    )
+    {
+        if (!training || !OwnOperators.Suit(x))
+        {
+            var normalised = functional.batch_norm(x, mean, variance, scales, shifts, training, momentum: 1, Epsilon);
+            return Activate(normalised, activation);
+        }
+
+        var (output, means, variances) = Fuse(x, NormExtent.Batch, scales, shifts, activation);
+        var count = (double)x.NumberOfElements / x.Shape[1];
+        using var correction = (count / (count - 1)).ToScalar();
+        using var _ = no_grad();
+        mean.copy_(means.view(-1));
+        variance.copy_(variances.view(-1).mul(correction));
+        return output;
+    }
+
+    /// <summary>Normalises each image by the mean and biased variance of all its channels, then applies a scale and a bias per channel.</summary>
+    public static Tensor Layer(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        string layer,
+        Tensor x,
+        Activation activation = Activation.None
+    )
+    {
+        var scales = parameters[$"{layer}.weight"];
+        var shifts = parameters[$"{layer}.bias"];
+        if (OwnOperators.Suit(x))
+        {
+            return LayerWatch.Note(layer, Fuse(x, NormExtent.Layer, scales, shifts, activation).Output);
+        }
+
+        var normalised = functional.layer_norm(x, x.Shape[1..], null, null, Epsilon);
+        var scaled = Layers.Add(normalised * scales.view(1, -1, 1, 1), shifts.view(1, -1, 1, 1));
+        return LayerWatch.Note(layer, Activate(scaled, activation));
+    }
+
+    private static Normalized Fuse(Tensor x, NormExtent extent, Tensor? scales, Tensor? shifts, Activation activation)
+    {
+        var slope = activation switch
+        {
+            Activation.None => 1,
+            Activation.Relu => 0,
+            Activation.LeakyRelu => Layers.Slope.ToDouble(),
+        };
+        return NormOperator.Apply(x, extent, scales, shifts, slope);
+    }
+}

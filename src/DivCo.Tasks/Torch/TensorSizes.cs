@@ -1,0 +1,27 @@
+using static TorchSharp.torch;
+
+namespace DivCo.Tasks.Torch;
+
+/// <summary>
+/// Reads a tensor's sizes straight from libtorch. TorchSharp's <c>shape</c> creates a native callback each time, which takes longer than most
+/// operators on small tensors.
+/// </summary>
+internal static unsafe class TensorSizes
+{
+    private static readonly nint _sizes = LibTorch.Symbol("aoti_torch_get_sizes");
+    private static readonly nint _strides = LibTorch.Symbol("aoti_torch_get_strides");
+
+    extension(Tensor tensor)
+    {
+        public long[] Shape => Read(_sizes, tensor);
+
+        public long[] Strides => Read(_strides, tensor);
+    }
+
+    private static long[] Read(nint function, Tensor tensor)
+    {
+        long* values;
+        LibTorch.Check(((delegate* unmanaged<nint, long**, int>)function)(tensor.Handle, &values), "a tensor's sizes");
+        return new ReadOnlySpan<long>(values, (int)tensor.Dimensions).ToArray();
+    }
+}

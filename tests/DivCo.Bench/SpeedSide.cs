@@ -1,0 +1,49 @@
+using System.Text.Json;
+
+namespace DivCo.Bench;
+
+/// <summary>A process that trains a row of <c>divco-bench speed</c> in rounds: a <see cref="SpeedTrial"/>, or the peer in PyTorch.</summary>
+internal sealed class SpeedSide(BenchProcess process, PeerTrial trial) : IDisposable
+{
+    private const double RoundSeconds = 0.5;
+
+    /// <summary>Number of steps after which the contrastive term's rows repeat. Each round is a multiple.</summary>
+    private readonly int _period = Enumerable
+        .Range(1, trial.ContrastEvery)
+        .First(steps => trial.Negatives == 0 || steps * trial.Batch % trial.ContrastEvery == 0);
+
+    private int _steps;
+
+    /// <summary>The seconds of a step in each round: processor time with one thread, and elapsed time with more.</summary>
+    public List<double> Seconds { get; } = [];
+
+    public long PeakBytes { get; private set; }
+
+    /// <summary>Trains until the code is compiled and the memory allocated, and chooses the length of the rounds.</summary>
+    /// <param name="seconds">The least time to train.</param>
+    public async Task WarmUpAsync(double seconds, CancellationToken cancel)
+    {
+        _steps = _period;
+        for (var spent = 0.0; spent < seconds; )
+        {
+            var step = await TrainAsync(cancel);
+            spent += step * _steps;
+            _steps = _period * (int)Math.Ceiling(RoundSeconds / (step * _period));
+        }
+    }
+
+    public async Task MeasureAsync(CancellationToken cancel) => Seconds.Add(await TrainAsync(cancel));
+
+    public void Dispose() => process.Dispose();
+
+    private async Task<double> TrainAsync(CancellationToken cancel)
+    {
+        await process.SendAsync($"{_steps}", cancel);
+        var before = (await process.ReceiveAsync(cancel)).Deserialize<Clocks>(PeerTrial.Json)!;
+        var after = (await process.ReceiveAsync(cancel)).Deserialize<Clocks>(PeerTrial.Json)!;
+        PeakBytes = after.PeakBytes;
+        var seconds =
+            trial.Threads == 1 ? after.ProcessorSeconds - before.ProcessorSeconds : after.Seconds - before.Seconds;
+        return seconds / _steps;
+    }
+}
