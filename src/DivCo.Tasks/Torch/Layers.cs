@@ -157,36 +157,21 @@ internal static class Layers
         int reflect
     ) => Convolve(parameters, layer, reflect == 0 ? x : PadReflected(x, reflect), stride, padding: 0);
 
-    /// <summary>
-    /// Pads images with their reflection on all sides. libtorch's kernel for this has a deterministic gradient only on CPUs. On GPUs, this method
-    /// instead concatenates the image with mirrored strips from its edges. A gradient function in managed code would be shorter, but an error in it,
-    /// such as lack of memory, would end the process.
-    /// </summary>
+    /// <summary>Pads images with their reflection on all sides.</summary>
     public static Tensor PadReflected(Tensor x, int pixels) =>
-        x.device_type == DeviceType.CPU
+        x.device_type == DeviceType.CPU || x.Shape[3] > (2 * pixels) + 1
             ? functional.pad(x, [pixels, pixels, pixels, pixels], PaddingModes.Reflect)
-            : PadReflectedAlong(2, PadReflectedAlong(3, x, pixels), pixels);
+            : PadNarrow(x, pixels);
 
-    /// <summary>Pads a tensor with its reflection on both sides of one dimension.</summary>
-    public static Tensor PadReflectedAlong(long dimension, Tensor x, int pixels)
+    /// <summary>
+    /// Pads images in which a column may be mirrored to both sides. For such a column, the deterministic gradient of libtorch's kernel for CUDA
+    /// misses the right corners, so that kernel only gets the rows.
+    /// </summary>
+    public static Tensor PadNarrow(Tensor x, int pixels)
     {
-        var size = x.Shape[dimension];
-        var middle = size - 2 - (2 * pixels);
-        if (middle < 0)
-        {
-            return cat(
-                [Mirrored(x.narrow(dimension, 1, pixels)), x, Mirrored(x.narrow(dimension, size - 1 - pixels, pixels))],
-                dimension
-            );
-        }
-
-        // Split the tensor into its edges, the strips beside them and the rest. A single split is faster than several calls of narrow: the gradient
-        // of split takes one kernel, and the gradient of each narrow takes three.
-        var parts = x.split(middle == 0 ? [1, pixels, pixels, 1] : [1, pixels, middle, pixels, 1], dimension);
-        return cat([Mirrored(parts[1]), .. parts, Mirrored(parts[^2])], dimension);
-
-        // Most strips are one pixel wide, so they don't need a flip.
-        Tensor Mirrored(Tensor strip) => pixels == 1 ? strip : strip.flip(dimension);
+        var left = x.narrow(3, 1, pixels).flip(3);
+        var right = x.narrow(3, x.Shape[3] - 1 - pixels, pixels).flip(3);
+        return functional.pad(cat([left, x, right], 3), [0, 0, pixels, pixels], PaddingModes.Reflect);
     }
 
     /// <summary>Applies a transposed convolution that doubles the size.</summary>
