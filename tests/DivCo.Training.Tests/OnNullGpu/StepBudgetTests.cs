@@ -29,7 +29,7 @@ public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
     [Fact]
     [Trait("speed", "long")]
     public Task One_GPU_needs_few_launches_for_unpaired_images() =>
-        One_GPU_needs_few_launches_and_never_waits("unpaired", launches: 6400);
+        One_GPU_needs_few_launches_and_never_waits("unpaired", launches: 4900);
 
     /// <summary>Clipping writes to the sum that other GPUs have just copied from, so this also looks for races.</summary>
     [Fact]
