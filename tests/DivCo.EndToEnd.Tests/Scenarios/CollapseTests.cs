@@ -16,11 +16,14 @@ public sealed class CollapseTests
         var collapsed = (await sweep.WaitForEnd(State.Stopped)).Status.Trials[0];
         var healthy = (await well.WaitForSuccess()).Status.Trials[0];
         Assert.Equal((250, null), (healthy.Step, healthy.Collapse));
-        Assert.InRange(collapsed.Collapse.Step, 100, 400); // the exact step depends on rounding errors, which differ between processors
-        Assert.Mentions(collapsed.Reason, $"step {collapsed.Collapse.Step}", "discriminator", "won");
+
+        // The step and the kind of the collapse depend on rounding errors, which differ between processors.
+        Assert.InRange(collapsed.Collapse.Step, 100, 400);
+        Assert.Matches("discriminator has won|mode collapse", collapsed.Collapse.Reason);
+        Assert.Mentions(collapsed.Reason, $"step {collapsed.Collapse.Step}", collapsed.Collapse.Reason);
 
         var shown = await scenario.Run("get", $"{sweep.Id}/0", "--output", "json");
-        Assert.Mentions(shown.Output, "discriminator", "won");
+        Assert.Mentions(shown.Output, collapsed.Collapse.Reason);
     }
 
     private static string Spec(double rate, int steps = 5000) =>

@@ -37,7 +37,7 @@ public sealed class TransferTests
         metadata: {name: large}
         spec:
           trial:
-            dataset: {name: image-folder, path: photos, load_size: 1024}
+            dataset: {name: image-folder, path: photos, load_size: 1024, validation: 0}
             model: {width: 2, image_size: 32, channels: 1}
             batch_size: 2
             negatives: 2
