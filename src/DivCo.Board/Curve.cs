@@ -26,14 +26,15 @@ internal sealed class Curve(int mostBuckets)
         HasMeans |= mean is not null;
         var isNewest = point.Step > Latest.Step;
         Latest = isNewest ? point : Latest;
-        if (!double.IsFinite(point.Value) || !double.IsFinite(mean ?? 0))
+        if (!double.IsFinite(mean ?? 0))
         {
-            _gaps ??= new(mostBuckets);
-            _gaps.Add(point with { Value = 0 });
+            // The peak knows the step between two reports, except that of a negative infinity.
+            AddGap(peak is { } broken && !double.IsFinite(broken.Value) ? broken.Step : point.Step);
         }
 
         if (!double.IsFinite(point.Value))
         {
+            AddGap(point.Step);
             return;
         }
 
@@ -61,7 +62,7 @@ internal sealed class Curve(int mostBuckets)
             .Distinct()
             .OrderBy(point => point.Step);
 
-    /// <summary>Returns steps whose value or mean is NaN or infinite. Of very many, returns the first, the last, and some between them.</summary>
+    /// <summary>Returns steps whose value was NaN or infinite. Of very many, returns the first, the last, and some between them.</summary>
     public IEnumerable<int> ListGaps() => _gaps?.ListPoints().Select(point => point.Step) ?? [];
 
     /// <summary>Returns the mean of each bucket at its last step, so that no value appears before it was reported.</summary>
@@ -70,6 +71,12 @@ internal sealed class Curve(int mostBuckets)
 
     /// <summary>Returns the largest value of each bucket, including the steps between its reports.</summary>
     public IEnumerable<Point> ListPeaks() => _buckets.Select(bucket => bucket.Peak);
+
+    private void AddGap(int step)
+    {
+        _gaps ??= new(mostBuckets);
+        _gaps.Add(new(step, 0));
+    }
 
     private void Append(Bucket report)
     {

@@ -24,7 +24,7 @@ internal sealed class CurveUpdates(Api cluster, CurveChoice choice)
     /// <param name="trials">Trials that may have changed.</param>
     public async Task<IEnumerable<SseItem<string>>> Next(IEnumerable<(Sweep Sweep, Trial Trial)> trials)
     {
-        foreach (var (sweep, trial) in trials.Where(one => one.Trial.State != State.Queued))
+        foreach (var (sweep, trial) in trials.Where(one => one.Trial is not { State: State.Queued, StartedAt: null }))
         {
             if (!_revisions.TryGetValue(trial.Id, out var known) || known != trial.Revision)
             {

@@ -18,10 +18,16 @@ internal static class SweepActions
     }
 
     /// <param name="id">Id of a sweep or a trial.</param>
-    public static async Task<IResult> Resume(HttpContext call, Api cluster, string id)
+    public static async Task<IResult> Resume(HttpContext call, Api cluster, string id, bool inexact = false)
     {
         var form = await Routes.ReadForm(call);
-        await cluster.Sweeps.ResumeAsync(new() { Id = id, RequestId = $"{form[RequestId]}" }, cluster.Deadline);
+        var request = new ResumeRequest
+        {
+            Id = id,
+            RequestId = $"{form[RequestId]}",
+            Inexact = inexact,
+        };
+        await cluster.Sweeps.ResumeAsync(request, cluster.Deadline);
         return Results.NoContent();
     }
 

@@ -24,7 +24,7 @@ internal static class SweepEndpoints
     {
         var sweep = await cluster.GetSweepAsync(id);
         var (trials, revision) = await cluster.GetChangedTrials(sweep, after: 0);
-        return ChartJson.Send(call, TrialColumns.Create(sweep, trials, revision, Routes.Now));
+        return ChartJson.Send(call, TrialColumns.Create(sweep, trials, revision));
     }
 
     /// <summary>Returns the trials as a CSV file. A page posts the numbers of those that match its filter, because an address is too short for them.</summary>

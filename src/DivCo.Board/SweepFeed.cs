@@ -67,19 +67,23 @@ internal sealed class SweepFeed(Api cluster, string id, ulong after, CurveChoice
 
         // If the sweep's records were lost and restored, its revisions start again at a small number. Then send all trials.
         var known = sweep.Status.Revision < after && _listedRevision != sweep.Status.Revision ? 0 : after;
-        if (sweep.Status.Revision != _listedRevision)
+        var isRevised = sweep.Status.Revision != _listedRevision;
+        if (isRevised || sweep.Status.Counts?.Running > 0)
         {
-            // Unfinished trials are compared at a step that they share, so a report of one can reorder the others. Their times grow too.
+            // Unfinished trials are compared at a step that they share, so a report of one can reorder the others. Their times grow without a revision.
             var unfinished = await cluster.ListFirstTrials(id, [State.Running, State.Stopped, State.Queued]);
             _unfinished = [.. unfinished.Where(trial => trial.StartedAt is not null)];
+        }
 
+        if (isRevised)
+        {
             // In sweeps with several seeds or metrics, a result can also change the ranks of other trials, so send all trials.
             var isReordered = sweep.Status.Means.Count > 0 || sweep.Spec.Goal.Count > 1;
             (changed, after) = await cluster.GetChangedTrials(sweep, isReordered ? 0 : known);
             _listedRevision = sweep.Status.Revision;
         }
 
-        var rows = TrialColumns.Create(sweep, [.. changed.UnionBy(_unfinished, trial => trial.Id)], after, Routes.Now);
+        var rows = TrialColumns.Create(sweep, [.. changed.UnionBy(_unfinished, trial => trial.Id)], after);
         var advanced = changed.Where(trial => trial.Revision > known).Select(trial => (sweep, trial));
         return [Live.Data("trials", rows), .. await _curves.Next(advanced)];
     }
@@ -100,7 +104,9 @@ internal sealed class SweepFeed(Api cluster, string id, ulong after, CurveChoice
             pictured.Select(async trial => new ShownTrial(sweep, trial, await cluster.ListPictureSteps(trial.Id)))
         );
         var stopped = sweep.Status.Counts?.Stopped > 0 ? await cluster.ListFirstTrials(id, [State.Stopped]) : [];
-        return new(best, cards, await cluster.FindProblemTrials(sweep, best), stopped.Count(IsStoppedByUser));
+        var queued = sweep.Status.Counts?.Queued > 0 ? await cluster.ListFirstTrials(id, [State.Queued]) : [];
+        var problems = await cluster.FindProblemTrials(sweep, best);
+        return new(best, cards, problems, stopped.Count(IsStoppedByUser), queued.Any(trial => trial.NeedsInexact));
     }
 
     /// <summary>If a rule has stopped a trial, the rule's reason is also that of the trial's state.</summary>

@@ -16,7 +16,7 @@ internal static class TrialColumns
     private static readonly string[] _states = [.. System.Enum.GetValues<State>().Select(States.Describe)];
 
     /// <param name="trials">All trials, or those that an open page must update.</param>
-    public static object Create(Sweep sweep, IReadOnlyList<Trial> trials, ulong revision, DateTimeOffset now)
+    public static object Create(Sweep sweep, IReadOnlyList<Trial> trials, ulong revision)
     {
         var spec = sweep.Spec;
         var goal = spec.Goal[0];
@@ -48,8 +48,8 @@ internal static class TrialColumns
                 bestStep = trials.Select(DisplayText.FindBestStep),
                 rank = trials.Select(trial => trial.HasRank ? trial.Rank : (int?)null),
                 step = trials.Select(trial => trial.Step),
-                time = trials.Select(trial => (int?)CountSeconds(trial.StartedAt, trial.EndedAt ?? now.ToTimestamp())),
-                endedAfter = trials.Select(trial => CountSeconds(sweep.Status.SubmittedAt, trial.EndedAt)),
+                time = trials.Select(trial => (int?)DisplayText.FindRunTime(trial)?.TotalSeconds),
+                endedAfter = trials.Select(trial => CountSeconds(DisplayText.FindStart(sweep), trial.EndedAt)),
                 note = trials.Select(DisplayText.Note),
                 failure = trials.Select(DisplayText.FindFailure),
                 tags = trials.Select(DisplayText.ListTags),
@@ -67,15 +67,14 @@ internal static class TrialColumns
                 name,
                 hint = DisplayText.Hint(path, spec),
                 axis = Axis(spec.Parameters[path]),
+                spellings = isWords ? [] : ListSpellings(trials, path),
                 values,
             };
         }
 
         object DescribeMetric(string name)
         {
-            var values = trials.Select(trial =>
-                ChartJson.Round(trial.Metrics.TryGetValue(name, out var value) ? value : null)
-            );
+            var values = trials.Select(trial => ChartJson.Round(trial.ResultMetric(name)));
             return new
             {
                 name,
@@ -84,6 +83,12 @@ internal static class TrialColumns
             };
         }
     }
+
+    /// <summary>Returns pairs of a number and its text, for values that a number alone doesn't describe, such as Python's 30.0.</summary>
+    private static IEnumerable<object?[]> ListSpellings(IEnumerable<Trial> trials, string path) =>
+        from value in trials.Select(trial => trial.Parameters.GetValueOrDefault(path)).Distinct()
+        where value is { HasNumberValue: false }
+        select new[] { Plain(value, isWord: false), DisplayText.Setting(value) };
 
     private static double? CountSeconds(Timestamp? start, Timestamp? end) =>
         start is null || end is null ? null : Math.Round((end - start).ToTimeSpan().TotalSeconds, 2);

@@ -42,7 +42,6 @@ internal static class TrialEndpoints
                 Shown = shown,
                 Checkpoints = checkpoints,
                 Digits = digits,
-                Routes.Now,
                 MayAct = mayAct,
             };
         }

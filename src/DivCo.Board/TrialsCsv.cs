@@ -6,6 +6,7 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Board;
 
 /// <summary>The table of trials.csv and of the page's downloads: one line per trial, with its parameters and latest metrics.</summary>
+/// <remarks>If a trial's best checkpoint isn't its last one, further columns have the metrics that <c>divco get</c> and the dashboard show.</remarks>
 public static class TrialsCsv
 {
     public static string Write(IReadOnlyList<Trial> trials) => string.Concat(WriteLines(trials));
@@ -14,6 +15,7 @@ public static class TrialsCsv
     {
         var paths = trials.SelectMany(trial => trial.Parameters.Keys).Distinct().Order(StringComparer.Ordinal).ToList();
         var metrics = KnownMetrics.Sort(trials.SelectMany(trial => trial.Metrics.Keys));
+        var hasEarlierBest = trials.Any(trial => trial.BestCheckpoint is not null);
         Column[] columns =
         [
             new("sweep", trial => TrialId.Parse(trial.Id).Sweep),
@@ -38,6 +40,9 @@ public static class TrialsCsv
             new("changed_at", trial => string.Join(' ', trial.Changes.Select(change => change.Step))),
             new("inexact", trial => trial.Inexact ? "true" : "false"),
             new("best_step", trial => trial.HasBestStep ? trial.BestStep : null),
+            .. from name in metrics
+            where hasEarlierBest && name != MetricNames.SamplesPerS
+            select new Column($"at_best_step.{name}", trial => trial.HasBestStep ? trial.ResultMetric(name) : null),
         ];
         return CsvText.WriteLines(
             columns.Select(column => column.Name),

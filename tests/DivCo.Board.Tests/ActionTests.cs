@@ -178,6 +178,19 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_trial_that_cannot_continue_exactly_gets_a_button_for_that_instead_of_extend()
+    {
+        await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau", board: Address);
+        _cluster.Change("tau/9", trial => (trial.State, trial.NeedsInexact) = (State.Queued, true));
+        await Assertions.Expect(page.Page.Locator(".act")).ToHaveTextAsync(["Stop", "Resume inexactly"]);
+        await page.Page.Locator("#open-inexact").ClickAsync();
+        await Assertions.Expect(page.Page.Locator("#inexact code")).ToHaveTextAsync("divco resume tau --inexact");
+        await page.Page.Locator("#inexact button[type=submit]").ClickAsync();
+        await page.Page.Locator("#inexact").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
+        Assert.Contains("resume tau --inexact", _cluster.Calls);
+    }
+
+    [Fact]
     public async Task A_single_training_gets_more_steps_once_it_has_ended_and_never_more_trials()
     {
         var single = FakeSweep.Create("single", 1, running: 0);

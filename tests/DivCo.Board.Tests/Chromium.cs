@@ -12,6 +12,7 @@ public sealed class Chromium : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
+        Assertions.SetDefaultExpectTimeout(OpenPage.Timeout);
         _playwright = await Playwright.CreateAsync();
         _browser = await SystemChromium.Launch(_playwright);
     }

@@ -39,6 +39,16 @@ public sealed class CurveTests
     }
 
     [Fact]
+    public void A_NaN_between_two_reports_has_its_own_step()
+    {
+        var curve = new Curve(mostBuckets: 10);
+        curve.Add(new(20, 1), mean: double.NaN, peak: new(11, double.NaN));
+        curve.Add(new(30, 1), mean: double.NegativeInfinity, peak: new(25, 2));
+        curve.Add(new(40, double.NaN), mean: double.NaN, peak: new(34, double.NaN));
+        Assert.Equal([11, 30, 34, 40], curve.ListGaps());
+    }
+
+    [Fact]
     public void The_mean_of_merged_reports_shows_no_leap_before_its_step()
     {
         var curve = new Curve(mostBuckets: 4);

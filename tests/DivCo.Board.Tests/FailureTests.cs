@@ -7,6 +7,15 @@ namespace DivCo.Board.Tests;
 /// <summary>Trials that have failed, diverged or reported NaNs, and sweeps that have ended early.</summary>
 public sealed class FailureTests(Chromium browser) : BoardInBrowser(browser)
 {
+    private const string HasRedPixel = """
+        plot => {
+          const canvas = plot.querySelector('canvas');
+          const pixels = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height).data;
+          const red = getComputedStyle(plot.parentElement.querySelector('.bad')).color;
+          return pixels.some((_, i) => i % 4 === 0 && `rgb(${pixels.slice(i, i + 3).join(', ')})` === red);
+        }
+        """;
+
     [Fact]
     public async Task A_comparison_names_each_failure_and_follows_its_trials()
     {
@@ -56,6 +65,7 @@ public sealed class FailureTests(Chromium browser) : BoardInBrowser(browser)
         await Expect(page.Page.Locator("#row-1")).ToContainTextAsync("constructor is NaN");
         await Expect(page.Page.Locator("#keys a span")).ToHaveTextAsync(["", "NaN"]);
         await Expect(page.Page.Locator("#curves figcaption small").Last).ToHaveTextAsync("× NaN in step 20");
+        Assert.True(await page.Page.Locator("#curves .plot").Last.EvaluateAsync<bool>(HasRedPixel));
         await page.Page.Locator("#curves .plot").Last.PressAsync("ArrowLeft");
         await Expect(page.Page.Locator(".tip:visible b")).ToHaveTextAsync(["20", "NaN"]);
         Assert.Empty(page.ConsoleMessages);

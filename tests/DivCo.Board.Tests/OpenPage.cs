@@ -6,6 +6,9 @@ namespace DivCo.Board.Tests;
 /// <summary>A browser page with the errors and warnings from its console.</summary>
 internal sealed class OpenPage : IAsyncDisposable
 {
+    /// <summary>Milliseconds after which a wait fails. It allows for a busy machine.</summary>
+    public const int Timeout = 60_000;
+
     private readonly IBrowserContext _context;
     private readonly List<string> _consoleMessages = [];
 
@@ -13,7 +16,7 @@ internal sealed class OpenPage : IAsyncDisposable
     {
         _context = context;
         Page = page;
-        page.SetDefaultTimeout(60_000);
+        page.SetDefaultTimeout(Timeout);
         page.Console += (_, message) =>
         {
             if (message.Type is "error" or "warning")

@@ -59,7 +59,7 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
         Assert.Empty(page.ConsoleMessages);
 
         await page.Page.Locator("#sample").ClickAsync();
-        await page.Page.WaitForURLAsync("**/sweeps/loop/0/samples/20");
+        await page.Page.WaitForURLAsync("**/sweeps/loop/0/samples/20?*");
         await page.Page.WaitForFunctionAsync("() => document.querySelector('.file')?.naturalWidth > 0");
     }
 
@@ -91,7 +91,7 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
         await using var page = await browser.Open("compare?trials=photos/0,photos/2", Address, width);
         await page.Page.Locator("#row").SelectOptionAsync("example 1 <b>città</b>/1.png");
         await page.Page.Locator(".panel select").Last.SelectOptionAsync("10");
-        await page.Page.Locator(".panel[data-content='sweeps/photos/2/samples/10 1']").WaitForAsync();
+        await page.Page.Locator(".panel[data-content^='sweeps/photos/2/samples/10?'][data-content$=' 1']").WaitForAsync();
         int[] expected = [1, ChooseLevel(0, step: 20), ChooseLevel(2, step: 10)];
         Assert.Equal(expected, await page.Page.EvaluateAsync<int[]>(ReadLevels, ".panel canvas"));
 

@@ -89,15 +89,14 @@ public sealed class StreamTests(Chromium browser) : BoardInBrowser(browser)
     }
 
     [Fact]
-    public async Task The_time_of_a_running_trial_grows_without_a_report()
+    public async Task The_time_of_a_running_trial_grows_without_a_report_and_leaves_out_its_waits()
     {
+        var time = new TimeSpent { Queued = 9000, Preparing = 2, Training = 40 };
         await using var page = await Open("sweeps/fashion-tau?q=57");
-        Cluster.Change("fashion-tau/57", trial =>
-            trial.StartedAt = new() { Seconds = TimeProvider.System.GetUtcNow().ToUnixTimeSeconds() }
-        );
-        var time = page.Page.Locator("#row-57 td", new() { HasTextRegex = new(@"^\d+ s$") });
-        var first = await time.TextContentAsync();
-        await Assertions.Expect(time).Not.ToHaveTextAsync(first!, new() { Timeout = 60_000 });
+        await page.Page.Locator("#connection.live").WaitForAsync();
+        Cluster.Read("fashion-tau", sweep => sweep.Status.Trials[57].TimeSpent = sweep.Status.TimeSpent = time);
+        await page.Page.GetByText("40 s training").WaitForAsync();
+        await page.Page.Locator("#row-57").GetByText("42 s", new() { Exact = true }).WaitForAsync();
     }
 
     [Fact]
@@ -130,6 +129,25 @@ public sealed class StreamTests(Chromium browser) : BoardInBrowser(browser)
         Cluster.Add(next);
         await page.Page.GetByRole(AriaRole.Link, new() { Name = "Open it" }).WaitForAsync();
         await Assertions.Expect(page.Page.Locator("main")).ToBeHiddenAsync();
+    }
+
+    [Fact]
+    public async Task An_open_page_follows_its_sweep_across_more_steps_and_loads_its_pictures_again()
+    {
+        await using var page = await Open("sweeps/fashion-tau/4");
+        var picture = page.Page.Locator("#sample");
+        var before = await picture.GetAttributeAsync("src");
+        Cluster.Revise("fashion-tau", sweep =>
+        {
+            sweep.Status.FirstSubmittedAt = sweep.Status.SubmittedAt.Clone();
+            sweep.Status.SubmittedAt.Seconds++;
+            sweep.Status.Trials[4].Steps = 777_777;
+        });
+        await page.Page.GetByText("of 777\u202f777").WaitForAsync();
+        await Assertions.Expect(picture).Not.ToHaveAttributeAsync("src", before!);
+
+        Cluster.Revise("fashion-tau", sweep => sweep.Spec.Goal[0].Name = "loss_g");
+        await page.Page.GetByRole(AriaRole.Link, new() { Name = "Open it" }).WaitForAsync();
     }
 
     /// <summary>Changes the value of a trial, and waits until the page shows it.</summary>

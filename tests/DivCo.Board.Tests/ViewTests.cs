@@ -86,13 +86,47 @@ public sealed class ViewTests(Chromium browser) : BoardInBrowser(browser)
     }
 
     [Fact]
-    public async Task The_csv_file_has_the_trials_that_match_the_filter()
+    public async Task A_whole_float_has_its_point_in_the_legend_the_table_and_the_card()
     {
+        var thirty = Value.ForStruct(new() { Fields = { ["float"] = Value.ForString("30.0") } });
+        AddSearch("rates", "arguments.lr", [thirty, Value.ForNumber(0.1)]);
+        await using var page = await Open("sweeps/rates?q=lr=30.0");
+        await Expect(page.Page.Locator("#keys a small")).ToHaveTextAsync(["lr=30.0"]);
+        await Expect(page.Page.Locator("#row-0 td.value + td")).ToHaveTextAsync("30.0");
+        await Expect(page.Page.Locator(".bests .settings b").First).ToHaveTextAsync("30.0");
+    }
+
+    [Fact]
+    public async Task The_table_has_the_metrics_of_the_best_step_and_the_csv_file_also_the_last_ones()
+    {
+        AddSearch("overfit", "tau", [Value.ForNumber(1)], sweep =>
+        {
+            var trial = sweep.Status.Trials[0];
+            trial.Metrics["accuracy"] = 0.25;
+            trial.BestStep = 500;
+            trial.BestCheckpoint = new() { Step = 500, Metrics = { ["accuracy"] = 0.75 } };
+        });
+        await using var page = await Open("sweeps/overfit");
+        await Expect(page.Page.Locator("#row-0 td").Last).ToHaveTextAsync("0.75");
+        await Expect(page.Page.Locator("#best-metrics")).ToBeVisibleAsync();
+
+        var lines = TrialsCsv.Write(Cluster.Find("overfit").Status.Trials).Split('\n');
+        var cells = lines[0].Split(',').Zip(lines[1].Split(',')).ToDictionary();
+        Assert.Equal(("0.25", "0.75"), (cells["metrics.accuracy"], cells["at_best_step.accuracy"]));
+    }
+
+    [Fact]
+    public async Task The_csv_file_has_the_trials_that_match_the_filter_and_no_formula()
+    {
+        Cluster.Change("fashion-tau/4", trial => trial.Reason = "=1+1");
         await using var page = await Open("sweeps/fashion-tau?q=4 7");
         var file = await page.Page.RunAndWaitForDownloadAsync(() => page.Page.Locator("#csv").ClickAsync());
         var lines = await File.ReadAllLinesAsync(await file.PathAsync(), TestContext.Current.CancellationToken);
         Assert.Equal("fashion-tau-trials.csv", file.SuggestedFilename);
         Assert.Equal(["trial", "4", "7"], lines.Select(line => line.Split(',')[1]));
+        Assert.Contains("'=1+1", lines[1].Split(','));
+        var bytes = await File.ReadAllBytesAsync(await file.PathAsync(), TestContext.Current.CancellationToken);
+        Assert.Equal([0xEF, 0xBB, 0xBF], bytes[..3]);
     }
 
     [Fact]

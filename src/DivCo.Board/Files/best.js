@@ -25,7 +25,8 @@ export function history(plot, trials, { open }) {
   });
   trials.addEventListener('shown', () => {
     const findEnd = trial => trial.endedAfter ?? Number.MAX_VALUE,
-      order = trials.all.toSorted((a, b) => findEnd(a) - findEnd(b));
+      isUnstarted = trial => trial.state === 'queued' && trial.step === 0;
+    const order = trials.all.filter(trial => !isUnstarted(trial)).sort((a, b) => findEnd(a) - findEnd(b));
     positions = new Map(order.map((trial, i) => [trial, i + 1]));
     axis.max = Math.max(2, order.length);
     draw();

@@ -104,9 +104,14 @@ export function chart(name, view) {
       peak = only?.peaks.toSorted((a, b) => b[1] - a[1])[0],
       broken = lines.filter(line => line.gaps.length);
     const where = only ? `step ${only.gaps[0]?.[2]}` : `${broken.length} of ${lines.length}`;
-    const notes = [broken.length && `× NaN in ${where}`, remark, peak && `max ${precise(peak[1])} in step ${peak[2]}`];
+    const notes = [
+      only?.best && only.best[2] < only.points.at(-1)[2] && `best, in step ${only.best[2]}`,
+      broken.length && `× NaN in ${where}`,
+      remark,
+      peak && `max ${precise(peak[1])} in step ${peak[2]}`,
+    ];
     value.textContent = only ? format(only.data, only.shown) : '';
-    note.textContent = note.title = notes.filter(Boolean).join(' · ');
+    note.textContent = notes.filter(Boolean).join(' · ');
     note.classList.toggle('bad', broken.length > 0);
   }
 
@@ -138,7 +143,7 @@ export function chart(name, view) {
       dot(pen, end, 2.5);
       if (best) ring(pen, ...locate(best), style);
     } else stroke(pen, smoothed ?? points, lines.length > 50 ? 0.14 : 0.3, 1);
-    for (const gap of gaps) cross(pen, ...locate(gap), style);
+    for (const gap of gaps) cross(pen, ...locate(gap), colour.bad);
     if (failure && failure !== 'NaN') cross(pen, ...locate(end), colour.bad);
   }
 

@@ -22,7 +22,7 @@ const handlers = {
     const page = parsePage(html);
     isReplaced = page.getElementById('main').dataset.subject !== main.dataset.subject;
     if (isReplaced) {
-      withdraw('This sweep has got more steps or other settings, or another sweep has taken its id.');
+      withdraw('Another sweep has taken this id, or the sweep has got another goal.');
       stream.abort();
       return;
     }

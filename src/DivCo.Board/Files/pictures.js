@@ -5,6 +5,11 @@ import { request } from './session.js';
 const MOST_KEPT = 64;
 const sources = new Map();
 
+/** Returns the address of a trial's picture, or of a part such as '/thumbnail'. Document.razor explains the version. */
+export function locatePicture(trial, step, part = '') {
+  return `sweeps/${trial}/samples/${step}${part}?of=${document.getElementById('main').dataset.version}`;
+}
+
 /** Returns the source for an image. Null if there is no such picture. */
 async function fetchSource(address) {
   const answer = await request(address).catch(() => null);

@@ -1,7 +1,7 @@
 // The card that enlarges one row of the data, beside its samples from several trials or steps. It cuts them out of the trials' pictures.
 import { element } from './draw.js';
 import { ARROWS } from './inspect.js';
-import { showPicture } from './pictures.js';
+import { locatePicture, showPicture } from './pictures.js';
 import { request } from './session.js';
 
 const ZOOM = 4,
@@ -9,21 +9,22 @@ const ZOOM = 4,
 const pictures = new Map();
 
 /** Returns a picture with its rows. It has no rows if it can't be loaded; the next call then tries again. */
-function loadRows(address) {
+function loadRows({ trial, step }) {
+  const address = locatePicture(trial, step);
   if (!pictures.has(address)) {
     const failed = () => {
       pictures.delete(address);
       return { rows: [] };
     };
-    pictures.set(address, readRows(address).catch(failed));
+    pictures.set(address, readRows(address, locatePicture(trial, step, '/rows')).catch(failed));
     if (pictures.size > KEPT_PICTURES) pictures.delete(pictures.keys().next().value);
   }
   return pictures.get(address);
 }
 
-async function readRows(address) {
+async function readRows(address, layout) {
   const image = new Image(),
-    [answer] = await Promise.all([request(`${address}/rows`), showPicture(image, address)]);
+    [answer] = await Promise.all([request(layout), showPicture(image, address)]);
   await image.decode();
   return { address, image, rows: await answer.json() };
 }
@@ -113,7 +114,7 @@ export function rowCard(panels) {
   async function draw() {
     const call = ++latest,
       shown = panels.filter(panel => panel.steps.length > 0);
-    const loaded = await Promise.all(shown.map(panel => loadRows(`sweeps/${panel.trial}/samples/${panel.step}`)));
+    const loaded = await Promise.all(shown.map(loadRows));
     if (call !== latest) return;
     rows = loaded.find(picture => picture.rows.length > 0)?.rows ?? [];
     card.hidden = rows.length === 0;

@@ -3,7 +3,7 @@ import { readView, writeView } from './address.js';
 import { element } from './draw.js';
 import { formatGoal, readNumber } from './format.js';
 import { load } from './live.js';
-import { showPicture } from './pictures.js';
+import { locatePicture, showPicture } from './pictures.js';
 
 /** Returns the steps in an element's data-steps. */
 export const readSteps = ({ dataset }) => dataset.steps.split(',').filter(Boolean).map(Number);
@@ -40,7 +40,7 @@ export function stepSlider(notify = () => {}) {
       step = steps.findLast(step => step <= limit) ?? steps[0];
     showValue(card, chosen === null ? undefined : step);
     if (step !== undefined)
-      await showPicture(card.querySelector('img'), `sweeps/${card.dataset.trial}/samples/${step}/thumbnail`);
+      await showPicture(card.querySelector('img'), locatePicture(card.dataset.trial, step, '/thumbnail'));
     return { steps, step };
   }
 

@@ -51,6 +51,7 @@ function arrange() {
   find('filter').hidden = !isSearch && !query.value;
   // The charts of a search need a searched setting and a result.
   find('charts').hidden = !isSearch || trials.places.size === 0 || trials.axes.length === 0;
+  find('best-metrics').hidden = !trials.all.some(trial => trial.bestStep !== null && trial.bestStep < trial.step);
   find('more-metrics').hidden = !trials.hasMoreMetrics;
 }
 

@@ -2,7 +2,7 @@
 import { readView, writeView } from './address.js';
 import { curves } from './curves.js';
 import { listen, onUpdate } from './live.js';
-import { showPicture } from './pictures.js';
+import { locatePicture, showPicture } from './pictures.js';
 import { rowCard } from './rows.js';
 import { readSteps } from './slider.js';
 
@@ -49,7 +49,7 @@ const card = rowCard([current, earlier]);
 function show() {
   if (!steps.length) return null;
   const step = steps.findLast(step => step <= chosen) ?? steps[0],
-    address = `sweeps/${trial}/samples/${step}`;
+    address = locatePicture(trial, step);
   slider.value = steps.indexOf(step);
   slider.ariaValueText = slider.nextElementSibling.value = `step ${step}`;
   if (picture.dataset.address !== address) current.step = step;

@@ -81,14 +81,18 @@ export class Trials extends EventTarget {
     this.choose(this.#query);
   }
 
-  #takeSetting({ name, hint, axis, values }) {
+  #takeSetting({ name, hint, axis, spellings, values }) {
     let column = this.axes.find(one => one.name === name);
     if (!column) {
       for (const other of this.columns.filter(other => other.name === name)) other.name = `trial.${name}`;
       const read = trial => trial.settings.get(name) ?? null;
-      column = axis.words ? createWordColumn(name, axis.words, read) : createColumn(name, read, formatSetting);
-      this.axes.push(Object.assign(column, { hint, min: axis.min, max: axis.max, log: axis.log }));
+      const write = value => column.spellings.get(value) ?? formatSetting(value);
+      column = axis.words ? createWordColumn(name, axis.words, read) : createColumn(name, read, write);
+      this.axes.push(
+        Object.assign(column, { hint, min: axis.min, max: axis.max, log: axis.log, spellings: new Map() }),
+      );
     }
+    for (const [value, text] of spellings) column.spellings.set(value, text);
 
     // Some values are outside of the search space, because it was changed.
     const given = values.filter(value => value !== null);

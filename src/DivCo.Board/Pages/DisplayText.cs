@@ -92,6 +92,12 @@ internal static class DisplayText
         );
     }
 
+    /// <summary>Returns how long a trial has had devices, without its waits and pauses. Null if it hasn't started, or if its record was lost.</summary>
+    public static TimeSpan? FindRunTime(Trial trial) =>
+        trial is { StartedAt: not null, TimeSpent: { } time }
+            ? TimeSpan.FromSeconds(time.Preparing + time.Training + time.Repeating + time.Blocked)
+            : null;
+
     public static string Ago(Timestamp? at, DateTimeOffset now) =>
         at is null
             ? ""
@@ -180,8 +186,12 @@ internal static class DisplayText
 
     public static string Address(Trial trial) => $"sweeps/{trial.Id}";
 
-    /// <summary>Returns a text that differs between a sweep and a later one with the same id.</summary>
-    public static string Identify(Sweep sweep) => $"{sweep.Id} {sweep.Status.SubmittedAt?.ToDateTimeOffset():O}";
+    /// <summary>Returns a text that differs between a sweep and a later one with the same id. More steps don't change it, but another goal does.</summary>
+    public static string Identify(Sweep sweep) =>
+        $"{sweep.Id} {FindStart(sweep)?.ToDateTimeOffset():O} {sweep.Spec.Goal.FirstOrDefault()}";
+
+    /// <summary>Returns when a sweep was first submitted.</summary>
+    public static Timestamp? FindStart(Sweep sweep) => sweep.Status.FirstSubmittedAt ?? sweep.Status.SubmittedAt;
 
     /// <summary>Returns the address of the best trial's thumbnail. It changes with the trial's value, so that open pages load the new picture.</summary>
     public static string BestPicture(SweepStatus status) =>

@@ -48,16 +48,6 @@ internal static class Display
                 .Select(drawn => $"{ArgumentValue.ShortenPath(drawn.Key, parameters.Keys)}={Format(drawn.Value)}")
         );
 
-    public static double? Metric(this Trial trial, string name) =>
-        trial.Metrics.TryGetValue(name, out var value) ? value : null;
-
-    /// <summary>Returns a metric of the checkpoint with which a trial counts, or else its latest value.</summary>
-    public static double? ResultMetric(this Trial trial, string name) =>
-        trial.BestCheckpoint?.Metric(name) ?? trial.Metric(name);
-
-    public static double? Metric(this Checkpoint checkpoint, string name) =>
-        checkpoint.Metrics.TryGetValue(name, out var value) ? value : null;
-
     /// <summary>Estimates how long a trial still has to train, from its current speed. Null if it isn't training, or if its speed isn't known.</summary>
     public static TimeSpan? EstimateTimeLeft(Trial trial, SweepSpec? spec)
     {

@@ -238,7 +238,7 @@ internal static class SweepTables
         return console.Profile.Height > 2 ? console.Profile.Height : UsualHeight;
     }
 
-    /// <summary>Returns a table with all goals and searched parameters, and a note on the metrics that it leaves out.</summary>
+    /// <summary>Returns a table with all goals and searched parameters, and notes on its metrics.</summary>
     /// <param name="hasAllMetrics">False to add further metrics only as long as there is room.</param>
     private static (SplitTable<Trial> Table, List<string> Notes) CreateSummaryTable(
         Sweep sweep,
@@ -291,10 +291,13 @@ internal static class SweepTables
             }
         }
 
-        return (
-            table,
-            hidden.Count == 0 ? [] : [$"{CountText.Format(hidden.Count, "more metric")}: divco get {sweep.Id} | less"]
-        );
+        List<string> notes = HasEarlierBest(sweep) ? ["the metrics are those of each trial's best step"] : [];
+        if (hidden.Count > 0)
+        {
+            notes.Add($"{CountText.Format(hidden.Count, "more metric")}: divco get {sweep.Id} | less");
+        }
+
+        return (table, notes);
     }
 
     /// <summary>Returns the column of a searched parameter. It has the complete values if different ones would look alike.</summary>
@@ -454,9 +457,10 @@ internal static class SweepTables
 
     /// <summary>Returns the column with the step of each trial's best checkpoint, or none if those are all the last ones.</summary>
     private static Column<Trial>[] CreateBestStepColumns(Sweep sweep) =>
-        sweep.Status.Trials.Any(trial => trial.HasBestStep && trial.BestStep < trial.Step)
-            ? [new("best step", 0, trial => trial.HasBestStep ? $"{trial.BestStep}" : "-")]
-            : [];
+        HasEarlierBest(sweep) ? [new("best step", 0, trial => trial.HasBestStep ? $"{trial.BestStep}" : "-")] : [];
+
+    private static bool HasEarlierBest(Sweep sweep) =>
+        sweep.Status.Trials.Any(trial => trial.HasBestStep && trial.BestStep < trial.Step);
 
     /// <summary>Returns the mean over seeds with its error. There is no such column without seeds.</summary>
     private static Column<Trial>[] CreateMeanColumns(Sweep sweep)

@@ -21,6 +21,9 @@ public sealed record CoordinatorState
 
     public DateTimeOffset SubmittedAt { get; init; }
 
+    /// <summary>The <see cref="SubmittedAt"/> of the first sweep whose trials this one has kept. Null if it has no <see cref="KeptTrials"/>.</summary>
+    public DateTimeOffset? FirstSubmittedAt { get; init; }
+
     /// <summary>Name of the user who submitted the sweep. Null if it's unknown, because records were lost.</summary>
     public string? SubmittedBy { get; init; }
 

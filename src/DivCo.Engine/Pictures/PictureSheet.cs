@@ -54,7 +54,7 @@ public static class PictureSheet
 
     private sealed record Panel(SheetPicture Picture, RowNames Caption)
     {
-        public int Width => Math.Max(Picture.Width, Caption.Width);
+        public int Width => Math.Max(Picture.Width, Caption.Width + Margin);
     }
 }
 

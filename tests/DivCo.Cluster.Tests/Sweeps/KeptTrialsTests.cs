@@ -68,6 +68,16 @@ public sealed class KeptTrialsTests
         Assert.Null(SweepControl.FindOutdatedMetrics(successor, "old"));
     }
 
+    [Fact]
+    public void Each_successor_has_its_own_time_and_that_of_the_first_submission()
+    {
+        var start = DateTimeOffset.UnixEpoch;
+        var first = SweepPlan.Create(Specs.Random(), start);
+        var second = KeptTrials.Begin(first, first.Spec!, [], start.AddDays(1));
+        var third = KeptTrials.Begin(second, first.Spec!, [], start.AddDays(2));
+        Assert.Equal((start, start.AddDays(2)), (third.FirstSubmittedAt, third.SubmittedAt));
+    }
+
     private static CoordinatorState Begin()
     {
         var spec = ResolvedSpec

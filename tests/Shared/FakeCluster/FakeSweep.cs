@@ -376,6 +376,7 @@ internal static class FakeSweep
 
         trial.StartedAt = _start.AddSeconds(index * 3).ToTimestamp();
         trial.EndedAt = state == State.Running ? null : _start.AddSeconds((index * 3) + 78).ToTimestamp();
+        trial.TimeSpent = new() { Training = 78 };
         trial.Devices.Add(["worker-0/cpu0", "worker-1/cpu0"]);
         trial.Value =
             0.62

@@ -199,7 +199,7 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
     public override Task<Sweep> Resume(ResumeRequest request, ServerCallContext context)
     {
         cluster.Admit(context, AccessRole.Submitter);
-        cluster.Calls.Add($"resume {request.Id}");
+        cluster.Calls.Add(request.Inexact ? $"resume {request.Id} --inexact" : $"resume {request.Id}");
         return Task.FromResult(SetState(request.Id, State.Queued));
     }
 

@@ -27,6 +27,7 @@ internal static class KeptTrials
         var successor = SweepPlan.Create(spec, now) with
         {
             Phase = SweepPhase.Stopped,
+            FirstSubmittedAt = old.FirstSubmittedAt ?? old.SubmittedAt,
             SubmittedBy = old.SubmittedBy,
             Team = old.Team,
             Hold = old.Hold,
