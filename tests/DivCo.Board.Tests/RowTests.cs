@@ -91,7 +91,9 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
         await using var page = await browser.Open("compare?trials=photos/0,photos/2", Address, width);
         await page.Page.Locator("#row").SelectOptionAsync("example 1 <b>città</b>/1.png");
         await page.Page.Locator(".panel select").Last.SelectOptionAsync("10");
-        await page.Page.Locator(".panel[data-content^='sweeps/photos/2/samples/10?'][data-content$=' 1']").WaitForAsync();
+        await page
+            .Page.Locator(".panel[data-content^='sweeps/photos/2/samples/10?'][data-content$=' 1']")
+            .WaitForAsync();
         int[] expected = [1, ChooseLevel(0, step: 20), ChooseLevel(2, step: 10)];
         Assert.Equal(expected, await page.Page.EvaluateAsync<int[]>(ReadLevels, ".panel canvas"));
 

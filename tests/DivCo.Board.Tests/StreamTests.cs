@@ -91,7 +91,12 @@ public sealed class StreamTests(Chromium browser) : BoardInBrowser(browser)
     [Fact]
     public async Task The_time_of_a_running_trial_grows_without_a_report_and_leaves_out_its_waits()
     {
-        var time = new TimeSpent { Queued = 9000, Preparing = 2, Training = 40 };
+        var time = new TimeSpent
+        {
+            Queued = 9000,
+            Preparing = 2,
+            Training = 40,
+        };
         await using var page = await Open("sweeps/fashion-tau?q=57");
         await page.Page.Locator("#connection.live").WaitForAsync();
         Cluster.Read("fashion-tau", sweep => sweep.Status.Trials[57].TimeSpent = sweep.Status.TimeSpent = time);
