@@ -58,11 +58,12 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
         return header.Sha256;
     }
 
-    /// <summary>Downloads the newest sample picture of a trial, and returns its path.</summary>
-    public async Task<string> DownloadPictureAsync(TrialId trial, string to)
+    /// <summary>Downloads a sample picture of a trial, and returns its path.</summary>
+    /// <param name="name">Empty for the newest picture.</param>
+    public async Task<string> DownloadPictureAsync(TrialId trial, string name, string to)
     {
         var picture = await connection.Checkpoints.DownloadSampleAsync(
-            new() { TrialId = $"{trial}" },
+            new() { TrialId = $"{trial}", Name = name },
             connection.Deadline
         );
         if (!FolderBounds.IsName(Path.GetFileName(picture.File)))

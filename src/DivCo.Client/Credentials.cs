@@ -14,6 +14,9 @@ public sealed record Credentials(string? Authority, string? Token)
 {
     public static readonly Credentials None = new(null, null);
 
+    /// <summary>The user's API token. A token that was read from a file loses its line end and its byte order mark.</summary>
+    public string? Token { get; init; } = Token?.TrimStart('\uFEFF').Trim();
+
     /// <summary>True if <see cref="Token"/> is a key that only works with this user's own servers on this machine.</summary>
     private bool IsLocalKey { get; init; }
 

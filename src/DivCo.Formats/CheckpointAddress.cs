@@ -12,10 +12,12 @@ public sealed record CheckpointAddress(string Sweep, TrialId? Trial, string? Ste
 
     public const string Last = "last";
 
-    /// <summary>Parses the value of <c>start_from</c>. A training continues from the last checkpoint, unless the text names another one.</summary>
+    /// <summary>Adds the step to a value of <c>start_from</c>. A training continues from the last checkpoint, unless the text names another one.</summary>
+    public static string CompleteStart(string text) => Parse(text) is { Step: null } ? $"{text}@{Last}" : text;
+
+    /// <summary>Parses the value of <c>start_from</c>.</summary>
     /// <inheritdoc cref="Parse" path="/returns"/>
-    public static CheckpointAddress? ParseStart(string text) =>
-        Parse(text) is { } address ? address with { Step = address.Step ?? Last } : null;
+    public static CheckpointAddress? ParseStart(string text) => Parse(CompleteStart(text));
 
     /// <returns>Null if the text isn't an address.</returns>
     public static CheckpointAddress? Parse(string text)

@@ -45,7 +45,7 @@ public static class SweepDocument
             Append(yaml, body, indent: 2);
         }
 
-        return yaml.Append('\n').ToString();
+        return YamlText.AddPoints(yaml.Append('\n').ToString());
     }
 
     /// <summary>Returns true if <see cref="Write"/> has made the file from an equal spec.</summary>

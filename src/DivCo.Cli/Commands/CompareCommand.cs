@@ -76,13 +76,10 @@ internal static class CompareCommand
         var (sweep, named) = await connection.GetSweepOrTrial(id);
         var trial = named ?? sweep.Status.Trials[CheckpointAddress.Parse(id)!.ChooseTrial(sweep).Index];
 
-        // A loop may have no picture of its best step. It then shows its latest one.
-        var pictures = await connection.Checkpoints.ListSamplesAsync(new() { TrialId = trial.Id }, connection.Deadline);
-        var ofBest = trial.HasBestStep ? TrialFolders.NamePicture(trial.BestStep) : "";
-        var showsBest = pictures.Samples.Any(sample => sample.Name == ofBest);
-        var metrics = (showsBest ? trial.BestCheckpoint?.Metrics : null) ?? trial.Metrics;
+        var ofBest = await BestPicture.FindAsync(connection, trial);
+        var metrics = (ofBest.Length > 0 ? trial.BestCheckpoint?.Metrics : null) ?? trial.Metrics;
         var picture = await connection.Checkpoints.DownloadSampleAsync(
-            new() { TrialId = trial.Id, Name = showsBest ? ofBest : "" },
+            new() { TrialId = trial.Id, Name = ofBest },
             connection.Deadline
         );
         var values =

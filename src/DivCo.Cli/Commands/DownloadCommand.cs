@@ -17,7 +17,7 @@ internal static class DownloadCommand
 
     public static readonly Option<bool> Picture = new("--picture")
     {
-        Description = "Download only the newest sample picture of the trial, or of the sweep's best trial",
+        Description = "Download only the sample picture of the trial's best checkpoint; add @last for the newest one",
     };
 
     public static readonly Option<string?> To = new("--to")
@@ -30,9 +30,9 @@ internal static class DownloadCommand
     {
         var id = arguments.GetValue(Address)!;
         var isPicture = arguments.GetValue(Picture);
-        if (CheckpointAddress.Parse(id) is not { } address || (isPicture && address.Step is not null))
+        if (CheckpointAddress.Parse(id) is not { } address || (isPicture && address.Step is not (null or CheckpointAddress.Last)))
         {
-            var steps = isPicture ? "without @" : "optionally with @<step>, @best or @last";
+            var steps = isPicture ? "optionally with @last" : "optionally with @<step>, @best or @last";
             throw new CommandException(
                 ExitCode.Usage,
                 $"'{id}' is not a valid id; expected <sweep> or <sweep>/<index>, {steps}"
@@ -47,7 +47,7 @@ internal static class DownloadCommand
         var (path, files, leftOut) = (isWhole, isPicture) switch
         {
             (true, _) => await transfer.DownloadAsync(id, folder: "", to),
-            (_, true) => new Download(await transfer.DownloadPictureAsync(address.ChooseTrial(sweep), to), 1, []),
+            (_, true) => new Download(await DownloadPictureAsync(address.ChooseTrial(sweep)), 1, []),
             _ => await transfer.DownloadAsync(await BestCheckpoint.ChooseAsync(connection, address, terminal), to),
         };
         foreach (var one in leftOut.Where(one => !one.Lost))
@@ -72,6 +72,13 @@ internal static class DownloadCommand
         if (leftOut.Where(one => one.Lost).ToList() is [_, ..] lost)
         {
             throw new CommandException(ExitCode.Failed, [.. lost.Select(one => $"the download is incomplete: {one}")]);
+        }
+
+        async Task<string> DownloadPictureAsync(TrialId trial)
+        {
+            var (_, status) = address.Step is null ? await connection.GetSweepOrTrial($"{trial}") : default;
+            var name = status is null ? "" : await BestPicture.FindAsync(connection, status);
+            return await transfer.DownloadPictureAsync(trial, name, to);
         }
     }
 }

@@ -93,9 +93,9 @@ internal static class SweepOutcome
     private static IEnumerable<string> ListNextSteps(Sweep sweep, NextCommands commands)
     {
         var best = sweep.Status.Trials.FirstOrDefault(trial => trial.Id == sweep.Status.Best);
-        if (best is not null && ListPictures(best).FirstOrDefault(File.Exists) is { } picture)
+        if (best is not null && File.Exists(best.Sample))
         {
-            yield return $"Samples:  {Display.FormatPath(picture)}";
+            yield return $"Samples:  {Display.FormatPicture(best)}";
         }
 
         yield return $"Curves:   {commands.Format("board")}";
@@ -115,12 +115,6 @@ internal static class SweepOutcome
             yield return $"Next:     {commands.Use(sweep)}";
         }
     }
-
-    /// <summary>Returns the path for the picture of a trial's best step, which a loop may lack, and that of its latest one.</summary>
-    private static string[] ListPictures(Trial trial) =>
-        trial.HasBestStep && Path.GetDirectoryName(trial.Sample) is { } folder
-            ? [Path.Combine(folder, TrialFolders.NamePicture(trial.BestStep)), trial.Sample]
-            : [trial.Sample];
 
     /// <summary>Returns true if a trial's log may have a traceback that no line has shown. A preemption is an incident too, but leaves no warning.</summary>
     private static bool HasHadFailure(Trial trial) => trial is { IncidentCount: > 0, Warning: not "" };

@@ -391,9 +391,9 @@ internal static class SweepTables
     private static IEnumerable<string> FormatPaths(Trial trial, bool withFiles) =>
         from line in ((string What, string Text)[])
             [
-                ("picture", withFiles ? Display.FormatPath(trial.Sample) : ""),
+                ("picture", withFiles ? Display.FormatPicture(trial) : ""),
                 (
-                    "checkpoint",
+                    trial.BestCheckpoint is null ? "checkpoint" : "last",
                     withFiles && trial.Checkpoint is { } checkpoint ? Display.FormatPath(checkpoint.Path) : ""
                 ),
                 ("weights", withFiles && trial.Checkpoint is { WeightsSha256: [_, ..] hash } ? $"sha256 {hash}" : ""),

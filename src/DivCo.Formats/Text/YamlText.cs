@@ -9,6 +9,8 @@ namespace DivCo.Formats;
 /// <summary>Strings in YAML. JSON's strings won't do: other readers refuse its escapes for an emoji.</summary>
 public static partial class YamlText
 {
+    private const string Quoted = """["](?>[^"\\\n]+|\\.)*["]""";
+
     private static readonly EmitterSettings _oneLine = EmitterSettings.Default.WithBestWidth(int.MaxValue);
 
     /// <summary>Returns the text without quotes if every reader takes it for the same text. Otherwise quotes it.</summary>
@@ -28,11 +30,16 @@ public static partial class YamlText
         return QuotedText().Match(yaml.ToString()).Value; // without the marks of a document
     }
 
+    /// <summary>Gives each number with an exponent a decimal point. Without it, YAML 1.1 reads 1E-07 as a text.</summary>
+    public static string AddPoints(string yaml) =>
+        QuotedTextOrExponent().Replace(yaml, found => found.Value == "E" ? ".0E" : found.Value);
+
     /// <summary>
-    /// Returns YAML that divco has written, with each quoted string in the form of JSON. Hash and compare that, because YAML can escape
-    /// the same text in several ways, and stored hashes must never change.
+    /// Returns YAML that divco has written, with each quoted string in the form of JSON, and without <see cref="AddPoints"/>. Hash and compare that,
+    /// because YAML can write the same value in several ways, and stored hashes must never change.
     /// </summary>
-    public static string Canonicalize(string yaml) => QuotedText().Replace(yaml, quoted => ToJson(quoted.Value));
+    public static string Canonicalize(string yaml) =>
+        QuotedTextOrAddedPoint().Replace(yaml, found => found.Value == ".0E" ? "E" : ToJson(found.Value));
 
     private static string ToJson(string quoted)
     {
@@ -56,6 +63,12 @@ public static partial class YamlText
     [GeneratedRegex(@"\A[a-z][a-z0-9_.-]*\z")]
     private static partial Regex PlainText();
 
-    [GeneratedRegex("""["](?>[^"\\\n]+|\\.)*["]""")]
+    [GeneratedRegex(Quoted)]
     private static partial Regex QuotedText();
+
+    [GeneratedRegex($@"{Quoted}|(?<=(?<![.0-9])[0-9])E")]
+    private static partial Regex QuotedTextOrExponent();
+
+    [GeneratedRegex($@"{Quoted}|\.0E")]
+    private static partial Regex QuotedTextOrAddedPoint();
 }

@@ -16,6 +16,12 @@ public sealed class ClusterClientTests
 
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
+    [Theory]
+    [InlineData("secret\r")]
+    [InlineData("\uFEFFsecret\r\n")]
+    public void A_token_from_a_file_loses_its_line_end(string read) =>
+        Assert.Equal("secret", new Credentials(null, read).Token);
+
     [Fact]
     public async Task Cancelling_a_call_that_waits_for_its_answer_throws_with_its_token()
     {

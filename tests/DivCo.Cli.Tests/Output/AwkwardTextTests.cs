@@ -27,6 +27,16 @@ public sealed class AwkwardTextTests
 
     private static readonly string[] _texts = CreateTexts();
 
+    [Theory]
+    [InlineData("lr: 1E-07", "lr: 1.0E-07")]
+    [InlineData("lr: [-2E+20, 1.5E-07, 0.1]", "lr: [-2.0E+20, 1.5E-07, 0.1]")]
+    [InlineData("lr: \"1E-07 1.0E-07\"", "lr: \"1E-07 1.0E-07\"")]
+    public void A_number_with_an_exponent_gets_a_point_and_keeps_its_hash(string plain, string written)
+    {
+        Assert.Equal(written, YamlText.AddPoints(plain));
+        Assert.Equal(plain, YamlText.Canonicalize(written));
+    }
+
     [Fact]
     public void A_terminal_gets_no_control_character_and_a_value_stays_in_its_row()
     {

@@ -2,12 +2,24 @@ using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Settings;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Sweeps;
 
 /// <summary>A search of a diversity loss must answer whether that loss helps.</summary>
 public sealed class BaselineTests
 {
+    [Theory]
+    [InlineData("""{"lambda_contra": 0, "tau": 0.1}""", true)]
+    [InlineData("""{"diversity_loss": "none"}""", true)]
+    [InlineData("""{"diversity_loss": "divco", "lambda_contra": 0}""", true)]
+    [InlineData("""{"diversity_loss": "mode_seeking", "lambda_contra": 0}""", false)]
+    [InlineData("""{"diversity_loss": "none", "lambda_contra": 1}""", false)]
+    [InlineData("""{"lambda_contra": 0, "lambda_ms": 1}""", false)]
+    [InlineData("""{"tau": 0.1}""", false)]
+    public void A_baseline_turns_a_loss_off_and_none_on(string drawn, bool isBaseline) =>
+        Assert.Equal(isBaseline, Baseline.Matches(Struct.Parser.ParseJson(drawn)));
+
     [Theory]
     [InlineData(-1)]
     [InlineData(99)]

@@ -83,7 +83,7 @@ public sealed class ServerTests
         MustBeCopies(Directory.GetFiles(trial.Checkpoint.Path), Path.Combine(target, trial.Checkpoint.Name));
         CheckpointFiles.MustVerify(Path.Combine(target, trial.Checkpoint.Name));
 
-        (await scenario.Run("download", "files/0", "--picture", "--to", target)).MustSucceed();
+        (await scenario.Run("download", "files/0@last", "--picture", "--to", target)).MustSucceed();
         MustBeCopies([trial.Sample], target);
 
         // The names in requests only select existing files of the trial. Any other path must be refused.

@@ -32,7 +32,8 @@ internal static class StartCheck
 
         try
         {
-            await OfflineCheckpoint.UseAsync(arguments, terminal, Compare, cancel, file.Spec.Trial.StartFrom);
+            var start = CheckpointAddress.CompleteStart(file.Spec.Trial.StartFrom);
+            await OfflineCheckpoint.UseAsync(arguments, terminal, Compare, cancel, start);
         }
         catch (Exception e) when (e is DatasetException or TorchUnusableException)
         {

@@ -19,7 +19,7 @@ internal static class BestCheckpoint
         var chosen = address.Choose(trial, all, sweep.Spec.Goal.FirstOrDefault());
         var isEarlier = address.Step is null && chosen.Step < all[^1].Step;
         var reason =
-            $", which has its best {sweep.Spec.Goal.FirstOrDefault()?.Name}; for the last one, name {trial}@last (in Python: at_step=\"last\")";
+            $", which has the best {sweep.Spec.Goal.FirstOrDefault()?.Name} that counts for its rank; for the last one, name {trial}@last (in Python: at_step=\"last\")";
         terminal.WriteNotice($"using step {chosen.Step} of {trial}{(isEarlier ? reason : "")}");
         if (address.Trial is null && sweep.Status is { SeedTest.HasLead: false, Verdict: not "" })
         {

@@ -309,8 +309,9 @@ class Trial:
         return pandas.DataFrame(skips, columns=["step", "update", "examples", "bad_examples", "explanation"])
 
     def picture(self) -> Picture:
-        """Returns the latest samples. For a loop, these are the images that its `validate` has returned."""
-        return Picture(_fetch_picture(self._sweep._call("get", self.id), self._sweep._server))
+        """Returns the samples of `best_step`, or else the latest ones. A loop's come from its `validate`."""
+        trial = self._sweep._call("get", self.id)
+        return Picture(_fetch_picture(trial, self._sweep._server, trial.get("best_step")))
 
     @suggest(step="at_step")
     def generate(self, folder: AnyPath | None = None, *, at_step: int | str | None = None, **options: Any) -> Picture:
@@ -505,12 +506,15 @@ def follow(
     return str(answer.result["id"])
 
 
-def _fetch_picture(trial: Json, server: str | None) -> bytes:
+def _fetch_picture(trial: Json, server: str | None, best_step: int | None = None) -> bytes:
     if not trial["sample"]:
         raise LookupError(f"{trial['id']} has no picture yet; a loop only gets one if its validate returns images")
     if server is None:
-        return pathlib.Path(trial["sample"]).read_bytes()
+        latest = pathlib.Path(trial["sample"])
+        best = latest.with_name(f"step-{best_step:06}.png") if best_step else latest
+        return (best if best.exists() else latest).read_bytes()
+    address = trial["id"] if best_step else f"{trial['id']}@last"
     with tempfile.TemporaryDirectory() as folder:
         return pathlib.Path(
-            call("download", trial["id"], *to_options(picture=True, to=folder, server=server))["path"]
+            call("download", address, *to_options(picture=True, to=folder, server=server))["path"]
         ).read_bytes()
