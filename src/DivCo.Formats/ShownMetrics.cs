@@ -3,7 +3,7 @@ using DivCo.Api.V1;
 namespace DivCo.Formats;
 
 /// <summary>The metrics that tables show for a trial. Each method returns null if there is no such metric.</summary>
-public static class TrialMetrics
+public static class ShownMetrics
 {
     /// <summary>Returns the latest value of a metric.</summary>
     public static double? Metric(this Trial trial, string name) =>
