@@ -21,7 +21,7 @@ public sealed class MovedProjectTests
             batch_size: 2
             negatives: 2
             steps: 6
-            checkpoint: {every: 6}
+            checkpoint: {every: 6, keep_last: 2}
         """;
 
     [Fact]
