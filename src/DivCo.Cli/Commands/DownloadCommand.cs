@@ -30,7 +30,10 @@ internal static class DownloadCommand
     {
         var id = arguments.GetValue(Address)!;
         var isPicture = arguments.GetValue(Picture);
-        if (CheckpointAddress.Parse(id) is not { } address || (isPicture && address.Step is not (null or CheckpointAddress.Last)))
+        if (
+            CheckpointAddress.Parse(id) is not { } address
+            || (isPicture && address.Step is not (null or CheckpointAddress.Last))
+        )
         {
             var steps = isPicture ? "optionally with @last" : "optionally with @<step>, @best or @last";
             throw new CommandException(

@@ -1,4 +1,5 @@
 using DivCo.Api.V1;
+using DivCo.Cli.Connection;
 using DivCo.Formats;
 
 namespace DivCo.Cli.Commands;

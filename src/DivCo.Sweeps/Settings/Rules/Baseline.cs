@@ -14,7 +14,9 @@ public static class Baseline
         {
             null => weights.Count > 0,
             "none" => true,
-            var name => Objectives.All.Any(objective => objective.Name == name && weights.ContainsKey(objective.Weight)),
+            var name => Objectives.All.Any(objective =>
+                objective.Name == name && weights.ContainsKey(objective.Weight)
+            ),
         };
         return hasNamedLossOff && weights.Values.All(weight => weight.Equals(Value.ForNumber(0)));
     }
