@@ -107,27 +107,6 @@ public sealed class BeforeTrainingTests : IDisposable
         Assert.Equal(devices > 1, trial.Steps > usual.Size.Steps);
     }
 
-    [Theory]
-    [InlineData(1, false)]
-    [InlineData(2, true)]
-    [InlineData(8, false)]
-    public async Task The_search_of_init_has_one_shard_if_its_trials_fill_the_devices(int devices, bool lowersShards)
-    {
-        var photos = Photos.Write(_folder.Path);
-        var proposal = await ImageProposal.CreateAsync(
-            photos,
-            hasGpus: false,
-            new("class_conditional", new()),
-            TestContext.Current.CancellationToken
-        );
-        var uncommented = proposal.SpreadOver(devices).Write(photos).Replace("\n  # ", "\n  ");
-
-        var file = SweepFile.Parse("photos.yaml", uncommented);
-
-        Assert.Empty(file.Errors);
-        Assert.Equal(lowersShards, file.Spec.Parameters.ContainsKey("shards.data"));
-    }
-
     private void Write(string parameters, string trial = "batch_size: 32") =>
         File.WriteAllText(
             Sweep,

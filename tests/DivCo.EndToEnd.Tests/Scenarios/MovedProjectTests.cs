@@ -21,7 +21,7 @@ public sealed class MovedProjectTests
             batch_size: 2
             negatives: 2
             steps: 6
-            checkpoint: {every: 6, keep_last: 2}
+            checkpoint: {every: 6}
         """;
 
     [Fact]
@@ -63,7 +63,7 @@ public sealed class MovedProjectTests
         Assert.Equal(fresh, Hashes.From(unnamed));
         Assert.Equal("mine", unnamed.Json.GetProperty("id").GetString());
         Assert.Equal(fresh, Hashes.From(await scenario.Run([.. run, "--id", "mine", "--resume"])));
-        Assert.Contains("step-000003-e1", CheckpointFiles.Names(scenario, "mine"));
+        Assert.Equal(["step-000006-e2"], CheckpointFiles.Names(scenario, "mine")); // a new trial would have epoch 1
     }
 
     [Fact]

@@ -9,8 +9,6 @@ namespace DivCo.Cli.Commands;
 /// <summary>Writes the sweep file of <c>divco init</c>.</summary>
 internal static class FirstSweep
 {
-    private const int Trials = 5;
-
     /// <param name="path">The value of <c>dataset.path</c>.</param>
     public static string Write(string name, string path, ImageProposal proposal)
     {
@@ -29,9 +27,7 @@ internal static class FirstSweep
             select $"\n      {line.Field, -30} # {line.Comment}"
         );
         var losses = string.Concat(from line in recipe.Losses select $"\n    {line.Field, -32} # {line.Comment}");
-        string[] oneShard =
-            shards > 1 && proposal.Devices <= Trials ? ["shards.data: [1]   # each device trains its own trial"] : [];
-        var search = string.Concat(from line in recipe.Search.Concat(oneShard) select $"\n  #   {line}");
+        var search = string.Concat(from line in recipe.Search select $"\n  #   {line}");
         var architecture = recipe.Architecture is null ? "" : $"architecture: {recipe.Architecture}, ";
         var model = architecture + string.Join(", ", [.. proposal.Choices.Model, $"width: {size.Width}"]);
         var optimizers = recipe.Optimizers is null ? "" : $"\n    optimizers: {{{recipe.Optimizers}}}";
@@ -43,7 +39,7 @@ internal static class FirstSweep
             metadata: {name: {{YamlText.Format(name)}}}
             spec:
               # parameters:                      # uncomment these lines to search{{search}}
-              # limits: {max_trials: {{Trials}}}
+              # limits: {max_trials: 5}
               # confirm: true                    # tests with new seeds whether the winner's lead is real
               trial:
                 task: {{task}}
@@ -53,7 +49,7 @@ internal static class FirstSweep
                 model: {{{model}}}
                 optimizer: {{{recipe.Optimizer}}}{{optimizers}}
                 batch_size: {{size.Batch}}
-                shards: {data: {{shards}}}               # devices for one trial{{losses}}
+                shards: {data: {{shards}}}               # devices for one trial; write 1 if a search has a trial for each device{{losses}}
                 steps: {{size.Steps, -25}} # more steps give better images
                 checkpoint: {every: {{size.CheckpointEvery}}}{{evaluation}}
 

@@ -29,9 +29,6 @@ internal sealed record ImageProposal(
     /// <summary>The number of this machine's devices that share a step. Null if the shards must not depend on the machine.</summary>
     public int? Workers { get; private init; }
 
-    /// <summary>The number of this machine's devices. Null like <see cref="Workers"/>.</summary>
-    public int? Devices { get; private init; }
-
     /// <summary>The speed of all workers, as a multiple of that of one.</summary>
     public double Speedup => 1 + (Efficiency * ((Workers ?? 1) - 1));
 
@@ -67,7 +64,7 @@ internal sealed record ImageProposal(
         var hasClasses = DatasetKinds.TaskOf(Survey.Kind) == TaskKinds.ClassConditional;
         var most = hasClasses ? Math.Max(1, Size.Batch / LeastShardOfClasses) : Size.Batch;
         var workers = Enumerable.Range(1, Math.Min(devices, most)).Last(count => Size.Batch % count == 0);
-        var spread = this with { Workers = workers, Devices = devices };
+        var spread = this with { Workers = workers };
         var size = Size with { StepSeconds = Size.StepSeconds / spread.Speedup };
         return spread with { Size = size, HasFewImages = TrainingRecipe.HasFewImages(size, Survey.Images) };
     }
