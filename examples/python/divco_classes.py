@@ -161,7 +161,9 @@ def main(lambda_contra=1.0, tau=1.0, radius=0.001, lr=0.001, batch_size=32, widt
         return {"adversarial": adversarial, "contra": contra, "discriminator": loss_d}
 
     @torch.no_grad()
+    @torch.random.fork_rng()
     def validate():
+        torch.manual_seed(0)  # all validations get the same noise, so they are comparable
         device = next(G_ema.parameters()).device
         distances = []
         for real, labels in validation_loader:

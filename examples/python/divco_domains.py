@@ -201,8 +201,10 @@ def main(lambda_contra=0.3, tau=0.1, radius=0.01, lambda_cycle=3.0, lr=0.0005, b
         return torch.stack(columns, dim=1).flatten(0, 1)
 
     @torch.no_grad()
+    @torch.random.fork_rng()
     def validate():
         """`spread` is the distance between two boots that are made from the same sneaker."""
+        torch.manual_seed(0)  # all validations get the same noise, so they are comparable
         device = next(G_ema.parameters()).device
         real_sneakers = validation_sneakers.to(device)
         real_boots = validation_boots.to(device)

@@ -178,8 +178,10 @@ def main(lambda_contra=0.3, tau=0.03, radius=0.01, lambda_l1=10.0, lr=0.0005, ba
         return G_ema(draw_latents(outlines), outlines)
 
     @torch.no_grad()
+    @torch.random.fork_rng()
     def validate():
         """The energy score is lowest if an outline's samples vary just as its real photos would."""
+        torch.manual_seed(0)  # all validations get the same noise, so they are comparable
         device = next(G_ema.parameters()).device
         errors = []
         spreads = []

@@ -148,8 +148,9 @@ def main(lr=0.003, label_dropout=0.1, batch_size=32, width=20):
         return loss
 
     @torch.no_grad()
+    @torch.random.fork_rng()
     def validate():
-        """Each validation gets the same random numbers, so its losses are comparable."""
+        torch.manual_seed(0)  # all validations get the same noise, so they are comparable
         device = next(ema.parameters()).device
         losses = [flow_loss(ema, images.to(device), labels.to(device)) for images, labels in validation_loader]
         shown = torch.arange(CLASSES, device=device).repeat_interleave(6)

@@ -290,7 +290,9 @@ def main(gamma=1.0, path_weight=2.0, lr=0.01, batch_size=16, width=8):
         return G_ema(G_ema.draw_styles(count)).clamp(-1, 1)
 
     @torch.no_grad()
+    @torch.random.fork_rng()
     def validate():
+        torch.manual_seed(0)  # all validations get the same noise, so they are comparable
         device = next(G_ema.parameters()).device
         distances = [energy_distance(generate(len(real)), real.to(device)) for real in validation_loader]
         return {"energy_distance": torch.stack(distances).mean(), "samples": generate(64)}

@@ -7,9 +7,6 @@ namespace DivCo.Children;
 /// <param name="HardwareClass">The device's class for steps in Python.</param>
 public sealed record ChildHost(string HardwareClass)
 {
-    /// <summary>The limit of <c>resources.dataloader_workers</c>.</summary>
-    public const int MostDataloaderWorkers = 64;
-
     /// <summary>UUID of the GPU. Null for a CPU thread.</summary>
     public Guid? Gpu { get; init; }
 
@@ -24,14 +21,8 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>The child's value of <see cref="CpuInstructions.Variable"/>. A child that trains must have that of its process.</summary>
     public string? Instructions { get; init; } = CpuInstructions.Wanted;
 
-    /// <summary>Number of processes that read the step's own Dataset.</summary>
-    public int DataloaderWorkers { get; init; } = 1;
-
-    /// <summary>
-    /// False if the Dataset may not survive a fork, so that even checks and its sampler must run in the child. Null if the <c>num_workers</c> of a
-    /// DataLoader decides that, and replaces a positive <see cref="DataloaderWorkers"/>.
-    /// </summary>
-    public bool? MayFork { get; init; }
+    /// <summary>The <c>num_workers</c> for a Dataset without a DataLoader. Null for the default. A checkpoint has its own number, which counts instead.</summary>
+    public int? DataloaderWorkers { get; init; }
 
     /// <summary>The results folder, near which a step without a sweep finds its moved project. Null if there is none.</summary>
     public string? Results { get; init; }
@@ -82,20 +73,7 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>The number of the child's GPU among the <see cref="VisibleGpus"/>.</summary>
     internal int GpuNumber => ShardGpus?.TakeWhile(gpu => gpu != Gpu).Count() ?? 0;
 
-    /// <summary>Returns the value of <see cref="MayFork"/>: false if <c>resources.dataloader_workers</c> is 0, and null if it isn't set.</summary>
-    public static bool? AllowsForks(Resources? resources) =>
-        resources is { HasDataloaderWorkers: true } ? resources.DataloaderWorkers > 0 : null;
-
-    /// <summary>Returns <c>resources.dataloader_workers</c> or its default. A GPU gets its share of the cores, and a CPU thread needs little data.</summary>
-    /// <param name="devices">Number of devices that share this machine's cores.</param>
-    public static int CountDataloaderWorkers(Resources resources, bool isGpu, int devices)
-    {
-        const int Most = 8;
-        if (resources.HasDataloaderWorkers)
-        {
-            return resources.DataloaderWorkers;
-        }
-
-        return isGpu ? Math.Clamp((Environment.ProcessorCount / devices) - 1, 1, Most) : 1;
-    }
+    /// <summary>Returns the value of <see cref="DataloaderWorkers"/>. It changes the weights, so it never follows the machine.</summary>
+    public static int? ReadDataloaderWorkers(Resources? resources) =>
+        resources is { HasDataloaderWorkers: true } ? resources.DataloaderWorkers : null;
 }

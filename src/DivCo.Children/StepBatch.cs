@@ -1,6 +1,6 @@
 namespace DivCo.Children;
 
-/// <summary>The rows of one step, with their random crops and transforms, in a file for <c>Trial.batch</c>. They don't depend on any weights.</summary>
+/// <summary>The rows of one step, with their random crops and transforms, in a file for <c>Trial.batch</c>.</summary>
 /// <param name="Names">The name of each row, such as its file.</param>
-/// <param name="Shards">The tensors of each shard in the file. Null if the file comes from <c>torch.save</c>, with a list of the shards.</param>
+/// <param name="Shards">The tensors of each shard in the file. Null if the file has a result of <c>torch.save</c> for each shard, after its length.</param>
 public sealed record StepBatch(IReadOnlyList<string> Names, IReadOnlyList<IReadOnlyList<TensorEntry>>? Shards);

@@ -88,7 +88,7 @@ internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
         trial.Evaluation = null;
         trial.Loader = null;
         var settings = SweepDocument.Write(new SweepSpec { Trial = trial });
-        return $"{host.HardwareClass} {host.DataloaderWorkers} {host.MayFork} {settings}";
+        return $"{host.HardwareClass} {host.DataloaderWorkers} {settings}";
     }
 
     private static Note ReadNote(int number)

@@ -48,6 +48,8 @@ public sealed class PythonReplica : Replica
 
     public override long Updates => _state.Step;
 
+    public override SeededStart? SeededStart => _state.SeededStart;
+
     /// <summary>Lines that say how the step is trained: the rows of a shard, the networks, and what checkpoints hold.</summary>
     public IReadOnlyList<string> Summary => [DescribeShards(), .. _state.Probe.Summary];
 
@@ -116,6 +118,11 @@ public sealed class PythonReplica : Replica
     /// <summary>Recomputes the next step, which the child reports to <paramref name="recording"/>, and ends the recording.</summary>
     public void RecordStep(Recomputation recomputation, StepRecording recording)
     {
+        if (_state.IsSharded)
+        {
+            _state.Reload(); // a recording has no rehearsals, and the proof's has read the next batch
+        }
+
         try
         {
             recomputation.Run(Step + 1, _ => recording.End(FetchFiles()));
@@ -197,11 +204,7 @@ public sealed class PythonReplica : Replica
     public override IReadOnlyList<string> NameRows(int step, Deadline deadline)
     {
         using var loan = Python.Borrow(deadline.Abort);
-        var shards = Enumerable.Range(0, Config.DataShards);
-        var batches = shards.Select(shard => _state.Batches.Get(step - 1, shard)).ToList();
-        var request = new DatasetRole.NameRows(batches, deadline.Left.TotalSeconds);
-        var names = Python.Child.Call(request);
-        return [.. names.Take(batches.Sum(batch => batch.Indexes.Count)).Select(ChildFinding.Clean)];
+        return [.. _state.NameRows(step).SelectMany(shard => shard).Select(ChildFinding.Clean)];
     }
 
     public override Divergence? FindDivergence(bool checksState) =>
@@ -294,6 +297,8 @@ public sealed class PythonReplica : Replica
         var change = outline switch
         {
             _ when !CanCompareRehearsal(manifest) || WaitsForShards => null,
+            { HasFeed: false } when Config.Step!.IsExact =>
+                "that build has seeded each step anew, so the checkpoint has no random generators to go on with",
 
             // The proof would hold, because it's computed with the checkpoint's values.
             _ when isKept && _state.ListOverwritten(outline) is [var name, ..] =>

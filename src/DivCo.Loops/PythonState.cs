@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Children;
+using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
 using DivCo.Engine.Training;
 using DivCo.Platform;
@@ -68,18 +69,17 @@ internal sealed class PythonState : IDisposable
             using var onCancel = cancel.Register(Group.Kill);
             config = PythonStepLoader.Complete(config, Definition.Rows);
             Config = config;
-            Batches = PythonStepBatches.Create(config, Python);
-            TakesOwnBatches = Definition.Rows!.HasSampler && host.Recording is null;
             if (ready is null)
             {
-                Group.CallEach(new SetupRole.Configure(Batches.StepsPerEpoch));
+                Group.CallEach(new SetupRole.Configure());
             }
 
             var originals = _sharesCopies ? PrepareCopies(cancel) : 0;
-            Probe = ready?.Probe ?? Rehearse(shard => new ChecksRole.Probe(Batches.Get(step: 0, shard)))[0];
+            Probe = ready?.Probe ?? Rehearse(_ => new ChecksRole.Probe())[0];
             DropFiles();
             Memory = MeasureMemory(Probe.Weights, Probe.Optimizer, originals);
             Inputs = PythonStepInputs.ListOfTrial(Python, config.Step!.IsExact);
+            SeededStart = PythonStepInputs.DescribeStart(Python);
         }
         catch
         {
@@ -95,11 +95,6 @@ internal sealed class PythonState : IDisposable
 
     public PythonStepDefinition Definition => Python.Definition;
 
-    public PythonStepBatches Batches { get; }
-
-    /// <summary>True if the children take their batches from their samplers. A replay gets them from its recording instead.</summary>
-    public bool TakesOwnBatches { get; }
-
     public ProbeResult Probe { get; }
 
     public SharedCopies Copies { get; }
@@ -108,6 +103,9 @@ internal sealed class PythonState : IDisposable
 
     /// <inheritdoc cref="PythonStepOutline.Inputs"/>
     public IReadOnlyList<Observation> Inputs { get; }
+
+    /// <inheritdoc cref="Replica.SeededStart"/>
+    public SeededStart? SeededStart { get; }
 
     /// <summary>True until the state is trained or replaced, or its children belong to a run.</summary>
     public bool IsInitial { get; set; } = true;
@@ -155,7 +153,7 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>Returns true if the schedule has an audit after so many steps.</summary>
     public bool IsAuditedAt(int step) =>
-        _isAudited && AuditSchedule.IsAudited(step, Config.Steps, Batches.StepsPerEpoch, Probe.FirstValidation);
+        _isAudited && AuditSchedule.IsAudited(step, Config.Steps, Definition.Rows?.EpochSteps, Probe.FirstValidation);
 
     /// <summary>Returns the numbers of all steps so far.</summary>
     public TrainingHistory ReadHistory() => _history;
@@ -339,10 +337,7 @@ internal sealed class PythonState : IDisposable
             WantsEnd = stops ?? (() => false),
             Reached = _ => { },
         };
-        var results = Rehearse(
-            shard => new ChecksRole.Audit(Step, Batches.Get(Step, shard), mayTrain, span.Handle),
-            span
-        );
+        var results = Rehearse(_ => new ChecksRole.Audit(Step, mayTrain, span.Handle), span);
         Python.Note(results.Select(result => result.Carried).MaxBy(carried => carried?.Names.Count));
 
         if (Array.FindIndex(results, result => result.Failure is not null) is >= 0 and var failed)
@@ -381,11 +376,11 @@ internal sealed class PythonState : IDisposable
     {
         if (!isLast)
         {
-            return StateProof.Combine(Rehearse(shard => new ChecksRole.Prove(Step, Batches.Get(Step, shard))));
+            return StateProof.Combine(Rehearse(_ => new ChecksRole.Prove(Step)));
         }
 
         using var loan = Python.Borrow(CancellationToken.None);
-        return StateProof.Combine(Group.CallAll(shard => new ChecksRole.ProveTrained(Batches.Get(Step - 1, shard))));
+        return StateProof.Combine(Group.CallAll(_ => new ChecksRole.ProveTrained()));
     }
 
     /// <summary>Returns the files of a checkpoint, which the caller must dispose, and the checkpoint's step.json.</summary>
@@ -404,6 +399,7 @@ internal sealed class PythonState : IDisposable
         )
         {
             IsLast = IsLast,
+            HasFeed = true,
             FirstProof = (proof is null || IsLast) && Config.Step!.IsExact ? Probe.Proof : null,
             Carried = Python.Carried,
             Inputs = Inputs,
@@ -422,6 +418,17 @@ internal sealed class PythonState : IDisposable
         using var loan = Python.Borrow(CancellationToken.None);
         SendFiles(files);
     }
+
+    /// <summary>Gives the children their state once more, so that the next step reads its batch anew, with any collectives that this takes.</summary>
+    public void Reload()
+    {
+        using var loan = Python.Borrow(CancellationToken.None);
+        SendFiles(FetchFiles());
+    }
+
+    /// <summary>Returns the names of the rows that each shard has in a step. A shard that hasn't kept that batch has none.</summary>
+    /// <param name="step">Counted from 1.</param>
+    public List<string>[] NameRows(int step) => Group.CallAll(_ => new DatasetRole.NameRows(step - 1, Step));
 
     /// <summary>Like <see cref="Load"/>, but ends the children. The files wait for those of the next run.</summary>
     public void Store(StateFiles files, int step, TrainingHistory history)

@@ -89,12 +89,12 @@ internal sealed class PythonStep : IDisposable
             }
 
             group.Join();
-            var request = CreateRequest(config, bundle.Handle, host.Device, host.DataloaderWorkers, host.MayFork);
+            var request = CreateRequest(config, bundle.Handle, host.Device, host.DataloaderWorkers);
             var definitions = group.CallAll(_ => request, beforeCollective: turn.Dispose);
             var definition = definitions[0] with { ChoosesGpuByRank = definitions[^1].ChoosesGpuByRank };
             var fit = new PythonStepFit(definition);
             fit.Check();
-            fit.CheckShards(definitions, config.Step.IsExact);
+            fit.CheckShards(definitions);
             if (known.FindRefusal([.. group.Children.SelectMany(ListReads)]) is { } refusal)
             {
                 throw ChildException.Missing(refusal);
@@ -120,8 +120,7 @@ internal sealed class PythonStep : IDisposable
         TrainingConfig config,
         SafeFileHandle bundle,
         ChildDevice device,
-        int? loaders,
-        bool? mayFork
+        int? workers
     )
     {
         var arguments = config.Step!.Arguments.ToDictionary(
@@ -140,8 +139,9 @@ internal sealed class PythonStep : IDisposable
             config.Precision,
             config.Step.IsExact,
             device,
-            loaders,
-            mayFork,
+            ReadsData: true,
+            workers,
+            config.Spec.Loader is { HasExamples: true, HasBatchSize: true } planned ? !planned.Distributed : null,
             config.CudnnWorkspaceMib
         );
     }

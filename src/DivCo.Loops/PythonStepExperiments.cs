@@ -14,13 +14,18 @@ internal sealed class PythonStepExperiments(PythonState state, int failedStep, b
 
     private readonly Dictionary<string, bool> _outcomes = [];
 
-    protected override int Rows => Enumerable.Range(0, state.Config.DataShards).Sum(CountRows);
+    /// <summary>For each shard, the number of its rows in the failed step.</summary>
+    private readonly int[] _shardRows = [.. state.NameRows(failedStep).Select(names => names.Count)];
+
+    protected override int Rows => _shardRows.Sum();
 
     private int[] OwnRows => [.. Enumerable.Repeat(FailedStep, Rows)];
 
     /// <inheritdoc cref="Replica.FindSpoilingStep"/>
     public static Finding? FindSpoilingStep(PythonState state, IStepRunner steps, int end, Deadline deadline)
     {
+        state.Python.Group.CallEach(new DatasetRole.KeepBatches());
+
         // The training has checked the state after this step, so these steps run at full speed.
         var finite = Math.Max(state.Step, (end - 1) / DueWork.CheckEvery * DueWork.CheckEvery);
         while (state.Step < finite)
@@ -79,12 +84,10 @@ internal sealed class PythonStepExperiments(PythonState state, int failedStep, b
         return null;
     }
 
-    private int CountRows(int shard) => state.Batches.CountRows(FailedStep - 1, shard);
-
     private IEnumerable<int[]> Split(IReadOnlyList<int> sources)
     {
         var start = 0;
-        foreach (var rows in Enumerable.Range(0, state.Config.DataShards).Select(CountRows))
+        foreach (var rows in _shardRows)
         {
             yield return [.. sources.Skip(start).Take(rows)];
             start += rows;
@@ -95,11 +98,12 @@ internal sealed class PythonStepExperiments(PythonState state, int failedStep, b
     /// <param name="seconds">The time limit for tracing the NaN. Null to leave that out.</param>
     private Fault? Compute(int step, IReadOnlyList<int> sources, int redraw, double? seconds)
     {
-        var batches = Split(sources).Select((own, shard) => MixBatch(shard, own, redraw)).ToList();
+        var batches = Split(sources).Select(ChooseRows).ToList();
         var answers = state.Python.Group.CallAll(shard => new ChecksRole.Examine(
             step - 1,
-            shard,
-            batches[shard],
+            state.Step,
+            batches[shard].Source - 1,
+            batches[shard].Places,
             redraw,
             seconds,
             checksGradients
@@ -112,14 +116,21 @@ internal sealed class PythonStepExperiments(PythonState state, int failedStep, b
             : answer.Fault?.ToFault(state.IsSharded ? first : null);
     }
 
-    private DatasetBatch MixBatch(int shard, int[] sources, int redraw)
+    /// <summary>Returns the step whose batch a shard gets, and the rows of that. Null for all.</summary>
+    /// <remarks>The rows of two batches may not fit together. So the rows that stay also take the places of the others.</remarks>
+    private (int Source, List<int>? Places) ChooseRows(int[] sources)
     {
-        var mixed = state.Batches.Mix(FailedStep - 1, shard, [.. sources.Select(source => source - 1)]);
-
-        // A Dataset's own transforms are random too, such as a dropout of words.
-        return mixed with
+        var kept = Enumerable.Range(0, sources.Length).Where(row => sources[row] == FailedStep).ToList();
+        if (kept.Count == sources.Length)
         {
-            Draws = [.. mixed.Draws.Select(draw => draw + redraw)],
-        };
+            return (FailedStep, null);
+        }
+
+        if (kept.Count == 0)
+        {
+            return (sources[0], null);
+        }
+
+        return (FailedStep, [.. sources.Select((source, row) => source == FailedStep ? row : kept[row % kept.Count])]);
     }
 }

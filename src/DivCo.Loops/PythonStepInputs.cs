@@ -131,6 +131,18 @@ public static class PythonStepInputs
         return inputs;
     }
 
+    /// <summary>Describes an untrained step. Null unless its setup has seeded PyTorch itself.</summary>
+    internal static SeededStart? DescribeStart(PythonStep step)
+    {
+        if (step.Definition.OwnSeed is not { } seed)
+        {
+            return null;
+        }
+
+        var weights = step.Child.Call(new SetupRole.ChecksumTensors());
+        return new(Hash($"{weights} {seed.Generator}"), ChildFinding.Clean(seed.Place));
+    }
+
     private static StepObservations Observe(PythonStep step, TrainingConfig config, IEnumerable<Observation> inputs)
     {
         // A cluster will store these files, and they must still be trusted when its results come back.

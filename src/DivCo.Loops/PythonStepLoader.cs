@@ -27,7 +27,7 @@ internal static class PythonStepLoader
             return described;
         }
 
-        var lacking = rows.IsStream ? "stream" : "sampler";
+        var lacking = rows.IsStream ? "loader" : "sampler";
         described.Examples = (rows.HasSampler ? rows.Loader?.EpochRows : rows.Count)
             ?? throw new TrainingConfigException(
                 $"trial.{EpochFields.Path}: needs len(loader), but the {lacking} has no length, or is in no DataLoader; give it both, or use steps."

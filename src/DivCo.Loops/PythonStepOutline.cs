@@ -37,6 +37,9 @@ internal sealed record PythonStepOutline(
     /// <summary>True if the trial ended here, so that <see cref="Proof"/> is that of its last step instead of the next one. Loading can't compute that step again.</summary>
     public bool IsLast { get; init; }
 
+    /// <summary>True if the optimizer's file has the generators and the place in the data. Without them, a trial can only go on as inexact.</summary>
+    public bool HasFeed { get; init; }
+
     /// <summary>The proof of the trial's first step, if the checkpoint has no <see cref="Proof"/> of the next one. With several shards, it's only compared in the last checkpoint, or after a change of the code or the data.</summary>
     public StateProof? FirstProof { get; init; }
 

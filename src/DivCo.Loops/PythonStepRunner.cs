@@ -147,7 +147,7 @@ internal sealed class PythonStepRunner : IStepRunner
     {
         var first = _state.Step;
         using var span = new StepSpan(first, end, _state.Config.DataShards) { WantsEnd = wantsEnd, Reached = Reach };
-        var shards = Group.Train(span, CreateRequest(end, span));
+        var shards = Group.Train(span, new(first, end, span.Handle));
         foreach (var shard in Group.OwnShards)
         {
             DataWait += shards[shard].ReadDataWait();
@@ -165,21 +165,6 @@ internal sealed class PythonStepRunner : IStepRunner
         _state.AddRecords([.. Enumerable.Range(0, count).Select(Join)]);
 
         ChildRecord Join(int position) => ChildRecord.Join([.. shards.Select(shard => shard.Records[position])]);
-    }
-
-    private TrainingRole.Train CreateRequest(int end, StepSpan span)
-    {
-        var first = _state.Step;
-        var steps = _state.Config.Steps;
-        _state.Batches.ForgetBefore(first);
-
-        // Like PyTorch, keep two batches ahead for each loader.
-        var ahead = 1 + (2 * _state.Definition.DataloaderWorkers);
-        var readEnd = Math.Max(end, (int)Math.Min((long)end + ahead, steps));
-        var batches = _state.TakesOwnBatches
-            ? null
-            : Group.OwnShards.ToDictionary(shard => shard, shard => _state.Batches.List(first, readEnd, shard));
-        return new(first, end, readEnd, ahead, batches, span.Handle);
     }
 
     private void Reach(int step)

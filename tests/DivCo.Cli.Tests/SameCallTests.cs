@@ -26,7 +26,7 @@ public sealed class SameCallTests
     [InlineData("running", "code", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
     [InlineData("empty", "divco", "Begin Begin Begin", "Stop Stop Stop", "KeepTrials")]
     [InlineData("interrupted", "divco", "Stop Stop Begin", "Stop Stop Stop", "KeepTrials")]
-    [InlineData("finished", "divco", "Begin Stop Begin", "Stop Stop Stop", "KeepTrials")]
+    [InlineData("finished", "divco", "Begin Stop Begin", "Stop Stop Stop", "Continue")]
     [InlineData("running", "divco", "Stop Stop Begin", "Stop Stop Stop", "KeepTrials")]
     public void Each_row_has_its_outcomes(string state, string difference, string bySettings, string byId, string named)
     {

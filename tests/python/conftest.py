@@ -150,13 +150,6 @@ def remote_server(shared_folder):
 
 
 @pytest.fixture
-def unchecked_rows(monkeypatch):
-    """Leaves out a worker's checks of the Dataset. They fork, which takes half of a quick test's time."""
-    monkeypatch.setattr("divco._child.data.rows.Rows.fingerprint", lambda *_, **__: "")
-    monkeypatch.setattr("divco._child.data.rows.Rows.audit", lambda *_: None)
-
-
-@pytest.fixture
 def no_generators_of_libraries(monkeypatch):
     """Leaves out a worker's search of all imported modules for generators, which is much of a tiny trial's time."""
-    monkeypatch.setattr("divco._child.training.seeds._search_modules", list)
+    monkeypatch.setattr("divco._child.training.generators._search_modules", list)

@@ -8,7 +8,7 @@ import signal
 import divco
 import markers
 import torch
-from shard_steps import ROWS, seed_torch, train_rank
+from shard_steps import ROWS, train_rank
 from torch import distributed, nn
 from torch.distributed import fsdp
 from torch.distributed._composable.replicate_with_fsdp import replicate
@@ -126,6 +126,8 @@ class Hybrid(Second):
 
 class FromMeta(Second):
     """Each shard draws only its own part, so only these shards can create the teacher's values again."""
+
+    seeds_ranks = True
 
     def create_networks(self):
         with torch.device("meta"):
@@ -275,6 +277,8 @@ class Replicated(Second):
 class FromFirstRank(FromMeta):
     """Only rank 0 has the pretrained weights, as in PyTorch's tutorial."""
 
+    seeds_ranks = False
+
     def prepare(self):
         pretrained = Whole().state_dict() if distributed.get_rank() == 0 else {}
         options = state_dict.StateDictOptions(full_state_dict=True, broadcast_from_rank0=True)
@@ -311,7 +315,7 @@ def main(is_first=False):
 
 def train_with_gloo(kind):
     """Trains one rank of the default process group with the seed 0. Returns the whole state, and one row's error."""
-    seed_torch(0, "construction")
+    torch.manual_seed(0)
     trainer = kind()
     train_rank(trainer)
 

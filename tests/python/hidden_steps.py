@@ -226,7 +226,7 @@ class LoaderInside(Base):
 
 
 class CachingDataset(Base):
-    named = "an example of the Dataset"
+    named = "in a cache"
 
     def load_data(self):
         class Cached(Rows):

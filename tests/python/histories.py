@@ -176,6 +176,7 @@ def _hash_weights(loop, shard):
 def main(count, first=0):
     """Prints each program that isn't equal, and then the counts. Returns 1 if there is any."""
     warnings.simplefilter("ignore")
+    torch.set_num_threads(1)  # as in a trial; batch norm rounds differently with more
     warm_up()
     counts = collections.Counter()
     for seed in range(first, first + count):

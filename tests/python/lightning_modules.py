@@ -5,9 +5,9 @@ import copy
 import os
 import signal
 
-import divco
 import lightning as L
 import markers
+import plain_loop
 import torch
 import torchmetrics
 from lightning.pytorch.callbacks import EMAWeightAveraging, GradientAccumulationScheduler
@@ -37,7 +37,15 @@ class Points(L.LightningDataModule):
         return DataLoader(self.val_set, batch_size=4)
 
 
-class Gan(L.LightningModule):
+class Seeded(L.LightningModule):
+    """Without a seed of its own, each shard would get numbers that no script can name."""
+
+    def setup(self, stage):
+        if distributed.is_initialized() and distributed.get_world_size() > 1:
+            plain_loop.seed_all(distributed.get_rank())
+
+
+class Gan(Seeded):
     """Has its own loader, a warm-up by epochs, and schedulers that a hook moves."""
 
     def __init__(self, lr=0.05):
@@ -79,7 +87,7 @@ class Gan(L.LightningModule):
         return optimizers, [lr_scheduler.CosineAnnealingLR(one, self.trainer.max_epochs) for one in optimizers]
 
 
-class Classifier(L.LightningModule):
+class Classifier(Seeded):
     """Has automatic optimization, a scheduler by steps, and one that follows the validation."""
 
     def __init__(self, lr=0.05):
@@ -122,10 +130,11 @@ class Classifier(L.LightningModule):
         return [optimizer], [{"scheduler": decay, "interval": "step"}, {"scheduler": plateau, "monitor": "val/loss"}]
 
 
-class Regressor(L.LightningModule):
+class Regressor(Seeded):
     """Creates its layer late, from the data, and logs the order of its hooks."""
 
     def setup(self, stage):
+        super().setup(stage)
         self.width = len(self.trainer.datamodule.train_set[0][0])
         self.calls = []
 
@@ -164,7 +173,7 @@ class TwoValidations(Points):
         return [super().val_dataloader(), DataLoader(self.train_set, batch_size=16)]
 
 
-class Scored(L.LightningModule):
+class Scored(Seeded):
     """Logs one name in its training and in its validation. A batch of a CombinedLoader counts as one."""
 
     def __init__(self):
@@ -305,11 +314,6 @@ CASES = {
 """A module's class, its datamodule and the arguments of its Trainer."""
 
 
-class _Seeding(L.Callback):
-    def on_train_batch_start(self, trainer, module, batch, batch_idx):
-        divco.manual_seed(0, trainer.fit_loop.total_batch_idx, trainer.global_rank)
-
-
 class _Recording(L.pytorch.loggers.Logger):
     """Keeps the curves of the training, and the validations by their steps, without their single batches."""
 
@@ -339,11 +343,10 @@ def fit(create, datamodule, keywords, **length):
     datamodule, keywords = copy.deepcopy((datamodule, keywords))
     if distributed.is_initialized():
         keywords |= {"devices": distributed.get_world_size(), "strategy": "ddp_find_unused_parameters_true"}
-    keywords["callbacks"] = [_Seeding(), *keywords.get("callbacks", [])]
     silent = dict.fromkeys(("enable_checkpointing", "enable_model_summary", "enable_progress_bar"), False)
     logger = _Recording()
     logger.trainer = L.Trainer(accelerator="cpu", logger=logger, log_every_n_steps=1, **silent, **keywords, **length)
-    divco.manual_seed(0)
+    plain_loop.seed_all(0)
     module = create()
     logger.trainer.fit(module, datamodule=datamodule)
     return module, dict(logger.curves), dict(logger.validations)

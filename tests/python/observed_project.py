@@ -15,8 +15,7 @@ from concurrent.futures import ProcessPoolExecutor
 import stand_in
 import torch
 from divco._bundle import bundle, packing
-from divco._child.data.rows import Rows
-from divco._child.training import seeds
+from divco._child.training import generators
 from divco._child.worker import Worker
 
 HEAD = """
@@ -142,11 +141,10 @@ class Project:
 
         def open_bundle(worker, **fields):
             worker._load_bundle = lambda _: source
-            worker._open_rows = lambda data, *_: (Rows(data, loaders=0), "")
             worker.expect(reads=known, results=f"{self.folder}/results/sweep", refusals=self.refusals)
             return open_step(worker, **fields | {"arguments": arguments})
 
-        seeds._search_modules = list  # this and a fingerprint would take most of the time
+        generators._search_modules = list  # it would take much of the time
         Worker.open = open_bundle
         trial = stand_in.Trial(create=None)
         worker = trial.worker

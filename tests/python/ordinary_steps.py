@@ -458,6 +458,9 @@ class MaskedAttention(Base):
 class GlobalGenerator(Base):
     """Drops the condition in some steps, as for classifier-free guidance."""
 
+    def setup(self):
+        rng.bit_generator.state = np.random.default_rng(3).bit_generator.state
+
     def loss(self, x, y, batch):
         return super().loss(x * 0 if rng.random() < 0.4 else x, y, batch)
 

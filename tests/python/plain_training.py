@@ -1,25 +1,22 @@
 """Trains a `trainers.Trainer` with a plain `for`, as the reference for a `stand_in.Trial` with one shard."""
 
 import inspect
+import itertools
 
 import divco
+import plain_loop
 import torch
-from stand_in import choose_rows
-from torch.utils.data import default_collate
 
 
 def train_plainly(kind, steps, **arguments):
-    """Returns the trainer after the steps with these numbers."""
-    divco.manual_seed(0)
+    """Returns the trainer after so many steps."""
+    plain_loop.seed_all(0)
     trainer = kind(**arguments)
-    loop = trainer.create_loop()  # the seeds of the trainer's own generators depend on their names in the loop
     data = trainer.load_data()
-    examples = data.train if isinstance(data, divco.Data) else data
     takes_step = "step" in inspect.signature(trainer.train_step).parameters
-    for step in steps:
-        indexes, _ = choose_rows(len(examples), 1, step, 0)
-        batch = default_collate([examples[index] for index in indexes])
-        divco.manual_seed(0, step, module=loop)
+    loader = plain_loop.to_loader(data.train if isinstance(data, divco.Data) else data)
+    batches = itertools.chain.from_iterable(itertools.repeat(loader))
+    for step, batch in zip(steps, batches):
         if takes_step:
             trainer.train_step(batch, step=step)
         else:

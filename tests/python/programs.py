@@ -14,6 +14,13 @@ EPOCHS = 3
 EPOCH_STEPS = 4
 STEPS = EPOCHS * EPOCH_STEPS
 
+WORKERS = {
+    "none": {},
+    "one": {"num_workers": 1, "prefetch_factor": 1},
+    "three": {"num_workers": 3},
+    "persistent": {"num_workers": 2, "persistent_workers": True},
+}
+
 TEMPLATE = string.Template("""\
 import argparse, collections, contextlib, copy, dataclasses, enum, functools, io, random, time
 
@@ -54,18 +61,41 @@ def add_up(loss):
         distributed.all_reduce(total)
     return total.item()
 
+class Points(torch.utils.data.Dataset):
+    def __init__(self, points):
+        self.points = points
+        self.chance = numpy.random.default_rng(3)
+
+    def __len__(self):
+        return len(self.points)
+
+    def __getitem__(self, index):
+        if not $has_transforms:
+            return self.points[index]
+        noise = torch.rand(4) + random.random() + numpy.random.rand() + self.chance.random()
+        return self.points[index] + noise / 8
+
+def seed_rank():
+    # divco gives the shards of a script for one GPU numbers that no script has. These are the same under torchrun.
+    for seed in (random.seed, numpy.random.seed, torch.manual_seed):
+        seed(1 + distributed.get_rank())
+
 def build():
     return nn.Sequential(nn.Linear(4, 4), $layer, nn.Linear(4, 4))
 
 def main(has_ddp=$has_ddp):
     points = torch.linspace(-14, 14, $examples * 4).sin().view(-1, 4)
-    loader = torch.utils.data.DataLoader(list(points), batch_size=4)
     model = build()
     wrapped = model
     if has_ddp:
         if not distributed.is_initialized():
             distributed.init_process_group("gloo")
         wrapped = nn.parallel.DistributedDataParallel(model, find_unused_parameters=True)
+    options = {"shuffle": $shuffles, "generator": torch.Generator() if $has_generator else None}
+    if $has_ddp:
+        seed_rank()
+        options["sampler"] = torch.utils.data.DistributedSampler(points, shuffle=options.pop("shuffle"))
+    loader = torch.utils.data.DataLoader(Points(points), 4, **options, **$workers)
     groups = $groups
     optimizer = torch.optim.$optimizer
     scaler = torch.amp.GradScaler("cpu", 4.0, growth_interval=3, enabled=$has_scaler)
@@ -73,6 +103,8 @@ $setup
 
     def train_step(x, step, epoch, batch_idx, is_last_batch):
 $declarations
+        if $takes_turns and step == 0:
+            seed_rank()
         shift = torch.zeros(4, 4)
 $before
         is_due = (step + 1) % $accumulation == 0
@@ -128,6 +160,10 @@ class Program:
 
     shards: int = 1
     has_ddp: bool = False
+    shuffles: bool = False
+    has_transforms: bool = False
+    has_generator: bool = False
+    workers: str = "none"
     layer: str = "plain"
     optimizer: str = "sgd"
     groups: str = "one"
@@ -176,8 +212,14 @@ class Program:
             if keyword := parts.PLACES[variable.place].keyword:
                 declarations.append(f"{keyword} {name}")
 
+        # Only then does a plain script have the random numbers of shards that take turns.
+        takes_turns = self.shards > 1 and not self.has_ddp
         return TEMPLATE.substitute(
             vars(self),
+            takes_turns=takes_turns,
+            has_transforms=self.has_transforms and not takes_turns,
+            has_generator=self.has_generator or takes_turns,
+            workers=WORKERS[self.workers],
             examples=4 * EPOCH_STEPS * self.shards,
             layer=parts.LAYERS[self.layer],
             optimizer=parts.OPTIMIZERS[self.optimizer],
@@ -212,6 +254,10 @@ def draw(random):
         validate_every=random.choice([None, None, 1, 3, 5]),
         validates_in_train_mode=random.random() < 0.25,
         steering=tuple(random.sample(list(parts.STEERING), random.randrange(3))),
+        shuffles=random.random() < 0.7,
+        has_transforms=random.random() < 0.7,
+        has_generator=random.random() < 0.25,
+        workers=random.choices(list(WORKERS), weights=[5, 1, 1, 1])[0],
     )
 
 

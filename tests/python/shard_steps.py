@@ -79,6 +79,7 @@ class ForTorchrun(Gan):
 
     validate_every = 4
     wrapped_by_reference = ()
+    seeds_ranks = True
 
     def prepare(self):
         if distributed.get_backend() != "gloo":
@@ -658,26 +659,31 @@ class Saves(Codebook):
         return loss
 
 
-def seed_torch(*address):
-    """Repeats the formula of a worker's seeds. With divco.manual_seed, a reference would share the worker's faults."""
+def separate_ranks():
+    """Gives each rank the numbers that divco gives a shard whose setup has set no seed."""
+    address = (torch.get_rng_state().numpy().tobytes(), distributed.get_rank())
     digest = hashlib.blake2b(repr(("torch", address)).encode(), digest_size=8).digest()
     torch.manual_seed(int.from_bytes(digest, "little"))
 
 
 def train_rank(trainer):
-    """Trains one rank of the default process group on the batches of its shard, with the seed 0."""
-    rank = distributed.get_rank()
+    """Trains one rank of the default process group on the batches of its shard."""
+    ranks = distributed.get_world_size()
     data = trainer.load_data()
-    batches = data.batch_sampler[rank :: distributed.get_world_size()]
-    for number in range(STEPS):
-        rows = [data.train[row] for row in batches[number]]
-        seed_torch(0, number, "iteration", rank)
-        trainer.train_step(torch.utils.data.default_collate(rows) | {"step": number})
+    batches = data.batch_sampler[distributed.get_rank() :: ranks]
+    if ranks > 1 and not getattr(trainer, "seeds_ranks", False):
+        separate_ranks()
+
+    # Shards that take turns leave the loader a generator of its own.
+    generator = torch.Generator() if ranks > 1 else None
+    loader = torch.utils.data.DataLoader(data.train, batch_sampler=batches[:STEPS], generator=generator)
+    for number, batch in enumerate(loader):
+        trainer.train_step(batch | {"step": number})
 
 
 def train_with_ddp(kind):
     """Trains one rank with DDP's defaults, and returns its state."""
-    seed_torch(0, "construction")
+    torch.manual_seed(0)
     trainer = kind()
     for name in trainer.wrapped_by_reference:
         wrapper = DistributedDataParallel(getattr(trainer, name), find_unused_parameters=trainer.has_unused_weights)

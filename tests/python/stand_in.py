@@ -1,6 +1,6 @@
 """A stand-in for the server, which sends its messages to a worker in this process. A trial then costs no new Python.
 
-The rows come from the loop's Dataset in their order. For several shards, see forked_shards.py.
+A Dataset without a DataLoader gives its examples in their order. For several shards, see forked_shards.py.
 """
 
 import base64
@@ -16,10 +16,12 @@ from unittest import mock
 import torch
 from divco._bundle.bundle import Bundle
 from divco._bundle.reads import Reads
+from divco._child.data.source import Source
 from divco._child.worker import Worker
 from divco._core import messages, tensors
 from divco._core.errors import StepError
 from torch import Tensor, nn
+from torch.utils.data import SequentialSampler
 
 ROWS = 4
 """The rows of a shard."""
@@ -38,11 +40,11 @@ def send(method: Callable[Fields, Answer], /, *positional: Fields.args, **fields
     return json.loads(json.dumps(answer))
 
 
-def choose_rows(count: int, shards: int, step: int, shard: int) -> tuple[list[int], int]:
-    """Returns the indexes of a shard's rows, and their epoch."""
-    epoch, batch = divmod(step, count // (ROWS * shards))
-    first = (batch * shards + shard) * ROWS
-    return list(range(first, first + ROWS)), epoch
+def create_source_in_order(*arguments: Any, create: Callable[..., Source] = Source.create) -> Source:
+    source = create(*arguments)
+    if source.is_shuffled_by_divco:
+        source.loader.batch_sampler.sampler = SequentialSampler(source.loader.dataset)
+    return source
 
 
 def imitate_bundle(create: Create) -> Any:
@@ -55,6 +57,7 @@ def imitate_bundle(create: Create) -> Any:
         create=construct,
         names_other_gpu=False,
         names_local_rank=lambda: False,
+        names_rank=lambda: False,
         find_early_rank=lambda: None,
         name="main",
         data=None,
@@ -96,6 +99,8 @@ class Trial:
         seed: int = 0,
         threads: int = 1,
         epochs: int | None = None,
+        dataloader_workers: int | None = None,
+        shuffles: bool = False,
     ):
         self.shards = shards
         self.is_exact = is_exact
@@ -115,17 +120,19 @@ class Trial:
             "precision": precision,
             "is_exact": is_exact,
             "device": device,
-            "dataloader_workers": 0,
-            "may_fork": True,
+            "reads_data": True,
+            "dataloader_workers": dataloader_workers,
+            "takes_turns": None,
             "cudnn_workspace_mib": None,
         }
         bundle = imitate_bundle(create) if callable(create) else create
-        with mock.patch.object(self.worker, "_load_bundle", return_value=bundle):
+        ordering = contextlib.nullcontext() if shuffles else mock.patch.object(Source, "create", create_source_in_order)
+        with mock.patch.object(self.worker, "_load_bundle", return_value=bundle), ordering:
             self.opened = send(self.worker.open, bundle_file=-1, **self.open_fields)
         assert self.worker.collectives.link or shards == 1, "each shard needs a fork: see forked_shards"
         self.shard = self.worker.collectives.shard
         self.configure()
-        self.probed = send(self.worker.checks.probe, batch=self.find_batch(self.shard))
+        self.probed = send(self.worker.checks.probe)
 
     @property
     def rows(self) -> messages.RowsDefinition:
@@ -134,7 +141,7 @@ class Trial:
 
     @property
     def steps_per_epoch(self) -> int | None:
-        return None if self.rows["has_sampler"] else self.rows["count"] // (ROWS * self.shards)
+        return self.rows["epoch_steps"]
 
     @property
     def validations(self) -> dict[int, dict[str, float]]:
@@ -146,7 +153,7 @@ class Trial:
         return Worker()
 
     def configure(self) -> None:
-        send(self.worker.configure, steps_per_epoch=self.steps_per_epoch)
+        send(self.worker.configure)
 
     def train(self, until: int, audits: Collection[int] | None = None) -> "Trial":
         """Trains up to a step. Audits the state before each step in `audits`, or by default when a real trial does."""
@@ -188,7 +195,7 @@ class Trial:
         return result
 
     def rehearse(self, method: Callable[..., Answer]) -> Answer:
-        return send(method, step=self.step, batch=self.find_batch(self.shard))
+        return send(method, step=self.step)
 
     def validate(self) -> dict[str, float]:
         """Validates the present state and undoes that, as a trial does that ends between two validations."""
@@ -250,18 +257,20 @@ class Trial:
 
     def run_span(self, end: int, span_file: int = -1) -> list[messages.ChildRecord]:
         """Sends one message that trains until `end` steps are complete. More than one step needs a file."""
-        own = [] if self.rows["has_sampler"] else [self.find_batch(self.shard, step) for step in range(self.step, end)]
-        batches = {str(self.shard): own} if own else None
-        train = self.worker.training.train
-        trained = send(train, step=self.step, end=end, read_end=end, read_ahead=1, batches=batches, span_file=span_file)
-        return trained["records"]
+        return send(self.worker.training.train, step=self.step, end=end, span_file=span_file)["records"]
 
-    def find_batch(self, shard: int, step: int | None = None) -> messages.DatasetBatch:
+    def examine(self, step: int | None = None, **changes: Any) -> messages.ExaminedShard:
+        """Looks for a NaN in a step, by default in the next one, with its own batch unless `changes` say otherwise."""
         step = self.step if step is None else step
-        if self.rows["has_sampler"]:
-            return send(self.worker.dataset.list_batches, first=step * self.shards + shard, count=1)[0]
-        indexes, epoch = choose_rows(self.rows["count"], self.shards, step, shard)
-        return {"indexes": indexes, "draws": [epoch] * ROWS, "epoch": epoch}
+        fields = {"source": step, "places": None, "redraw": 0, "seconds": 600, "checks_gradients": False} | changes
+        return send(self.worker.checks.examine, step=step, present=self.step, **fields)
+
+    def peek(self) -> Any:
+        """Returns the batch of the next step."""
+        return self.worker.training.training.peek(self.step).item.batch
+
+    def name_rows(self) -> list[str]:
+        return send(self.worker.dataset.name_rows, step=self.step, present=self.step)
 
 
 def decode_picture(picture: messages.ValidationPicture) -> Tensor:

@@ -14,7 +14,7 @@ from stand_in import Trial
 from torch import nn
 
 pytestmark = [
-    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.usefixtures("no_generators_of_libraries"),
     pytest.mark.filterwarnings("ignore"),
 ]
 

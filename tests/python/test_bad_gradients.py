@@ -15,7 +15,7 @@ from torch import optim
 from torch.utils.data import default_collate
 
 pytestmark = [
-    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.usefixtures("no_generators_of_libraries"),
     pytest.mark.filterwarnings("ignore"),
 ]
 

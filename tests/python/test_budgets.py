@@ -19,7 +19,7 @@ from torch import nn, optim
 from torch.nn import functional as F
 from torch.profiler import profile
 
-pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
+pytestmark = pytest.mark.filterwarnings("ignore")
 
 WIDTH = 256
 MATRIX_BYTES = 4 * WIDTH * WIDTH

@@ -21,7 +21,7 @@ from torch import nn
 from torch.utils.data import DataLoader
 
 pytestmark = [
-    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.usefixtures("no_generators_of_libraries"),
     pytest.mark.filterwarnings("ignore"),
 ]
 
@@ -389,7 +389,7 @@ class TestSources:
     @pytest.mark.parametrize("create", [cycle, iter, itertools.cycle, enumerate, zip, Endless])
     def test_an_iterator_is_refused_by_name_before_a_step_reads_it(self, create):
         trial = Trial(lambda: with_second_source(create))
-        with pytest.raises(StepError, match="the iterator others.unlabeled.*one Dataset"):
+        with pytest.raises(StepError, match="the iterator others.unlabeled.*one iterable"):
             trial.train(1)
 
     def test_one_that_is_created_later_reaches_no_checkpoint_unnoticed(self):

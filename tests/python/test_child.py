@@ -51,7 +51,6 @@ def assert_refused(kind, *words):
 
 
 @pytest.mark.parametrize("case", ordinary_steps.CASES)
-@pytest.mark.usefixtures("unchecked_rows")
 class TestOrdinaryCode:
     def test_it_trains_as_a_plain_loop_also_across_a_checkpoint(self, case):
         warnings = assert_as_in_pytorch(case).probed["warnings"]
@@ -86,12 +85,10 @@ class TestHiddenState:
         assert_refused(case, case.named)
 
     @pytest.mark.parametrize("case", hidden_steps.SAVED_CASES)
-    @pytest.mark.usefixtures("unchecked_rows")
     def test_data_are_saved(self, case):
         assert_as_in_pytorch(case, steps=10)
 
 
-@pytest.mark.usefixtures("unchecked_rows")
 class TestForms:
     def test_a_batch_that_is_unpacked_like_a_tuple(self):
         class Step(Base):
@@ -166,7 +163,6 @@ class RoundingAtRandom(optim.Optimizer):
             weight.copy_(master * (1 + 0.004 * torch.randn_like(master)))
 
 
-@pytest.mark.usefixtures("unchecked_rows")
 class TestOptimizers:
     @pytest.mark.parametrize(
         "kind", [optim.SGD, optim.RMSprop, optim.Adagrad, optim.Adafactor, optim.NAdam, optim.RAdam]

@@ -1,17 +1,16 @@
-"""Compares loops whose batches the real program chooses with plain PyTorch, and tests the settings that they refuse."""
+"""Compares a loop over a bare Dataset, whose shards take turns, with DDP over an ordinary DataLoader."""
+
+import itertools
 
 import divco
 import forked_shards
-import numpy as np
 import pytest
 import torch
 from assertions import assert_equal
+from shard_steps import separate_ranks
 from torch import distributed, nn
 from torch.nn import functional as F
-from torch.utils.data import StackDataset
-
-EPOCH_ORDER = 2
-"""The stream of random numbers that shuffles the examples."""
+from torch.utils.data import DataLoader, StackDataset
 
 LEVELS = torch.randint(256, (20, 1, 32, 32), dtype=torch.uint8, generator=torch.Generator().manual_seed(0))
 EXAMPLES = {"image": (LEVELS - 127.5) / 127.5, "label": torch.arange(20) // 5}
@@ -34,39 +33,24 @@ def main(has_ddp=False):
     return divco.Loop(train_step, StackDataset(**EXAMPLES))
 
 
-def philox(c0, c1, c2, c3, seed):
-    """Returns the four words of Philox4x32-10 for each counter (Salmon et al., SC 2011)."""
-    c0, c1, c2, c3 = (np.asarray(word, dtype=np.uint64) for word in np.broadcast_arrays(c0, c1, c2, c3))
-    k0 = seed % 2**32
-    k1 = seed >> 32
-    for _ in range(10):
-        p0 = c0 * 0xD2511F53
-        p1 = c2 * 0xCD9E8D57
-        c0 = (p1 >> 32) ^ c1 ^ k0
-        c1 = p1 % 2**32
-        c2 = (p0 >> 32) ^ c3 ^ k1
-        c3 = p0 % 2**32
-        k0 = (k0 + 0x9E3779B9) % 2**32
-        k1 = (k1 + 0xBB67AE85) % 2**32
-    return np.stack([c0, c1, c2, c3], 1)
-
-
-def choose_rows(seed, step, count, batch_size):
-    epoch, batch = divmod(step, count // batch_size)
-    words = philox(0, EPOCH_ORDER << 24, np.arange(count), epoch, seed)
-    order = np.argsort(words[:, 1] << 32 | words[:, 0], kind="stable")
-    return torch.from_numpy(order[batch * batch_size : (batch + 1) * batch_size])
-
-
 def train_with_ddp():
     """Runs in each rank, and returns its weights and buffers."""
-    rank = distributed.get_rank()
-    divco.manual_seed(0)
+    torch.manual_seed(0)
     loop = main(has_ddp=True)
-    for step in range(SETTINGS["steps"]):
-        rows = choose_rows(0, step, len(LEVELS), SETTINGS["batch_size"]).chunk(distributed.get_world_size())[rank]
-        divco.manual_seed(0, step, rank)
-        loop.train_step({name: tensor[rows] for name, tensor in EXAMPLES.items()})
+    order = torch.default_generator.clone_state()
+    separate_ranks()
+
+    def read_epochs():
+        while True:
+            with torch.random.fork_rng():
+                torch.set_rng_state(order.get_state())
+                epoch = list(DataLoader(StackDataset(**EXAMPLES), SETTINGS["batch_size"], shuffle=True, drop_last=True))
+                order.set_state(torch.get_rng_state())
+            yield from epoch
+
+    for batch in itertools.islice(read_epochs(), SETTINGS["steps"]):
+        parts = {name: tensor.chunk(distributed.get_world_size()) for name, tensor in batch.items()}
+        loop.train_step({name: part[distributed.get_rank()] for name, part in parts.items()})
     return loop.model.module.state_dict()
 
 

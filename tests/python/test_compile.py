@@ -26,8 +26,6 @@ from torch.nn.attention.flex_attention import flex_attention
 from trainers import Numbering
 from trials import load_exported
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows")
-
 trace = functools.partial(torch.compile, backend="eager")
 
 

@@ -83,11 +83,12 @@ if __name__ == "__main__":
     assert best.metrics["tf32"] == alone.metrics["tf32"] == 1
     assert best.weights_sha256 == alone.weights_sha256
 
-    assert best.load(device="cpu").alphas.is_cpu and best.batch(1, inexact=True)["image"].is_cpu
+    assert best.load(device="cpu").alphas.is_cpu
     assert best.load(device="cpu").net(torch.ones(1, 3, 8, 8, device="cpu")).is_cpu
     assert not torch.cuda.is_initialized()
     assert best.load(device="cuda:4").alphas.device.index == 4
     assert list_contexts() == {1, 2, 3, 4}, list_contexts()
+    assert best.batch(1, inexact=True)["image"].is_cpu  # its recomputation takes a GPU
     assert torch.cuda.initial_seed() == 7 and torch.backends.cudnn.allow_tf32 and torch.ones(1).is_cuda
     assert best.load().validate()["samples"].is_cuda
 """
@@ -114,7 +115,6 @@ def assert_resumes(create, device):
     assert (second.hash(), second.validate()) == expected
 
 
-@pytest.mark.usefixtures("unchecked_rows")
 class TestSwitches:
     @pytest.mark.parametrize("line", LINES)
     def test_a_switch_can_be_copied_and_undone(self, line):
@@ -183,15 +183,15 @@ class TestSwitches:
 
 class TestWithoutGpu:
     @pytest.mark.parametrize("kind", cuda_steps.ON_ANY_DEVICE)
-    def test_the_cpu_stands_in_and_says_so(self, kind, unchecked_rows):
+    def test_the_cpu_stands_in_and_says_so(self, kind):
         assert "worker's CPU" in Trial(kind.main).train(1).probed["summary"][-1]
 
-    def test_it_also_stands_in_for_the_default_device_of_the_script(self, unchecked_rows):
+    def test_it_also_stands_in_for_the_default_device_of_the_script(self):
         trainer = Fit()
         torch.set_default_device("cuda")
         assert "worker's CPU" in Trial(pack(trainer.create_loop)).train(1).probed["summary"][-1]
 
-    def test_other_loops_train_without_a_mode(self, unchecked_rows):
+    def test_other_loops_train_without_a_mode(self):
         Trial(Fit.main)
         assert not torch.overrides._get_current_function_mode_stack()
 
@@ -235,7 +235,7 @@ class TestOnGpu:
 
     @pytest.mark.parametrize("kind", [cuda_steps.PlainTensors, cuda_steps.NamedByString, cuda_steps.OwnGenerator])
     @pytest.mark.parametrize("device", ["cuda", "cpu"])
-    def test_objects_from_outside_main_train_on_after_a_plain_loop(self, kind, device, unchecked_rows):
+    def test_objects_from_outside_main_train_on_after_a_plain_loop(self, kind, device):
         trainer = kind()
         rows = torch.ones(16, 4, device=trainer.net[0].weight.device)
         trainer.train_step({"x": rows})
@@ -272,7 +272,7 @@ class TestOnGpu:
         assert not find_trainer(first).alphas.equal(find_trainer(other).alphas)
         assert first.rows == same.rows != other.rows
 
-    def test_compiled_code_is_redirected_too(self, unchecked_rows):
+    def test_compiled_code_is_redirected_too(self):
         class Step(cuda_steps.NamedByString):
             @torch.compile(backend="eager", fullgraph=True)
             def prepare(self, x):

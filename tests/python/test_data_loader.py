@@ -1,9 +1,7 @@
 """A loop gets the batches of the user's DataLoader, in their own form. PyTorch's loader is the reference."""
 
 import collections
-import contextlib
 import dataclasses
-import gc
 import itertools
 
 import divco
@@ -11,35 +9,21 @@ import pytest
 import stand_in
 import torch
 from assertions import assert_mentions
-from divco._child.data import data_loader
-from divco._child.data.rows import Rows
-from divco._child.handlers.dataset import OwnDataset
-from divco._child.process.device import Device
-from divco._core.batch import create_batch
+from divco._child.data.batch_values import copy_batch
+from divco._child.process import user_warnings
 from divco._core.errors import StepError
+from fed_steps import create_main
 from torch import nn
 from torch.utils.data import (
     DataLoader,
-    Dataset,
     DistributedSampler,
     Sampler,
     TensorDataset,
     default_collate,
-    get_worker_info,
 )
 
-HOST = Device("cpu")
-NUMBERS = list(range(11))
 X = torch.linspace(-1, 1, 44).view(11, 4)
 Pair = collections.namedtuple("Pair", "x y")
-
-
-@pytest.fixture(scope="module", autouse=True)
-def frozen_imports():
-    """As in a child. Otherwise, each loader would search all of PyTorch's objects for pools."""
-    gc.freeze()
-    yield
-    gc.unfreeze()
 
 
 class Encoding(collections.UserDict):
@@ -54,31 +38,6 @@ class Encoding(collections.UserDict):
 class Clips:
     x: torch.Tensor
     rate: int
-
-
-class Strided(Sampler):
-    """Shuffles with the global generator, which all ranks have seeded alike."""
-
-    def __init__(self, count, rank, world_size):
-        self.count = count
-        self.rank = rank
-        self.world_size = world_size
-
-    def __iter__(self):
-        return iter(torch.randperm(self.count)[self.rank :: self.world_size].tolist())
-
-
-class Offset(Sampler):
-    """Keeps its rank in a way that divco doesn't know."""
-
-    def __init__(self, count, rank, world_size):
-        self.indexes = range(rank, count, world_size)
-
-    def __len__(self):
-        return len(self.indexes)
-
-    def __iter__(self):
-        return iter(self.indexes)
 
 
 def descend(optimizer, loss):
@@ -99,21 +58,6 @@ def count_positions(data=None):
     return divco.Loop(train_step, data)
 
 
-@contextlib.contextmanager
-def open_data(source, loaders=0):
-    dataset = OwnDataset(Rows(source, loaders), 0, HOST)
-    try:
-        yield dataset
-    finally:
-        dataset.rows.loaders.close()
-        if dataset.sampler:
-            dataset.sampler.close()
-
-
-def read(dataset, count):
-    return [create_batch(dataset.read(batch)) for batch in dataset.list_batches(first=0, count=count)]
-
-
 class TestForms:
     @pytest.mark.parametrize(
         "collate",
@@ -129,59 +73,19 @@ class TestForms:
     )
     def test_a_batch_is_what_the_loader_gives(self, collate):
         loader = DataLoader(TensorDataset(X, torch.arange(11)), 4, collate_fn=collate)
-        with open_data(loader) as dataset:
-            for found, expected in zip(read(dataset, 3), loader, strict=True):
-                assert type(found) is type(expected)
-                assert repr(found) == repr(expected)
-                assert getattr(found, "language", None) == getattr(expected, "language", None)
+        trial = stand_in.Trial(lambda: create_main(lambda: loader)())
+        for step, expected in enumerate(loader):
+            found = copy_batch(trial.train(step).peek())  # as in a rehearsal
+            assert type(found) is type(expected)
+            assert repr(found) == repr(expected)
+            assert getattr(found, "language", None) == getattr(expected, "language", None)
 
-
-class TestRanks:
-    @pytest.mark.parametrize("drop_last", [False, True])
-    def test_each_shard_gets_the_batches_of_its_rank(self, drop_last):
-        def create(rank):
-            return DataLoader(NUMBERS, 2, sampler=DistributedSampler(NUMBERS, 2, rank, seed=5), drop_last=drop_last)
-
-        expected = [[], []]
-        for rank, batches in enumerate(expected):
-            loader = create(rank)
-            for epoch in range(4):
-                loader.sampler.set_epoch(epoch)
-                batches += [batch.tolist() for batch in loader]
-
-        with open_data(create(rank=1)) as dataset:
-            found = [[], []]
-            for number, batch in enumerate(read(dataset, 2 * len(expected[0]))):
-                found[number % 2].append(batch.tolist())
-        assert found == expected
-
-    def test_ranks_that_shuffle_with_a_global_generator_share_no_row(self):
-        with open_data(DataLoader(range(12), 3, sampler=Strided(12, rank=0, world_size=2))) as dataset:
-            assert sorted(torch.cat(read(dataset, 4)).tolist()) == list(range(12))
-
-    @pytest.mark.parametrize(
-        ("create", "is_known"),
-        [
-            (lambda rank: DataLoader(range(8), sampler=Strided(8, rank, 2)), True),
-            (lambda rank: DataLoader(range(8), sampler=Offset(8, rank, 2)), False),
-        ],
-    )
-    def test_the_server_can_tell_if_a_sampler_hides_its_rank(self, create, is_known):
-        first, second = (Rows(create(rank), loaders=0, may_fork=False).checksum_drawn() for rank in range(2))
-        assert (first == second) == is_known
-
-    def test_ranks_with_unequal_numbers_of_batches_are_refused(self):
-        with pytest.raises(StepError) as refusal:
-            Rows(DataLoader(range(7), 3, sampler=Strided(7, rank=0, world_size=2)), loaders=0)
-        assert_mentions(str(refusal.value), "Strided", "rank 1", "1 batches")
-
-    def test_a_sampler_for_another_number_of_ranks_is_refused(self):
-        def main():
-            return count_positions(DataLoader(X, 2, sampler=DistributedSampler(X, 4, 0)))
-
-        with pytest.raises(StepError) as refusal:
-            stand_in.Trial(main)
-        assert_mentions(str(refusal.value), "DistributedSampler", "4", "shards.data", "1")
+    def test_a_copy_shares_no_values_but_keeps_the_strides(self):
+        batch = Clips(X.clone()[:, ::2], rate=8000)
+        copied = copy_batch(batch)
+        copied.x.zero_()
+        assert batch.x.equal(X[:, ::2])
+        assert copied.x.stride() == batch.x.stride()
 
 
 class TestPositions:
@@ -232,84 +136,52 @@ class TestEpochs:
 
     @pytest.mark.parametrize(
         ("counts", "words"),
-        [([None], ["more", "epoch 0"]), ([4], ["4", "epoch 0"]), ([3, 2], ["2", "epoch 1"])],
+        [([None], ["more", "epoch 0"]), ([4], ["more", "epoch 0"]), ([3, 2], ["2", "epoch 1"])],
     )
     def test_each_pass_must_have_the_length_from_which_the_steps_come(self, counts, words):
         with pytest.raises(StepError) as error:
             self.train(counts, epochs=2).train(6)
         assert_mentions(str(error.value), "len(loader) = 3", *words, "steps=")
 
-    @pytest.mark.parametrize(("counts", "epochs"), [([3, 3, 1], 2), ([None], None), ([4], None)])
-    def test_that_holds_neither_after_the_last_epoch_nor_with_steps(self, counts, epochs):
-        assert len(self.train(counts, epochs).worker.dataset.list_batches(first=0, count=9)) == 9
+    @pytest.mark.parametrize(
+        ("counts", "epochs"), [([None], [0] * 6), ([4], [0, 0, 0, 0, 1, 1]), ([1, 2], [0, 1, 1, 2, 2, 3])]
+    )
+    def test_with_steps_a_pass_may_have_any_length(self, counts, epochs):
+        trial = stand_in.Trial(create_main(lambda: DataLoader(X, batch_sampler=Estimating(*counts)))).train(6)
+        assert [record["curves"]["epoch"] for record in trial.records] == epochs
+
+    def test_is_last_batch_needs_the_right_length_or_none(self):
+        with pytest.raises(StepError, match="len.loader. = 3.*no __len__"):
+            self.train([4], epochs=None).train(6)
 
 
-class Opened(Dataset):
-    """Has its values only once `open_values` has run."""
+class Wrapper:
+    def __init__(self, loader):
+        self.loader = loader
 
     def __len__(self):
-        return 4
+        return len(self.loader)
 
-    def __getitem__(self, index):
-        return self.values[index] + self.noise.initial_seed() % 2**20
-
-
-def open_values(_):
-    get_worker_info().dataset.values = torch.arange(4)
-    get_worker_info().dataset.noise = torch.Generator()
-
-
-class Doubling(DataLoader):
     def __iter__(self):
-        return (2 * batch for batch in super().__iter__())
+        return iter(self.loader)
 
 
-class TestOptions:
-    def test_the_server_learns_the_length_of_an_epoch(self):
-        loader = DataLoader(NUMBERS, 2, sampler=DistributedSampler(NUMBERS, 2, 0, drop_last=True), drop_last=True)
-        expected = {"batch_size": 2, "epoch_rows": 10, "drops_last": True, "is_distributed": True}
-        assert data_loader.describe(loader.batch_sampler, 2) == expected
-        assert data_loader.describe([[0, 1, 2], [3]], 3)["epoch_rows"] == 6
-        assert data_loader.describe(iter([[0]]), 1)["epoch_rows"] is None
-
+class TestDescription:
     @pytest.mark.parametrize(
-        ("source", "count", "may_fork", "expected"),
+        ("loader", "expected"),
         [
-            (DataLoader(X), 3, None, (0, False)),
-            (divco.Data(DataLoader(X, num_workers=1)), 3, None, (1, True)),
-            (DataLoader(X, num_workers=1), 0, None, (0, True)),
-            (DataLoader(X, num_workers=1), 1, False, (0, False)),
-            (DataLoader(X), 3, True, (3, True)),
-            (X, 3, None, (3, True)),
+            (DataLoader(X, 2, drop_last=True), (2, 11, True)),
+            (Wrapper(DataLoader(X, 4)), (4, 11, False)),
+            (DataLoader(X, batch_sampler=[[0, 1, 2], [3]]), (3, 6, False)),
         ],
     )
-    def test_num_workers_decides_about_forks_unless_the_sweep_does(self, source, count, may_fork, expected):
-        assert data_loader.choose_workers(source, count, may_fork) == expected
+    def test_the_server_learns_the_length_of_an_epoch(self, loader, expected):
+        described = stand_in.Trial(create_main(lambda: loader)).rows["loader"]
+        assert (described["batch_size"], described["epoch_rows"], described["drops_last"]) == expected
 
-    def test_checks_cover_all_rows_of_a_plain_loader(self):
-        rows = Rows(DataLoader(range(1000)), loaders=0)
-        assert rows.first_drawn == []
-
-    def test_worker_init_fn_runs_in_each_process_and_its_generators_get_seeds(self):
-        loader = DataLoader(Opened(), 2, num_workers=1, worker_init_fn=open_values)
-        with open_data(loader) as alone, open_data(loader, loaders=2) as forked:
-            values = torch.cat(read(alone, 2))
-            assert values.tolist() == torch.cat(read(forked, 2)).tolist()
-            assert len(set((values - torch.arange(4)).tolist())) == 4
-
-    @pytest.mark.parametrize(
-        ("source", "words"),
-        [
-            (divco.Data(DataLoader(X), collate_fn=list), ["DataLoader", "collate_fn"]),
-            (divco.Data(DataLoader(X), batch_sampler=[[0]]), ["DataLoader", "batch_sampler"]),
-            (DataLoader(X, batch_size=None), ["batch_size=None"]),
-            (Doubling(X), ["Doubling", "__iter__"]),
-        ],
-    )
-    def test_what_divco_would_ignore_is_refused(self, source, words):
-        with pytest.raises(StepError) as refusal:
-            Rows(source, loaders=0)
-        assert_mentions(str(refusal.value), *words)
+    def test_dataloader_workers_beside_a_loader_get_a_warning(self):
+        stand_in.Trial(create_main(lambda: DataLoader(X)), dataloader_workers=2)
+        assert_mentions(user_warnings.take()[-1], "dataloader_workers", "num_workers")
 
 
 class TestDataOfRun:

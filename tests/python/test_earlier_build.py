@@ -32,7 +32,7 @@ BUILT_IN = ["classes", "pairs", "domains"]
 PICKLED = ["namespace", "command-line", "lightning"]
 NAMED = ["validating", "shards", "stream", "no-goal"]
 
-LOOPS_HAVE_OTHER_BITS: set[str] = set()
+LOOPS_HAVE_OTHER_BITS = {"002.tar.xz"}
 """The archives whose loops may need --inexact on an equal machine, because the changelog announces a change of bits.
 
 The built-in tasks always may, because RecordedWeightsTests notices a change of theirs.

@@ -12,7 +12,7 @@ from stand_in import send
 from torch.utils.data import ConcatDataset, Subset
 
 pytestmark = [
-    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.usefixtures("no_generators_of_libraries"),
     pytest.mark.filterwarnings("ignore"),
 ]
 
@@ -20,10 +20,7 @@ BAD_STEP = cases.BAD_ROW // stand_in.ROWS
 
 
 def examine(trial, step, seconds=60, redraw=0):
-    rows, epoch = stand_in.choose_rows(48, 1, step, 0)
-    batch = {"indexes": rows, "draws": [epoch] * len(rows), "epoch": epoch}
-    fields = {"step": step, "checks_gradients": False, "shard": 0, "batch": batch}
-    return send(trial.worker.checks.examine, **fields, redraw=redraw, seconds=seconds)
+    return trial.examine(step, seconds=seconds, redraw=redraw)
 
 
 class TestExamination:
@@ -51,7 +48,9 @@ class TestExamination:
         ],
     )
     def test_a_bad_row_is_traced_to_its_line_and_the_hash_stays(self, case, kind, words, is_backward, terms):
-        trial = stand_in.Trial(case.main).train(BAD_STEP)
+        trial = stand_in.Trial(case.main)
+        send(trial.worker.dataset.keep_batches)
+        trial.train(BAD_STEP)
         for seconds in (None, 60):
             assert examine(trial, BAD_STEP - 1, seconds) == {"fault": None, "blocker": None, "finite_calls": 0}
             fault = examine(trial, BAD_STEP, seconds)["fault"]
@@ -105,13 +104,21 @@ class TestExamination:
         assert examine(stand_in.Trial(cases.OverflowingRate.main), 0)["fault"]["origin"]["kind"] == "overflow"
 
     def test_rows_are_named_by_a_text_that_they_have(self):
-        worker = stand_in.Trial(cases.Base.main).worker
-        batches = [{"indexes": [5, 2], "draws": [0, 0], "epoch": 0}]
-        assert send(worker.dataset.name_rows, batches=batches, seconds=-1) == ["example 5", "example 2"]
-        assert send(worker.dataset.name_rows, batches=batches, seconds=60) == [
+        assert stand_in.Trial(cases.Base.main).train(1).name_rows()[:2] == [
+            "example 4 (clip4.wav)",
             "example 5 (clip5.wav)",
-            "example 2 (clip2.wav)",
         ]
+
+    def test_some_rows_of_a_batch_can_take_the_places_of_all(self):
+        trial = stand_in.Trial(cases.BlankImage.main).train(BAD_STEP)
+        fails = [trial.examine(places=[place] * stand_in.ROWS)["fault"] is not None for place in range(stand_in.ROWS)]
+        assert fails == [place == cases.BAD_ROW % stand_in.ROWS for place in range(stand_in.ROWS)]
+
+    def test_a_later_batch_stands_in_for_one_that_is_too_long_ago(self):
+        trial = stand_in.Trial(cases.BlankImage.main).train(BAD_STEP)
+        assert trial.examine(source=BAD_STEP - 1)["fault"] is None
+        assert "checkpoint" in trial.examine(BAD_STEP - 1)["blocker"]
+        assert trial.examine()["fault"]
 
     def test_rows_are_named_by_a_list_of_their_dataset(self):
         class Folder(types.SimpleNamespace, torch.utils.data.Dataset):

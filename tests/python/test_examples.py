@@ -54,7 +54,7 @@ def find_generator(loop):
     return loop.G if hasattr(loop, "G") else loop.model
 
 
-@pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
+@pytest.mark.usefixtures("no_generators_of_libraries")
 class TestTraining:
     @pytest.mark.parametrize("name", NAMES)
     def test_it_trains_and_resumes_to_the_same_weights(self, name):

@@ -16,7 +16,7 @@ from divco._state.found import ROOT, Saved
 from ordinary_steps import Base
 from stand_in import Trial
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
+pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
 
 CALLS = []
 

@@ -15,7 +15,6 @@ from divco._core.errors import ChangedError, StepError
 from divco._state.found import StoredValues, load_found
 from forked_shards import Shard, run_shards, run_with_gloo
 from shard_steps import ROWS, STEPS
-from stand_in import send
 from test_shards import read_state, train
 from torch import distributed, nn
 from torch.distributed import fsdp
@@ -25,9 +24,9 @@ slow = functools.partial(pytest.param, marks=pytest.mark.slow)
 
 
 @pytest.fixture
-def in_forks(monkeypatch, unchecked_rows):
+def in_forks(monkeypatch):
     """The search for generators reads every imported module, which takes a third of a fork's time."""
-    monkeypatch.setattr("divco._child.training.seeds._search_modules", list)
+    monkeypatch.setattr("divco._child.training.generators._search_modules", list)
 
 
 @pytest.fixture
@@ -123,9 +122,7 @@ class TestVariants:
                 return (fake.abs() * (distributed.get_rank() != 1)).sqrt().mean()
 
         def work(seat):
-            trial = Shard(seat, Spoiled.main)
-            place = {"step": 0, "checks_gradients": False, "shard": seat.shard}
-            return send(trial.worker.checks.examine, **place, batch=trial.find_batch(seat.shard), redraw=0, seconds=600)
+            return Shard(seat, Spoiled.main).examine()
 
         innocent, guilty = run_shards(2, work)
         assert (innocent["blocker"], guilty["blocker"]) == (None, None)

@@ -43,7 +43,7 @@ class Layers(Trainer):
 
 
 class TestBytesForEachWeight:
-    def test_adam_needs_17_also_in_audits(self, unchecked_rows):
+    def test_adam_needs_17_also_in_audits(self):
         Layers(width=8).cuda().train_step({"x": torch.ones(4, 8, device="cuda")})  # cuBLAS keeps a workspace
         gc.collect()
         before = torch.cuda.memory_allocated()

@@ -8,16 +8,13 @@ import memory_meter
 import pytest
 import stand_in
 import torch
-from divco._child.process import forks
-from divco._child.training import construction
 from divco._core import tensors
 from divco._core.errors import LostStateError, StepError
 from shard_steps import Gan
 from stand_in import Trial, send
 from test_budgets import MATRIX_BYTES, ChangesFrozen, Wide, WithState, counting
-from torch import nn
 
-pytestmark = [pytest.mark.usefixtures("unchecked_rows"), pytest.mark.filterwarnings("ignore")]
+pytestmark = pytest.mark.filterwarnings("ignore")
 
 
 def lend_originals(trial):
@@ -111,17 +108,6 @@ class TestPieces:
         identity = torch.eye(512, dtype=torch.float64)
         variants = dict(enumerate([identity, -identity, identity.flip(0), identity[[1, 0, *range(2, 512)]]]))
         assert len(set(tensors.hash_each(variants).values())) == len(variants)
-
-
-def test_a_loader_frees_the_weights_that_its_data_cannot_reach():
-    module = nn.ModuleList([nn.Linear(2, 2, bias=False) for _ in range(3)])
-    with forks.leaving_out(construction.list_unused_weights(module, data=[module[0].forward, module[1].weight])):
-        process = forks.fork()
-    sizes = [weight.numel() for weight in module.parameters()]
-    if process == 0:
-        os._exit(sizes != [4, 4, 0])
-    assert os.waitpid(process, 0)[1] == 0
-    assert sizes == [4, 4, 4]
 
 
 @pytest.mark.long

@@ -21,7 +21,7 @@ from test_child import assert_as_in_pytorch, assert_shards_continue
 from torch import nn
 
 pytestmark = [
-    pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries"),
+    pytest.mark.usefixtures("no_generators_of_libraries"),
     pytest.mark.filterwarnings("ignore"),
 ]
 

@@ -72,7 +72,7 @@ def assert_laws(create_trial, last):
     return whole
 
 
-@pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
+@pytest.mark.usefixtures("no_generators_of_libraries")
 class TestStandIn:
     @pytest.mark.parametrize("case", [mark(case) for case in CASES])
     def test_every_loop_can_be_validated_and_continued(self, case):

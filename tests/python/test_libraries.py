@@ -1,11 +1,14 @@
 """Trains loops with the real libraries, such as diffusers and peft."""
 
+import itertools
+
 import divco
 import library_steps
 import pytest
 import torch
 from ordinary_steps import Base
 from stand_in import Trial
+from torch.utils.data import DataLoader
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("torchvision", "diffusers", "transformers", "peft")]
 
@@ -16,17 +19,14 @@ STEPS = 3
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_program_gives_the_weights_of_a_plain_loop(kind, server):
     trial = divco.run(kind.main, server=server, steps=STEPS, batch_size=4, seed=0, progress=False)[0]
-    batches = [trial.batch(step + 1).shards[0] for step in range(STEPS)]
 
     divco.manual_seed(0)
     trainer = kind()
-    for step, batch in enumerate(batches):
-        divco.manual_seed(0, step)
+    for batch in itertools.islice(DataLoader(trainer.load_data(), 4, shuffle=True), STEPS):
         trainer.train_step(batch)
     torch.testing.assert_close(trial.load(at_step=STEPS).self.state_dict(), trainer.state_dict())
 
 
-@pytest.mark.usefixtures("unchecked_rows")
 class TestState:
     def train(self, kind):
         """Returns a trial that a new one has continued exactly."""

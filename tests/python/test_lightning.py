@@ -150,7 +150,6 @@ class TestArguments:
 
 @pytest.mark.slow
 @with_lightning
-@pytest.mark.usefixtures("unchecked_rows")
 def test_only_a_training_warns_of_a_missing_validation_loader(modules):
     data = divco.Data(DataLoader(modules.create_examples(8, seed=0), batch_size=4))
     with pytest.warns(UserWarning, match="no `val_dataloader`"):
@@ -199,7 +198,6 @@ class TestFixedData:
 
 
 @with_lightning
-@pytest.mark.usefixtures("unchecked_rows")
 class TestLikeTrainerFit:
     @pytest.mark.parametrize("case", CASES)
     def test_on_one_device_and_after_a_restart(self, modules, case):
@@ -305,7 +303,6 @@ class TestLikeTrainerFit:
 
 
 @with_lightning
-@pytest.mark.usefixtures("unchecked_rows")
 class TestClosingValidation:
     @pytest.mark.parametrize("case", ["classifier", "ema", "hooks"])
     def test_it_is_that_of_trainer_validate_and_leaves_no_trace(self, modules, case):
@@ -343,7 +340,6 @@ class TestClosingValidation:
 
 
 @with_lightning
-@pytest.mark.usefixtures("unchecked_rows")
 class TestAverages:
     def train(self, modules, callback):
         """Returns a trial after its first validation, and the warning that its checkpoint gets."""
@@ -388,7 +384,6 @@ class TestAverages:
 
 
 @with_lightning
-@pytest.mark.usefixtures("unchecked_rows")
 class TestValidation:
     def test_a_module_may_turn_it_off(self, modules):
         for members in ({"validation_step": None}, {"val_dataloader": lambda _: []}):
@@ -458,7 +453,6 @@ def test_the_metrics_of_a_validation_cover_all_shards_without_sync_dist():
 
 
 @with_lightning
-@pytest.mark.usefixtures("unchecked_rows")
 class TestRefusals:
     def refuse(self, modules, *words, steps=0, trainer=None, **members):
         with pytest.raises(StepError) as refusal:

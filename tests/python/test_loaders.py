@@ -1,15 +1,12 @@
-"""Compares the batches of a child's loaders with those of a DataLoader without workers."""
+"""A Dataset may keep files and pools open. DataLoader workers then read what one process would read."""
 
-import contextlib
-import dataclasses
+import functools
 import gc
 import gzip
 import io
 import multiprocessing
-import multiprocessing.connection
 import os
 import pathlib
-import random
 import signal
 import sqlite3
 import subprocess
@@ -19,25 +16,23 @@ import tempfile
 import zipfile
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
-import divco
 import numpy as np
 import pytest
-import stand_in
 import torch
-from assertions import assert_mentions
-from divco._child.data.loaders import Loaders
-from divco._child.data.rows import Request, Rows, checksum_batch
-from divco._child.handlers.dataset import OwnDataset
+from divco._child.data.examples import Reader, Task, read_apart
 from divco._child.process import forks, signals
-from divco._child.process.device import Device
+from divco._child.training.generators import Generators
 from divco._core.errors import StepError
-from forked_shards import Shard, run_shards
+from fed_steps import create_main, run_trial, select, shorten
 from torch import nn
-from torch.utils.data import BatchSampler, ConcatDataset, DataLoader, Dataset, DistributedSampler, Subset
+from torch.utils.data import DataLoader, Dataset, Subset
 
-HOST = Device("cpu")
+pytestmark = [
+    pytest.mark.usefixtures("no_generators_of_libraries"),
+    pytest.mark.filterwarnings("ignore:This DataLoader will create", "ignore:.*multi-threaded.*fork"),
+]
+
 FORKING = multiprocessing.get_context("fork")
-PATIENCE_SECONDS = 120
 COUNT = 64
 SIZE = 3000
 VALUES = np.random.default_rng(0).integers(256, size=(COUNT, SIZE), dtype="uint8")
@@ -161,42 +156,27 @@ class Padded(Dataset):
         return [{"x": torch.full([max(indexes)], index)} for index in indexes]
 
 
-def to_request(indexes, epoch=0):
-    return Request(tuple((index, epoch) for index in indexes), epoch=epoch)
-
-
-@contextlib.contextmanager
-def open_rows(data, loaders=0):
-    rows = Rows(data, loaders)
-    with contextlib.closing(rows.loaders):
-        yield rows
-
-
-def read_all(rows, requests):
-    rows.loaders.plan(requests)
-    return [checksum_batch(rows.loaders.get(request, HOST)) for request in requests]
-
-
 def compare_with_data_loader(dataset, counts):
-    batches = torch.randint(COUNT, (24, 4)).tolist()
-    found = []
-    for loaders in counts:
-        with open_rows(dataset, loaders) as rows:
-            found.append(read_all(rows, list(map(to_request, batches))))
-            rows.audit(to_request(batches[0]))
-    expected = list(map(checksum_batch, DataLoader(dataset, batch_sampler=batches)))
-    assert found == [expected] * len(counts)
+    batches = torch.randint(COUNT, (12, 4)).tolist()
+    expected = list(map(shorten, DataLoader(dataset, batch_sampler=batches)))
+    for workers in counts:
+        main = create_main(functools.partial(DataLoader, dataset, batch_sampler=batches, num_workers=workers))
+        assert select(run_trial(main, len(batches), is_exact=False)[0], "batch") == expected
 
 
-def refuse(data):
-    with pytest.raises(StepError) as refusal, open_rows(data) as rows:
-        rows.fingerprint(is_exact=True)
-    return refusal.value
+def read_batch(dataset, indexes, workers=0):
+    return read_apart(Reader(DataLoader(dataset, num_workers=workers)), Generators.find(), [Task(indexes)])[0]
 
 
 def run_in_fork(function):
-    with contextlib.closing(Loaders(lambda _: function(), 1)) as process:
-        return process.get("the test", HOST)
+    receiving, sending = FORKING.Pipe()
+    process = FORKING.Process(target=lambda: sending.send(function()))
+    with forks.separating_files():
+        process.start()
+    sending.close()
+    result = receiving.recv()
+    process.join()
+    return result
 
 
 def with_package(source, name):
@@ -216,7 +196,7 @@ class TestSources:
         ],
     )
     def test_any_number_of_loaders_reads_what_a_data_loader_reads(self, open_source):
-        compare_with_data_loader(open_source(), counts=(8, 0, 1))
+        compare_with_data_loader(open_source(), counts=(4, 0))
 
     @pytest.mark.parametrize(
         "open_source", [open_deleted, open_gzip, open_tar, open_sqlite, lambda: open_plain("r+b", 0)]
@@ -234,8 +214,8 @@ class TestSources:
     @pytest.mark.long
     @pytest.mark.needs("lmdb")
     def test_lmdb_with_its_lock_gets_the_fix(self):
-        with open_rows(open_lmdb(lock=True), loaders=1) as rows, pytest.raises(StepError, match="lock=False"):
-            read_all(rows, [to_request([0] * 200)])
+        with pytest.raises(StepError, match="lock=False"):
+            read_batch(open_lmdb(lock=True), [0] * 200, workers=1)
 
     def test_forks_do_not_overwrite_a_log(self):
         with open("log", "wb", buffering=0) as log:
@@ -245,26 +225,8 @@ class TestSources:
 
     def test_a_dataset_can_read_whole_batches_also_below_a_subset(self):
         compare_with_data_loader(Subset(Padded(), range(2, 2 + COUNT)), counts=[0])
-        with open_rows(Padded()) as rows, pytest.raises(StepError, match="^example 1 of.*damaged"):
-            read_all(rows, [to_request([3, 1, 2])])
-
-    def test_the_random_numbers_of_a_subsets_row_do_not_depend_on_its_batch(self):
-        with open_rows(Subset(Records(lambda _: random.randbytes(8)), range(9))) as rows:
-            one, other = (rows.loaders.get(to_request(batch), HOST)["x"] for batch in ([1, 2], [2, 3]))
-        assert one[1].equal(other[0])
-
-    @pytest.mark.parametrize(
-        ("data", "words"),
-        [
-            ({"images": Padded(), "videos": Padded()}, ["dict of 2", "ConcatDataset", "batch_sampler"]),
-            ((Padded(), Padded()), ["tuple of 2", "validate"]),
-            (Records(bytes, 3 * 10**9), ["3,000,000,000", "100,000,000"]),
-            (Records(bytes, 10**30), ["100,000,000"]),
-            (iter([]), ["list_iterator", "__getitem__", "IterableDataset"]),
-        ],
-    )
-    def test_refusals(self, data, words):
-        assert_mentions(refuse(data), *words)
+        with pytest.raises(StepError, match="^example 1 of.*damaged"):
+            read_batch(Padded(), [3, 1, 2])
 
 
 def get_row(index):
@@ -337,254 +299,7 @@ class TestProcesses:
 
         def run_child():
             signals.ignore_here()
-            return *run_in_fork(signal_all), *signal_all()
+            in_worker = read_batch(Records(lambda _: [-code for code in signal_all()]), [0], workers=1)
+            return *(-in_worker["x"][0].long()).tolist(), *signal_all()
 
         assert run_in_fork(run_child) == (-signal.SIGTERM,) * 4
-
-    def test_the_processes_of_a_loader_end_with_it(self, monkeypatch):
-        """A loader that finds its connection closed ends by itself, and its processes are then nobody's."""
-        reading, writing = os.pipe()
-        loaders = Loaders(lambda _: subprocess.Popen(["sleep", "1000"], stdout=writing).pid, 1)
-        loaders.get("the test", HOST)
-        os.close(writing)
-        [loader] = loaders._loaders
-        kill = forks.kill
-
-        def kill_late(process):
-            if loader.connection.fileno() < 0:
-                os.waitid(os.P_PID, process, os.WEXITED | os.WNOWAIT)
-            return kill(process)
-
-        monkeypatch.setattr(forks, "kill", kill_late)
-        loaders.close()
-        with open(reading) as pipe:
-            assert multiprocessing.connection.wait([pipe], PATIENCE_SECONDS)
-
-
-class Curriculum(Dataset):
-    """Its rows show every call of set_epoch so far."""
-
-    def __init__(self):
-        self.calls = []
-
-    def set_epoch(self, epoch):
-        self.calls.append(epoch)
-
-    def __len__(self):
-        return 8
-
-    def __getitem__(self, index):
-        return {"x": torch.ones(1), "row": f"{index} after {self.calls}"}
-
-
-class Growing(Curriculum):
-    def __len__(self):
-        return 2 + len(self.calls)
-
-
-class TestEpochs:
-    @pytest.mark.parametrize("loaders", [0, 3])
-    def test_a_row_sees_the_calls_of_a_loop_whatever_was_read_before(self, loaders):
-        base = Curriculum()
-        train = ConcatDataset([Subset(base, [0, 1]), Subset(base, [2, 3])])
-        with open_rows(train, loaders) as rows:
-            for epoch in (0, 3, 1, 2):
-                rows.loaders.plan(to_request([2], epoch + ahead) for ahead in range(5))
-                assert rows.loaders.get(to_request([0]), HOST)["row"] == ["0 after [0]"]
-                assert rows.loaders.get(to_request([2], epoch), HOST)["row"] == [f"2 after {list(range(epoch + 1))}"]
-            rows.audit(to_request([2], 2))
-
-    def test_a_changing_length_needs_a_sampler(self):
-        with open_rows(Growing()) as rows, pytest.raises(StepError, match="from 3 to 4.*batch_sampler"):
-            read_all(rows, [to_request([0], 1)])
-
-
-class Budget:
-    """Has no length, yields NumPy's numbers, reuses its list, and carries rows over into the next epoch."""
-
-    def __init__(self, _):
-        self.batch = []
-
-    def __iter__(self):
-        for index in np.arange(8):
-            self.batch.append(index)
-            if sum(self.batch) > 10:
-                yield self.batch
-                self.batch.clear()
-
-
-class Generated:
-    def __init__(self, generate):
-        self.generate = generate
-
-    def __iter__(self):
-        return iter(self.generate())
-
-
-def fit(data, width=1):
-    net = nn.Linear(width, 1)
-    optimizer = torch.optim.SGD(net.parameters(), 1 / 16)
-
-    def train_step(batch, epoch):
-        loss = net(batch["x"].float()).square().mean()
-        loss.backward()
-        optimizer.step()
-        optimizer.zero_grad()
-        return {"loss": loss, "at": epoch}
-
-    return divco.Loop(train_step, data)
-
-
-@contextlib.contextmanager
-def open_sampled(train, sampler, seed=0):
-    with open_rows(divco.Data(train, batch_sampler=sampler)) as rows:
-        dataset = OwnDataset(rows, seed, HOST)
-        with contextlib.closing(dataset.sampler):
-            yield dataset
-
-
-def list_batches(dataset, first, count):
-    return stand_in.send(dataset.list_batches, first=first, count=count)
-
-
-class TestSamplers:
-    @pytest.mark.parametrize(
-        "create",
-        [
-            Budget,
-            lambda _: BatchSampler(DistributedSampler(range(8), num_replicas=1, rank=0), 3, drop_last=False),
-            lambda train: BatchSampler(torch.utils.data.SequentialSampler(train), 2, drop_last=False),
-            lambda _: [[(1, (16, 0.5)), (2, (16, 0.5))], ["3-32-32"]],
-        ],
-    )
-    def test_a_new_worker_continues_with_the_batches_of_a_loop(self, create):
-        train = Growing()
-        sampler = create(train)
-        expected = []
-        for epoch in range(4):
-            train.set_epoch(epoch)
-            if isinstance(getattr(sampler, "sampler", None), DistributedSampler):
-                sampler.sampler.set_epoch(epoch)
-            expected += [batch["row"] for batch in DataLoader(train, batch_sampler=sampler)]
-
-        train = Growing()
-        with open_sampled(train, create(train)) as dataset:
-            found = [dataset.read(batch)["row"] for batch in list_batches(dataset, 3, len(expected) - 3)]
-            assert found == expected[3:]
-            assert [dataset.sampler.count_epochs(len(expected) - left) for left in (1, 0)] == [3, 4]
-
-    def test_an_endless_random_sampler_depends_only_on_the_seed_and_the_number(self):
-        def draw(seed, numbers):
-            own = np.random.default_rng()
-            sampler = Generated(lambda: iter(lambda: [own.integers(10**6), random.randrange(10**6)], None))
-            with open_sampled(range(10**6), sampler, seed) as dataset:
-                return {number: list_batches(dataset, number, 1) for number in numbers}
-
-        assert draw(1, [9000, 70]) == draw(1, [70, 9000]) != draw(2, [70, 9000])
-
-    def test_a_repeated_row_gets_new_random_numbers(self):
-        with open_sampled(Records(lambda _: random.randbytes(8)), [[5, 5], [5]]) as dataset:
-            rows = torch.cat([dataset.read(batch)["x"] for batch in list_batches(dataset, 0, 3)])
-        assert len(rows.unique(dim=0)) == 5
-
-    def test_checks_get_the_samplers_keys_if_those_are_no_numbers(self):
-        with open_sampled(Records(lambda key: bytes(key[1])), [[(0, 3)], [(1, 5)]]) as dataset:
-            assert dataset.rows.loaders.get(to_request([7]), HOST)["x"].shape == (1, 5)
-
-    def test_a_loop_counts_its_epochs_even_within_a_step(self):
-        def train(seat):
-            shard = Shard(seat, lambda: fit(divco.Data(Curriculum(), batch_sampler=[[0], [1, 2], [3]]))).train(5)
-            return [record["curves"]["at"] for record in shard.records]
-
-        assert run_shards(2, train) == [[0, 0, 1, 2, 2]] * 2
-
-    @pytest.mark.parametrize(
-        ("sampler", "words"),
-        [
-            (range(8), ["BatchSampler(sampler"]),
-            ([], ["epoch 0"]),
-            ([[1], []], ["1 to 65536 examples"]),
-            ([[{"video": 1}]], ["dict", "tuples"]),
-            (Generated(lambda: 1 / 0), ["ZeroDivisionError", "test_loaders.py"]),
-            (Generated(lambda: [np.random.default_rng().permutation(COUNT)]), ["two processes", "seed"]),
-        ],
-    )
-    def test_refusals(self, sampler, words):
-        assert_mentions(refuse(divco.Data(Records(get_row), batch_sampler=sampler)), "batch_sampler", *words)
-
-    def test_a_generator_lasts_for_one_epoch(self):
-        with open_sampled(range(4), iter([[0], [1]])) as dataset:
-            assert dataset.sampler.count_epochs(2) == 1
-            with pytest.raises(StepError, match="epoch 1.*__iter__"):
-                list_batches(dataset, 2, 1)
-
-    def test_a_collate_fn_that_counts_is_named_instead_of_the_sampler(self):
-        calls = [0]
-
-        def collate(rows):
-            calls[0] += 1
-            return torch.tensor(rows) * (calls[0] > 16)
-
-        rows = Rows(DataLoader(range(COUNT), 8, collate_fn=collate), loaders=0, may_fork=False)
-        with pytest.raises(StepError, match="more than its index.*changes calls"):
-            rows.fingerprint(is_exact=True)
-
-    def test_a_sampler_that_changes_the_rows_is_refused(self):
-        sizes = [1]
-
-        def generate():
-            for size in (2, 1):
-                sizes[0] = size
-                yield [0, 1]
-
-        data = divco.Data(Records(lambda _: bytes(sizes[0])), batch_sampler=Generated(generate))
-        assert_mentions(refuse(data), "changes the examples", "(number, size)")
-
-
-@dataclasses.dataclass
-class Boxes:
-    corners: object
-
-
-class Peeking(list):
-    """Only its odd rows draw, and they leave the generator as it was."""
-
-    def __getitem__(self, row):
-        with torch.random.fork_rng(devices=[]):
-            return torch.rand(()) if row % 2 else torch.zeros(())
-
-
-@pytest.mark.parametrize("wrap", [lambda rows: rows, lambda rows: torch.utils.data.Subset(rows, range(4))])
-def test_the_random_numbers_of_a_row_never_depend_on_its_batch(wrap):
-    rows = Rows(wrap(Peeking(range(4))), loaders=0)
-    together = rows.loaders.get(to_request([0, 1, 3]), HOST)["image"].tolist()
-    assert together == [rows.loaders.get(to_request([row]), HOST)["image"].item() for row in (0, 1, 3)]
-    assert together[1] != together[2]
-
-
-class TestAudits:
-    def test_objects_in_a_batch_count_by_their_content(self):
-        def collate(_):
-            return {"captions": np.array(["a cat"], dtype=object), "boxes": Boxes(os.getpid())}
-
-        with open_rows(divco.Data(range(4), collate_fn=collate)) as rows:
-            with pytest.raises(StepError, match="values of boxes for example 1, example 2"):
-                rows.audit(to_request([1, 2]))
-
-    @staticmethod
-    def create_unsteady():
-        """The first check doesn't read row 9."""
-        return Records(lambda index: os.urandom(16) if index == 9 else bytes(16))
-
-    def test_a_row_that_another_process_reads_differently_is_named(self):
-        trial = stand_in.Trial(lambda: fit(self.create_unsteady(), width=16)).train(2)
-        with pytest.raises(StepError, match="of x for example 9 of.*exact: false"):
-            trial.train(3)
-
-    def test_the_process_that_a_gpu_keeps_finds_it_too(self, monkeypatch):
-        with open_rows(self.create_unsteady()) as rows:
-            rows.keep_witness()
-            monkeypatch.setattr(forks, "fork", lambda: pytest.fail("CUDA may have started"))
-            rows.audit(to_request([7, 8]))
-            with pytest.raises(StepError, match="for example 9 of"):
-                rows.audit(to_request([8, 9]))

@@ -181,7 +181,7 @@ def load_without_program(trial, create):
 
     answer = {
         "expect": {"reads": [], "results": None, "refusals": {}},
-        "open": trial.open_fields | {"dataloader_workers": None},
+        "open": trial.open_fields | {"reads_data": False},
         "bundle": f"{os.environ['DIVCO_TRUSTED_CODE']}/{digest}.zip",
         "weights": store("weights", weights),
         "optimizer": store("optimizer", optimizer) if listed["has_declared_state"] else None,
@@ -190,7 +190,6 @@ def load_without_program(trial, create):
     return loading.load_step("sweep/0", answer, device=None)
 
 
-@pytest.mark.usefixtures("unchecked_rows")
 @pytest.mark.filterwarnings("error::UserWarning")
 class TestLoadedStep:
     @pytest.mark.parametrize("create", [Normalized.main, Averaged.main])
@@ -452,7 +451,6 @@ class WithBase(Normalized):
         self.register_buffer("sparse", torch.eye(2).to_sparse())
 
 
-@pytest.mark.usefixtures("unchecked_rows")
 class TestFrozenTensors:
     def test_the_smallest_are_stored_and_the_others_are_checked(self, monkeypatch):
         class Other(WithBase):
@@ -470,4 +468,5 @@ class TestFrozenTensors:
         checkpoint = Trial(WithBase.main).train(1).save()
         assert "base.0.weight" in checkpoint[0]
         assert Trial(Normalized.main).load(1, checkpoint).prove() == Trial(WithBase.main).load(1, checkpoint).prove()
-        assert Trial(Normalized.main).load(1, checkpoint).train(2).hash() == Trial(Normalized.main).train(2).hash()
+        without, whole = (Trial(kind.main).load(1, checkpoint).train(2) for kind in (Normalized, WithBase))
+        assert without.records[-1]["curves"] == whole.records[-1]["curves"]

@@ -16,7 +16,7 @@ from plain_training import assert_same, find_trainer, train_plainly
 from stand_in import Trial, send
 from torch import nn
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
+pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
 
 KINDS = [
     steps.Plain,
@@ -84,10 +84,10 @@ def test_a_schedule_may_end_with_the_trial():
             self.scheduler.step()
 
     trial = Trial(OneCycle.main).train(3)
-    last, batch = trial.prove(), trial.find_batch(0)
+    last = trial.prove()["state"]
     trial.train(4, audits=[3])
     loaded = Trial(OneCycle.main).load(4, trial.read_state())
-    assert [send(one.worker.checks.prove_trained, batch=batch) for one in (trial, loaded)] == [last, last]
+    assert [send(one.worker.checks.prove_trained)["state"] for one in (trial, loaded)] == [last, last]
     assert_same(trial, train_plainly(OneCycle, range(4)))
 
 
@@ -125,8 +125,7 @@ def test_each_check_gives_it_the_number_of_the_steps_that_its_weights_have_had(c
 
     trial = Trial(Counting.main).train(3, audits=[0, 1, 2])
     trial.prove()
-    fields = {"shard": 0, "redraw": 0, "seconds": None, "checks_gradients": False}
-    send(trial.worker.checks.examine, step=3, batch=trial.find_batch(0), **fields)
+    trial.examine(seconds=None)
     assert set(capfd.readouterr().out.split()) == {"0"}
 
 
@@ -139,7 +138,7 @@ def test_the_schedulers_of_a_copied_trainer_do_not_warn():
 
 
 def test_a_checkpoint_has_no_cleared_gradients():
-    assert list(Trial(steps.ByHand.main).train(2).save()[1]) == ["state.json"]
+    assert list(Trial(steps.ByHand.main).train(2).save()[1]) == ["+feed", "+feed.bytes", "state.json"]
 
 
 class TestCurves:
@@ -294,11 +293,9 @@ class TestNotFinite:
     def test_an_examination_finds_the_rows_and_leaves_no_trace(self, kind, target, checks_gradients):
         trial = Trial(kind.main, arguments={"bad_row": 0})
         before = trial.hash()
-        fields = {"step": 0, "shard": 0, "redraw": 0, "checks_gradients": checks_gradients}
-        examine = functools.partial(send, trial.worker.checks.examine, **fields)
-        good = {"indexes": [4, 5, 6, 7], "draws": [0] * 4, "epoch": 0}
-        assert_mentions(examine(batch=trial.find_batch(0), seconds=600)["fault"], target, 'batch["x"]')
-        assert examine(batch=good, seconds=None) == {"fault": None, "blocker": None, "finite_calls": 0}
+        examine = functools.partial(trial.examine, checks_gradients=checks_gradients)
+        assert_mentions(examine()["fault"], target, 'batch["x"]')
+        assert examine(source=1, seconds=None) == {"fault": None, "blocker": None, "finite_calls": 0}
         assert trial.hash() == before
 
 

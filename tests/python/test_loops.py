@@ -18,6 +18,20 @@ EXAMPLES = REPOSITORY / "examples/python/loops"
 TORCHRUN = ("-m", "torch.distributed.run", "--standalone", "--nproc-per-node", "2")
 PATIENCE_SECONDS = 600
 
+IMPORTS = """
+import divco, torch
+from stripes import Stripes, create_model
+from torch.nn import functional as F
+from torch.utils.data import DataLoader
+"""
+
+TINY_GPT = """
+from transformers import GPT2Config, GPT2LMHeadModel, Trainer, TrainingArguments
+examples = [{"input_ids": tokens, "labels": tokens} for tokens in torch.arange(256).view(32, 8) % 13]
+def create_model():
+    return GPT2LMHeadModel(GPT2Config(vocab_size=13, n_positions=8, n_embd=8, n_layer=1, n_head=1))
+"""
+
 
 def train(*arguments):
     """Runs Python in an empty folder, and returns the weights that it saves, as one vector."""
@@ -63,10 +77,27 @@ class TestGuide:
     text = (REPOSITORY / "docs/from-a-loop.md").read_text()
 
     def test_its_original_code_is_that_of_the_files(self):
-        printed = re.findall(r"^```python\n(.*?)\n```", self.text, re.MULTILINE | re.DOTALL)
+        printed = re.findall(r"^```python\n(?!def main)(.*?)\n```", self.text, re.MULTILINE | re.DOTALL)
         definitions = re.compile(r"^((?:class|def) .*?)\n+if __name__", re.MULTILINE | re.DOTALL)
         originals = [EXAMPLES / f"with_{name}.py" for name in ("ddp", "accelerate", "lightning")]
         assert printed == [definitions.search(file.read_text())[1] for file in originals]
+
+    def train_section(self, title, start):
+        """Runs the first code below a title, and returns the state of its trial."""
+        code = re.search(rf"^## {title}\n.*?^```python\n(.*?)^```", self.text, re.MULTILINE | re.DOTALL)[1]
+        pathlib.Path("port.py").write_text(f"{IMPORTS}{start}\n{code}print(sweep.best.state, sweep.best.inexact)")
+        variables = os.environ | {"PYTHONPATH": f"{os.environ['PYTHONPATH']}:{EXAMPLES}"}
+        return subprocess.check_output([sys.executable, "port.py"], env=variables, text=True).splitlines()[-1]
+
+    @pytest.mark.long
+    @pytest.mark.needs("lightning")
+    def test_its_port_of_fabric_trains(self):
+        assert self.train_section("Fabric", "import lightning as L") == "succeeded False"
+
+    @pytest.mark.long
+    @pytest.mark.needs("transformers", "accelerate")
+    def test_its_step_around_the_trainer_of_hugging_face_trains(self):
+        assert self.train_section("Hugging Face's Trainer", TINY_GPT) == "succeeded False"
 
     def test_its_port_of_plain_pytorch_is_that_of_the_file(self):
         diff = re.search(r"^```diff\n(.*?)^```", self.text, re.MULTILINE | re.DOTALL)[1]

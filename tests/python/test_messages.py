@@ -10,7 +10,7 @@ from divco._child.worker import Worker
 from divco._core import tensors
 from stand_in import Trial, create_files, place
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
+pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
 
 
 def ask(worker, name, files=None, **fields):
@@ -33,7 +33,7 @@ def assert_needs(reply, needed):
 
 @pytest.mark.parametrize(
     ("name", "needed"),
-    [("name_rows", "open"), ("train", "configure"), ("validate", "configure"), ("measure_rows", "open_metric")],
+    [("name_rows", "configure"), ("train", "configure"), ("validate", "configure"), ("measure_rows", "open_metric")],
 )
 def test_a_new_child_names_the_message_that_creates_a_role(name, needed):
     assert_needs(ask(Worker(), name), needed)

@@ -2,11 +2,13 @@
 
 import contextlib
 import functools
+import itertools
 import pathlib
 import textwrap
 
 import divco
 import pytest
+import stand_in
 import torch
 from assertions import assert_mentions
 from divco._bundle import bundle, sources
@@ -181,6 +183,15 @@ class TestHiddenVariables:
             return divco.Loop(train_step)
             """,
             """
+            width = 2
+            class Unused(nn.Module):
+                def forward(self, x):
+                    width = x.shape[1]
+                    return x
+            layer = Unused()
+            return divco.Loop(lambda x: layer(x) / width)
+            """,
+            """
             count = 2
             def total(values):
                 count = len(values)
@@ -219,6 +230,18 @@ class TestBlocks:
     )
     def test_a_with_block_would_end_before_the_training(self, body):
         assert_mentions(find_refusal(body), "torch.autocast('cpu')", "script.py:", "train_step")
+
+    def test_one_message_names_a_block_and_a_hidden_variable(self):
+        body = """
+        weight = 1
+        def objective(): return weight
+        def train_step(x, epoch):
+            weight = epoch / 2
+            return objective(), weight
+        with torch.autocast("cpu"):
+            return divco.Loop(train_step)
+        """
+        assert_mentions(find_refusal(body), "nonlocal weight", "torch.autocast('cpu')")
 
     def test_so_would_a_finally(self):
         body = """
@@ -259,3 +282,26 @@ class TestBlocks:
 
         with torch.autocast("cpu"):
             assert main().train_step(torch.ones(4)).dtype == torch.bfloat16
+
+
+def fit(steps):
+    model = nn.Linear(1, 1)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+    for _ in steps:
+        with contextlib.suppress(Exception):
+            model(torch.ones(1)).sum().backward()
+            optimizer.step()
+    return model
+
+
+class TestSetupThatTrains:
+    def test_it_is_stopped_early(self):
+        with pytest.raises(StepError, match="trains by itself.*divco.Loop"):
+            stand_in.Trial(lambda: fit(itertools.count()))
+
+    def test_it_may_fit_something_before_it_creates_its_loop(self):
+        def main():
+            model = fit(range(30))
+            return divco.Loop(lambda x: model(x).sum(), DataLoader(torch.ones(4, 1)))
+
+        stand_in.Trial(main)

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.filterwarnings("ignore")
 
 
 @pytest.fixture(autouse=True)
-def warmed_up(preserved_process, unchecked_rows, no_generators_of_libraries):
+def warmed_up(preserved_process, no_generators_of_libraries):
     histories.warm_up()
 
 

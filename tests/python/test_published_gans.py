@@ -18,7 +18,7 @@ from trials import load_exported
 
 ROWS = 20
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
+pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
 
 
 def draw_images():

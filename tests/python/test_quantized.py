@@ -17,7 +17,7 @@ from stand_in import Trial, send
 from torch.utils.data import default_collate
 from trials import load_exported
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
+pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
 
 
 def from_library(library, base, optimizer):

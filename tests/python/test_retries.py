@@ -1,6 +1,5 @@
 """Tests that an exception, a crash or a hang in the user's code costs no run. RetryLimitTests has the rule."""
 
-import contextlib
 import os
 import pathlib
 import signal
@@ -14,10 +13,11 @@ import pytest
 import stand_in
 import workspace
 from assertions import assert_mentions
-from divco._child.data.rows import Request, Rows
+from divco._child.data.examples import Reader, Task, read_apart
 from divco._child.process import interruption
-from divco._child.process.device import Device
+from divco._child.training.generators import Generators
 from divco._child.worker import Worker
+from torch.utils.data import DataLoader
 from trials import list_trials
 
 STEP = f"{flaky_steps.__file__}:main"
@@ -64,17 +64,15 @@ class TestChild:
 
     def test_an_experiment_that_fails_with_a_moved_weight_is_undone(self):
         trial = stand_in.Trial(lambda: flaky_steps.main("d raise 1 2")).train(2)
-        fields = {"step": 2, "checks_gradients": False, "shard": 0, "redraw": 0, "seconds": None}
         before = trial.hash()
-        assert "Stale file handle" in trial.worker.checks.examine(batch=trial.find_batch(0), **fields)["blocker"]
+        assert "Stale file handle" in trial.examine(seconds=None)["blocker"]
         assert trial.hash() == before
 
     @pytest.mark.parametrize(("fault", "kind"), [("raise", "raised"), ("kill", "interrupted")])
     def test_a_failed_loader_names_its_row(self, fault, kind):
         pathlib.Path(f"row {fault} 1 0 is due").touch()
-        rows = Rows(flaky_steps.Points(f"row {fault} 1 0"), loaders=1)
-        with contextlib.closing(rows.loaders):
-            error = fail(rows.loaders.get, Request(tuple((row, 0) for row in range(32))), Device("cpu"))
+        reader = Reader(DataLoader(flaky_steps.Points(f"row {fault} 1 0"), num_workers=1))
+        error = fail(read_apart, reader, Generators.find(), [Task(range(32))])
         assert error.kind == kind
         assert ROW in str(error)
 

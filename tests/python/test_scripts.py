@@ -34,8 +34,6 @@ POINTS = TensorDataset(X, X.sin())
 HELD_OUT = TensorDataset(X[:7] / 2, X[:7].cos())
 STEPS = 6
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows")
-
 
 class Counting(nn.Linear):
     """Its results depend on an attribute that's in no state_dict."""
@@ -66,6 +64,8 @@ def script(lr=0.1, n=2, is_distributed=False, create=divco.Loop):
     """Has each kind of variable. All of them change the weights of `model`."""
     if is_distributed and not distributed.is_initialized():
         distributed.init_process_group("gloo")
+    if is_distributed:
+        torch.manual_seed(0)
     loader = DataLoader(POINTS, n, sampler=DistributedSampler(POINTS)) if is_distributed else DataLoader(POINTS, 4)
     model = nn.Sequential(nn.Linear(4, 4), nn.Dropout(0.2))
     wrapped = DistributedDataParallel(model) if is_distributed else model
@@ -119,13 +119,11 @@ def script(lr=0.1, n=2, is_distributed=False, create=divco.Loop):
 
 
 def run_plain_loop(train, loader):
-    rank = distributed.get_rank() if isinstance(loader.sampler, DistributedSampler) else 0
     for epoch in range(STEPS // len(loader)):
         if isinstance(loader.sampler, DistributedSampler):
             loader.sampler.set_epoch(epoch)
         for number, batch in enumerate(loader):
             step = epoch * len(loader) + number
-            divco.manual_seed(0, step, rank)
             train(batch, step, number == len(loader) - 1)
 
 

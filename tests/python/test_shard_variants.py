@@ -8,7 +8,6 @@ import random
 import re
 import sys
 
-import divco
 import numpy
 import pytest
 import shard_steps as steps
@@ -24,8 +23,6 @@ from observed_project import read_bundle
 from plain_training import find_trainer
 from shard_steps import ROWS, STEPS
 from torch import distributed, nn
-
-pytestmark = pytest.mark.usefixtures("unchecked_rows")
 
 AUDITS = [0, 1, 4]
 VARIANTS = [
@@ -67,7 +64,7 @@ def late_import(monkeypatch):
 @pytest.fixture(autouse=True)
 def no_generators_in_modules(monkeypatch):
     """The search for them reads every imported module, which takes a third of a fork's time."""
-    monkeypatch.setattr("divco._child.training.seeds._search_modules", list)
+    monkeypatch.setattr("divco._child.training.generators._search_modules", list)
 
 
 def train(kind, shards, audits=()):
@@ -464,13 +461,9 @@ def draw_from(generator):
 
 
 class TestSeeds:
-    def test_each_shard_and_step_has_its_own_numbers_which_manual_seed_repeats(self):
+    def test_each_shard_and_step_has_its_own_numbers(self):
         drawn = run_shards(3, lambda seat: find_trainer(Shard(seat, Draws.main).train(2)).drawn)
         assert len(numpy.unique(drawn)) == numpy.size(drawn) == 18
-
-        for shard, step in numpy.ndindex(3, 2):
-            divco.manual_seed(0, step, shard)
-            assert draw() == drawn[shard][step]
 
     def test_generators_that_main_leaves_equal_stay_equal_also_in_a_new_process(self):
         def train_whole(seat):
@@ -490,7 +483,7 @@ class TestSeeds:
 class TestSyncBatchNorm:
     @pytest.mark.parametrize("shards", [2, 3])
     def test_it_sees_the_whole_batch(self, shards):
-        steps.seed_torch(0, "construction")
+        torch.manual_seed(0)
         whole = steps.Gan()
         layers = nn.Sequential(whole.G, nn.Unflatten(1, (1, 3)), nn.BatchNorm1d(1, momentum=None), whole.D).double()
         optimizer = torch.optim.SGD(layers.parameters(), 0.1, momentum=0.9)

@@ -12,7 +12,6 @@ import divco
 import pytest
 import torch
 import workspace
-from divco._child.data.loaders import PackedBatch
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.loop import gradient_mean
 from divco._core.errors import StepError
@@ -138,7 +137,7 @@ class TestCosts:
         sharded = [run_shards(2, lambda seat, used=used: count(seat, used))[0] for used in (1, 41)]
         assert (sharded[1] - sharded[0]) - (alone[1] - alone[0]) < 40
 
-    def test_a_batch_passes_no_file_without_loaders_and_is_still_a_copy(self):
+    def test_a_rehearsal_leaves_the_batch_for_the_real_step(self):
         def create_spoiling_loop():
             model = nn.Linear(WIDTH, 1)
             loader = DataLoader([torch.ones(4, WIDTH)], batch_size=1, collate_fn=lambda rows: rows[0])
@@ -149,9 +148,9 @@ class TestCosts:
 
             return divco.Loop(train_step, loader)
 
-        trial = Trial(create_spoiling_loop).train(1, audits=())
-        with mock.patch.object(PackedBatch, "pack", side_effect=AssertionError):
-            assert [record["curves"]["train_loss"] for record in train_span(trial, 4)] == [2, 2, 2]
+        trial = Trial(create_spoiling_loop)
+        trial.prove()
+        assert trial.run_step()["curves"]["train_loss"] == 2
 
 
 def create_changing_loop(kind):

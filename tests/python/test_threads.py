@@ -1,6 +1,5 @@
 """Tests that a loop with `threads` computes the bits of PyTorch with as many threads, on any cores."""
 
-import contextlib
 import os
 import pathlib
 import signal
@@ -10,8 +9,6 @@ import markers
 import plain_loop
 import pytest
 import torch
-from divco._child.data.rows import Request, Rows
-from divco._child.process.device import Device
 from stand_in import Trial
 from torch import nn
 from torch.utils.data import DataLoader
@@ -38,14 +35,6 @@ def wide():
     return divco.Loop(train_step, loader)
 
 
-class ThreadCounts(torch.utils.data.Dataset):
-    def __len__(self):
-        return 1
-
-    def __getitem__(self, row):
-        return {"threads": torch.get_num_threads()}
-
-
 def has_weights(loop, weights):
     return all(weight.equal(weights[name]) for name, weight in loop.named_parameters())
 
@@ -62,14 +51,6 @@ def test_a_new_worker_continues_with_the_same_hash():
     continued = Trial(wide, threads=THREADS).load(alone.step, alone.save())
     assert alone.audit() == continued.prove()
     assert alone.train(3).hash() == continued.train(3).hash()
-
-
-@pytest.mark.parametrize("loaders", [0, 1])
-def test_rows_are_read_with_one_thread(loaders):
-    torch.set_num_threads(THREADS)
-    with contextlib.closing(Rows(ThreadCounts(), loaders).loaders) as reader:
-        assert reader.get(Request(((0, 0),)), Device("cpu"))["threads"] == 1
-    assert torch.get_num_threads() == THREADS
 
 
 @pytest.mark.long

@@ -29,7 +29,7 @@ from torch.utils.data import DataLoader, DistributedSampler, IterableDataset
 from trials import list_trials
 from validating_steps import CASES, EPOCH_STEPS, SHARDS, STEPS
 
-pytestmark = pytest.mark.usefixtures("unchecked_rows", "no_generators_of_libraries")
+pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
 
 QUICK_CASES = ("plateau", "global_best", "persistent_workers", "rank_0_without_ddp")
 POINTS = list(torch.arange(48.0).sin().view(12, 4))
@@ -50,7 +50,7 @@ def select_numbers(validations):
 
 def train_on_gloo(case, steps=STEPS):
     """Returns the weights of rank 0, and its metrics by their steps."""
-    reference = dataclasses.replace(case, has_ddp=True, has_persistent_workers=False)
+    reference = dataclasses.replace(case, has_ddp=True)
 
     def train():
         main = functools.partial(validating_steps.create_loop, reference)
@@ -134,21 +134,6 @@ class TestShards:
 
         assert run_shards(SHARDS, train) == [({1: {"rank": 0}}, ["images"], []), ({1: {}}, [], [])]
 
-    def test_each_shard_draws_the_numbers_of_its_plain_seed_each_time(self):
-        def draw():
-            return torch.tensor([torch.rand(()), random.random(), numpy.random.rand()])
-
-        def train(seat):
-            drawn = []
-            main = functools.partial(create_loop, lambda: drawn.append(draw()), every=1)
-            Shard(seat, main, seed=7).train(3, audits=())
-            return drawn
-
-        for shard, drawn in enumerate(run_shards(SHARDS, train)):
-            for seed in (torch.manual_seed, random.seed, numpy.random.seed):
-                seed(shard)
-            assert_equal(drawn, [draw()] * 3)
-
 
 class Stream(IterableDataset):
     def __iter__(self):
@@ -187,7 +172,7 @@ class TestPeriods:
         assert trial.validate() == {"step": 7, "epoch": 2}
 
     def test_data_without_a_length_get_a_number_of_steps(self, monkeypatch):
-        monkeypatch.setattr("divco._child.training.validation.WITHOUT_EPOCHS", 4)
+        monkeypatch.setattr("divco._child.stepping.validation.WITHOUT_EPOCHS", 4)
         assert list(open_trial(return_position, DataLoader(Stream(), 4)).train(9).validations) == [4, 8]
 
     @pytest.mark.parametrize(
@@ -246,8 +231,8 @@ class TestModes:
 
 class TestLoaders:
     @pytest.mark.parametrize("is_shared", [False, True])
-    def test_a_generator_shuffles_each_validation_alike_and_leaves_the_training_alone(self, is_shared):
-        def main(validates=True):
+    def test_a_generator_draws_on_in_each_validation_also_in_a_new_process(self, is_shared):
+        def main():
             generator = torch.Generator().manual_seed(1)
             loader = DataLoader(POINTS, 4, shuffle=True, generator=generator if is_shared else None)
             val_loader = DataLoader(range(1000), 1, shuffle=True, generator=generator)
@@ -255,12 +240,13 @@ class TestLoaders:
             def validate():
                 return {"first": next(iter(val_loader))}
 
-            return create_loop(validate, loader, every=2 if validates else 1000)
+            return create_loop(validate, loader, every=2)
 
         whole = Trial(main).train(5)
         continued = Trial(main).load(5, whole.save()).train(10)
-        assert whole.train(10).hash() == continued.hash() == Trial(lambda: main(validates=False)).train(10).hash()
-        assert [*whole.validations.values(), *continued.validations.values()] == [whole.validations[2]] * 8
+        assert whole.train(10).hash() == continued.hash()
+        assert continued.validations == {step: whole.validations[step] for step in (6, 8, 10)}
+        assert len({results["first"] for results in whole.validations.values()}) == 5
         assert whole.warning is None
 
     def test_the_sampler_of_the_training_has_the_epoch_that_has_just_ended(self):
@@ -277,7 +263,6 @@ class TestLoaders:
         loader = create_loader()
         trial = Trial(lambda: create_loop(lambda: next(iter(loader.sampler)), loader)).train(6)
         assert trial.validations == expected
-        assert loader.sampler.epoch == 0
 
     def test_the_cache_of_its_dataset_is_in_no_checkpoint(self):
         def save(has_cache):

@@ -112,13 +112,16 @@ def create_loop(case):
 
     points = Points(first=0, count=4 * SHARDS * EPOCH_STEPS)
     loader = DataLoader(points, 4, sampler=DistributedSampler(points))
-    held_out = Points(first=100, count=24, noise=0.3, has_cache=case.has_cache)
+    noise = 0 if case.has_persistent_workers else 0.3  # divco starts those anew, with other numbers
+    held_out = Points(first=100, count=24, noise=noise, has_cache=case.has_cache)
     sampler = DistributedSampler(held_out, shuffle=False) if case.readers == "all" else None
     workers = {"num_workers": case.workers, "persistent_workers": case.has_persistent_workers}
     val_loader = DataLoader(held_out, 4, sampler=sampler, **workers)
 
     def train_step(x, step):
         die_if_asked(f"step {step}")
+        if step == 0:
+            torch.manual_seed(rank)  # without DDP, a seed in main would only be that of the initial weights
         loss = F.mse_loss(model(x), x.roll(1, 1))
         optimizer.zero_grad()
         loss.backward()

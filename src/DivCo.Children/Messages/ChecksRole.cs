@@ -19,35 +19,37 @@ public static class ChecksRole
     public sealed record MeasureMemory : ChildRequest<ChildMemory>;
 
     /// <summary>Rehearses the first step, before the training.</summary>
-    public sealed record Probe(DatasetBatch Batch) : ChildRequest<ProbeResult>;
+    public sealed record Probe : ChildRequest<ProbeResult>;
 
     /// <summary>Rehearses a step on the child's shard.</summary>
     /// <param name="Step">Number of completed steps.</param>
-    public sealed record Prove(int Step, DatasetBatch Batch) : ChildRequest<StateProof>;
+    public sealed record Prove(int Step) : ChildRequest<StateProof>;
 
     /// <summary>Returns the proof of the step that has left the current state. Unlike <see cref="Prove"/>, it doesn't call the loop.</summary>
-    /// <param name="Batch">The batch of that step.</param>
-    public sealed record ProveTrained(DatasetBatch Batch) : ChildRequest<StateProof>;
+    public sealed record ProveTrained : ChildRequest<StateProof>;
 
     /// <summary>Like <see cref="Prove"/>, but also compares with a new child that has loaded this state.</summary>
     /// <param name="MayTrain">True if the child should keep the rehearsal as its next step, unless it finds something.</param>
     /// <param name="SpanFile">As in <see cref="TrainingRole.Train"/>. If it asks for the end, the child only rehearses the step once, and compares nothing.</param>
-    public sealed record Audit(int Step, DatasetBatch Batch, bool MayTrain, SafeFileHandle SpanFile)
-        : ChildRequest<AuditResult>;
+    public sealed record Audit(int Step, bool MayTrain, SafeFileHandle SpanFile) : ChildRequest<AuditResult>;
 
     /// <summary>Validates the current state although that isn't due, and undoes all that the validation changes. Shard 0 returns its metrics.</summary>
     /// <param name="Step">Number of completed steps.</param>
     public sealed record Validate(int Step) : ChildRequest<Dictionary<string, double>>;
 
     /// <summary>Computes one shard of a step, looks for a NaN or an infinity in the state, and undoes the step.</summary>
-    /// <param name="Step">Number of completed steps.</param>
+    /// <param name="Step">Number of steps that were complete before the one whose number and random numbers it gets.</param>
+    /// <param name="Present">Number of completed steps.</param>
+    /// <param name="Source">Like <paramref name="Step"/>, for the step whose batch it gets.</param>
+    /// <param name="Places">The rows to take from that batch, in their order. Null for all.</param>
     /// <param name="Redraw">Above 0, selects other random numbers than the step's.</param>
     /// <param name="Seconds">The time limit for finding their origin. Null to leave that out, and to use the training's own kernels.</param>
     /// <param name="ChecksGradients">True to start without gradients, and to look at those that the step leaves for a later one.</param>
     public sealed record Examine(
         int Step,
-        int Shard,
-        DatasetBatch Batch,
+        int Present,
+        int Source,
+        IReadOnlyList<int>? Places,
         int Redraw,
         double? Seconds,
         bool ChecksGradients

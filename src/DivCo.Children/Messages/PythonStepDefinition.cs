@@ -18,8 +18,8 @@ public sealed record PythonStepDefinition(
     /// </summary>
     public IReadOnlyDictionary<string, string> Libraries { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>Number of processes that read the step's Dataset.</summary>
-    public int DataloaderWorkers { get; init; }
+    /// <summary>Null unless the setup has seeded PyTorch itself.</summary>
+    public OwnSeed? OwnSeed { get; init; }
 
     /// <summary>True if the loop has a function <c>validate</c>, or the LightningModule a validation.</summary>
     public bool Validates { get; init; }
@@ -37,23 +37,27 @@ public sealed record PythonStepDefinition(
     }
 }
 
-/// <param name="Count">Number of training rows.</param>
-/// <param name="HasSampler">True if a <c>batch_sampler</c> chooses the rows of each shard.</param>
-/// <param name="IsStream">True for an <c>IterableDataset</c>. Its batches come as a sampler's, and only its first rows have indexes.</param>
-/// <param name="Fingerprint">A checksum of that number, the sampler's first batches and a few fixed rows.</param>
-/// <param name="Drawn">A checksum of the indexes in the sampler's first batches for all ranks.</param>
-/// <param name="Loader">Null unless the training rows come in a DataLoader.</param>
+/// <param name="Place">The user's line that has set it. Empty if only a library has.</param>
+/// <param name="Generator">A checksum of PyTorch's generator after the setup.</param>
+public sealed record OwnSeed(string Place, string Generator);
+
+/// <param name="Count">Number of training rows. For a stream, only those of its first batches.</param>
+/// <param name="HasSampler">False if divco shuffles a Dataset into batches of the trial's <c>batch_size</c>.</param>
+/// <param name="IsStream">True for any data but a DataLoader over a Dataset with indexes.</param>
+/// <param name="Fingerprint">A checksum of that number, the first batches and a few fixed rows.</param>
+/// <param name="EpochSteps">Number of steps until the first epoch has ended. Null if the data have no length.</param>
+/// <param name="Loader">Null if the user has only given a Dataset.</param>
 public sealed record RowsDefinition(
     int Count,
     bool HasSampler,
     bool IsStream,
     string Fingerprint,
-    string Drawn,
+    int? EpochSteps,
     LoaderDefinition? Loader
 );
 
-/// <summary>The user's DataLoader for the training.</summary>
+/// <summary>The user's DataLoader for the training, or what else gives its batches.</summary>
 /// <param name="BatchSize">Number of rows in a shard's batch. For the user's own <c>batch_sampler</c>, that of its first one.</param>
 /// <param name="EpochRows">Number of rows that all shards together draw in an epoch. Null if the sampler has no length.</param>
-/// <param name="IsDistributed">True if the sampler splits the rows among the shards.</param>
+/// <param name="IsDistributed">True if each of several shards reads a whole loader of its own. Otherwise they take turns.</param>
 public sealed record LoaderDefinition(int BatchSize, int? EpochRows, bool DropsLast, bool IsDistributed);

@@ -30,13 +30,14 @@ public static class SetupRole
         : ChildRequest,
             IReplayed;
 
-    /// <summary>Creates a user's step. If it opens the data, the child gets the <see cref="DatasetRole"/>.</summary>
+    /// <summary>Creates a user's step.</summary>
     /// <param name="Arguments">The arguments of <c>main</c>, or of the LightningModule's class.</param>
     /// <param name="Steps">The trial's length, for Lightning's Trainer. Null if it has epochs, whose steps nobody may have counted yet.</param>
     /// <param name="Epochs">Null if the trial only has steps.</param>
     /// <param name="BatchRows">Number of rows in a shard's batch.</param>
-    /// <param name="DataloaderWorkers">Number of processes that read the step's Dataset. Null to leave it unopened.</param>
-    /// <param name="MayFork">False to read that Dataset only in the child itself, also for checks. Null if a DataLoader's <c>num_workers</c> decides both.</param>
+    /// <param name="ReadsData">False to leave the data unopened. Such a child can't train.</param>
+    /// <param name="DataloaderWorkers">The <c>num_workers</c> for a Dataset without a DataLoader. Null for the default.</param>
+    /// <param name="TakesTurns">True if the trial's steps were computed from its epochs for shards that share one loader. Null if they weren't computed.</param>
     public sealed record Open(
         SafeFileHandle BundleFile,
         IReadOnlyDictionary<string, JsonElement> Arguments,
@@ -49,8 +50,9 @@ public static class SetupRole
         Precision Precision,
         bool IsExact,
         ChildDevice Device,
+        bool ReadsData,
         int? DataloaderWorkers,
-        bool? MayFork,
+        bool? TakesTurns,
         int? CudnnWorkspaceMib
     ) : ChildRequest<PythonStepDefinition>, IReplayed;
 
@@ -63,9 +65,8 @@ public static class SetupRole
     /// <summary>Describes the step's libraries, and reads a fixed sample of its Dataset.</summary>
     public sealed record Observe : ChildRequest<ObservedStep>;
 
-    /// <summary>Gives a child with a step the <see cref="TrainingRole"/>, the <see cref="ChecksRole"/> and the <see cref="StateRole"/>.</summary>
-    /// <param name="StepsPerEpoch">For parameters such as <c>epoch</c>. Null if a <c>batch_sampler</c> ends the epochs.</param>
-    public sealed record Configure(int? StepsPerEpoch) : ChildRequest, IReplayed;
+    /// <summary>Gives a child with a step the <see cref="TrainingRole"/>, the <see cref="ChecksRole"/>, the <see cref="StateRole"/> and the <see cref="DatasetRole"/>.</summary>
+    public sealed record Configure : ChildRequest, IReplayed;
 
     /// <summary>Gives a new child the <see cref="FeaturesRole"/>.</summary>
     /// <param name="File">The network's bundle or weights.</param>

@@ -8,20 +8,8 @@ public static class TrainingRole
     /// <summary>Trains one step after the other. It ends before <paramref name="End"/> after a validation, or if the server asks for that.</summary>
     /// <param name="Step">Number of completed steps.</param>
     /// <param name="End">Number of completed steps at which it ends at the latest.</param>
-    /// <param name="ReadEnd">The loaders read the batches of the steps before this one.</param>
-    /// <param name="ReadAhead">Number of batches that they read ahead of the training.</param>
-    /// <param name="Batches">
-    /// Those batches for all shards on this device, by their numbers, so that a replay can choose its shard. Null if the child takes them from its sampler.
-    /// </param>
     /// <param name="SpanFile">See <c>StepSpan.cs</c>.</param>
-    public sealed record Train(
-        int Step,
-        int End,
-        int ReadEnd,
-        int ReadAhead,
-        IReadOnlyDictionary<int, IReadOnlyList<DatasetBatch>>? Batches,
-        SafeFileHandle SpanFile
-    ) : ChildRequest<TrainedSteps>, IReplayed;
+    public sealed record Train(int Step, int End, SafeFileHandle SpanFile) : ChildRequest<TrainedSteps>, IReplayed;
 
     /// <summary>Returns the pictures of the latest validation. Only shard 0 has any.</summary>
     public sealed record ReadPictures : ChildRequest<List<ValidationPicture>>;
@@ -32,12 +20,6 @@ public static class TrainingRole
     /// <summary>Abandons the route, if the child has one.</summary>
     public sealed record CloseRoute : ChildRequest;
 }
-
-/// <summary>The rows of one shard in one step.</summary>
-/// <param name="Indexes">The index of each row: a number, or any JSON value that a <c>batch_sampler</c> has given.</param>
-/// <param name="Draws">The number of each row's draw, which selects its random transforms.</param>
-/// <param name="Epoch">For the Dataset's <c>set_epoch</c>.</param>
-public sealed record DatasetBatch(IReadOnlyList<object> Indexes, IReadOnlyList<long> Draws, long Epoch);
 
 /// <param name="Records">The numbers of each step that the child has trained.</param>
 /// <param name="DataSeconds">Time that the child has waited for rows.</param>

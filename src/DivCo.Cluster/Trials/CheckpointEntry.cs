@@ -71,6 +71,12 @@ public sealed record CheckpointEntry(
     /// <summary>True if the training has moved to another hardware class, or has failed a proof, on its way here.</summary>
     public bool IsInexact { get; init; }
 
+    /// <summary>The manifest's <see cref="Engine.Checkpoints.SeededStart.Checksum"/>. Null unless the setup of a loop has seeded PyTorch itself.</summary>
+    public string? SeededStart { get; init; }
+
+    /// <summary>The manifest's <see cref="Engine.Checkpoints.SeededStart.Place"/>. Null if it has none.</summary>
+    public string? SeededAt { get; init; }
+
     /// <summary>
     /// Returns the checkpoints that lead to the one with the highest epoch and step, oldest first. Leaves out a
     /// checkpoint if a later quorum went back to its step or before it. So a stale worker never replaces newer work.
@@ -132,6 +138,8 @@ public sealed record CheckpointEntry(
                 ? $"has a checkpoint whose {BadRowText.Describe(rows)}"
                 : null,
             EarlierPicture = written.EarlierPicture,
+            SeededStart = written.Manifest.SeededStart?.Checksum,
+            SeededAt = written.Manifest.SeededStart?.Place,
             HardwareClass = written.Manifest.HardwareClass,
             IsInexact = written.Manifest.Inexact == true,
             LeftOut = written.Evaluation is { LeftOut.Count: > 0 } figures ? Describe(figures.LeftOut) : null,

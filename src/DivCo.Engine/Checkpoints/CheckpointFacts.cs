@@ -55,6 +55,9 @@ public sealed record CheckpointFacts(
     /// <inheritdoc cref="CheckpointManifest.EarlierPicture"/>
     public int? EarlierPicture { get; init; }
 
+    /// <inheritdoc cref="CheckpointManifest.SeededStart"/>
+    public SeededStart? SeededStart { get; init; }
+
     /// <inheritdoc cref="CheckpointManifest.Approximation"/>
     public string? Approximation { get; init; }
 

@@ -471,6 +471,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             Plateau = facts.Plateau,
             Validation = facts.Validation,
             EarlierPicture = facts.EarlierPicture,
+            SeededStart = facts.SeededStart,
             Approximation = facts.Approximation,
             Proofs = facts.Proofs,
         };

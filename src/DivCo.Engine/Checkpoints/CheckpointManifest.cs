@@ -124,6 +124,10 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public int? EarlierPicture { get; init; }
 
+    /// <summary>Absent unless the setup of a loop has seeded PyTorch itself.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public SeededStart? SeededStart { get; init; }
+
     /// <summary>Why this recomputed state isn't the one that the trial had at its step. Absent if it is.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Approximation { get; init; }

@@ -56,6 +56,7 @@ internal sealed class CheckpointRecorder : IDisposable
             Plateau = history.Plateau,
             Validation = history.Validation,
             EarlierPicture = run.Replica.IsValidated ? run.FindEarlierPicture(run.Replica.Step) : null,
+            SeededStart = run.Replica.SeededStart,
             Proofs = run.Replica.Proofs is [_, ..] proofs ? proofs : null,
             PixelsSha256 = run.Replica.Data?.PixelsSha256,
             Trust = run.Replica.Config.Step?.Trust,

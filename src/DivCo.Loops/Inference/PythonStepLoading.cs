@@ -30,7 +30,10 @@ public static class PythonStepLoading
         var loading = new
         {
             Expect = SweepReads.Read(config.Step.Sweep).CreateRequest(config.Step.Trust, config.Step.Sweep?.Root),
-            Open = PythonStep.CreateRequest(config, bundle, ChildDevice.Cpu, loaders: null, mayFork: false),
+            Open = PythonStep.CreateRequest(config, bundle, ChildDevice.Cpu, workers: null) with
+            {
+                ReadsData = false,
+            },
             Bundle = config.Step.File,
             Weights = Copy(CheckpointReader.WeightsFile),
             Optimizer = outline.HasDeclaredState ? Copy(CheckpointReader.OptimizerFile) : null,

@@ -17,22 +17,21 @@ _WORKERS = 'divco.run(resources={"dataloader_workers": N})'
 class Data:
     """The training data with their options. Give it to `divco.Loop`, or to `divco.run`.
 
-    Loader processes read the examples during the training. Random transforms get new numbers in each epoch.
     docs/datasets.md is the guide.
 
     Attributes:
-        train: A DataLoader, whose batch size counts for each shard. Or a Dataset: anything with `__len__` and
-            `__getitem__`, which divco shuffles, and splits into steps of `batch_size` examples. Or an IterableDataset,
-            alone or in a DataLoader: see docs/streams.md.
+        train: A DataLoader, whose batch size counts for each shard, or any other iterable of batches that can start
+            again. Or a Dataset: anything with `__len__` and `__getitem__`, which gets a DataLoader that shuffles it
+            into steps of `batch_size` examples. Or an IterableDataset: see docs/streams.md.
         validation: Only for a LightningModule: its `val_dataloaders`. A loop's `validate` reads its own loader.
         collate_fn: Only for Datasets; as in a DataLoader. By default, the Dataset's attribute of this name, or else
-            PyTorch's `default_collate`. For checks of fewer examples than a batch, divco adds copies of one.
+            PyTorch's `default_collate`.
         batch_sampler: Only for a Dataset; as in a DataLoader.
         files: The files and folders from which the examples come. divco compares all their bytes with those of an
             earlier call. Without them, it only compares a sample of the examples.
         version: A string or number that you change whenever the data change. Unlike `files`, it costs no reading.
         restart: Only for an IterableDataset that begins at random places. After this many steps, it starts anew with
-            the next epoch and other seeds. That limits the batches that a trial reads again after a failure.
+            the next epoch. That limits the batches that a trial reads again after a failure.
     """
 
     train: Any

@@ -127,6 +127,25 @@ public sealed class SeedComparisonTests
         }
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_script_whose_own_seed_gives_all_repeats_one_start_gets_no_verdict_but_its_line(bool isAlike)
+    {
+        var state = Confirm([1, 2, 3, 4], [5, 6, 7, 8]);
+        state = state.With(
+            from trial in state.Trials
+            let start = isAlike ? "one" : $"{trial.Index}"
+            select trial with
+            {
+                Checkpoints = [trial.Checkpoints[^1] with { SeededStart = start, SeededAt = "train.py:7" }],
+            }
+        );
+        var comparison = SeedComparison.Create(state);
+        Assert.Equal(!isAlike, comparison.Test!.HasPValue);
+        Assert.Equal(isAlike, comparison.Verdict.Contains("train.py:7", StringComparison.Ordinal));
+    }
+
     /// <summary>The exact share for continuous noise is 3 of 70, or 4.3 %. Ties make it smaller.</summary>
     [Theory]
     [InlineData("normal", 0)]

@@ -40,7 +40,7 @@ public sealed class StepKillTests
         }
 
         await Serve("north", gpu: 0, kill: null);
-        var alone = await Train("workers: 1, dataloader_workers: 0", kills: false);
+        var alone = await Train("workers: 1, dataloader_workers: 1", kills: false);
 
         var east = await Serve("east", gpu: 1, kill: null);
         Assert.Equal(alone, await Train("workers: 2, dataloader_workers: 1", kills: true));
@@ -49,7 +49,7 @@ public sealed class StepKillTests
         await east.Stop();
         var south = await Serve("south", gpu: 1, "device=south/,update=12,phase=after_first_chunk");
         var west = await Serve("west", gpu: 2, "device=west/,update=13,phase=before_send");
-        Assert.Equal(alone, await Train("workers: [1, 3], dataloader_workers: 2", kills: false));
+        Assert.Equal(alone, await Train("workers: [1, 3], dataloader_workers: 1", kills: false));
         Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
         Assert.Equal(128 + (int)Signal.Kill, await west.Process.WaitForExit());
         await WaitForEndOfChildren(scenario);

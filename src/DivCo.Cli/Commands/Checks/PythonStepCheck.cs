@@ -52,15 +52,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
     public static Dataset? OpenRows(TrainingConfig config, TrialSpec trial) =>
         trial.HasModule ? null : DatasetCatalog.Open(config, Split.Train, DataRoot);
 
-    public static ChildHost CreateHost(Gpu? gpu, string? instructions, Resources? resources) =>
-        new(ChildHardware.DescribeClass(gpu?.Hardware, instructions))
-        {
-            Instructions = instructions,
-            Gpu = gpu?.Id,
-            DataloaderWorkers = 0,
-            MayFork = ChildHost.AllowsForks(resources),
-        };
-
     /// <returns>The sweep file, with the errors, the warnings and the summary of its steps.</returns>
     public async Task<SweepFile> RunAsync(SweepFile file)
     {
@@ -114,6 +105,14 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         }
     }
 
+    private static ChildHost CreateHost(Gpu? gpu, string? instructions, Resources? resources) =>
+        new(ChildHardware.DescribeClass(gpu?.Hardware, instructions))
+        {
+            Instructions = instructions,
+            Gpu = gpu?.Id,
+            DataloaderWorkers = ChildHost.ReadDataloaderWorkers(resources),
+        };
+
     private static async Task<SweepFile> CountImagesAsync(SweepFile file, CancellationToken cancel) =>
         file.Errors.Count == 0 && EpochFields.LackRows(file.Spec)
             ? await Computation.RunAsync(() => LoaderCheck.CountImages(file), cancel)
@@ -137,8 +136,7 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
         deadline.CancelAfter(_datasetDeadline);
         var host = new ChildHost(HardwareClass: "")
         {
-            DataloaderWorkers = 0,
-            MayFork = ChildHost.AllowsForks(file.Spec.Resources),
+            DataloaderWorkers = ChildHost.ReadDataloaderWorkers(file.Spec.Resources),
             Alerted = alert => Warn(terminal, alert),
             Kill = deadline.Token,
         };
@@ -252,7 +250,6 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
                 Printed = IsThorough ? terminal.WriteNotice : Keep,
                 Warned = warning => file = file.With([], [new(field, warning)]),
                 Alerted = alert => Warn(terminal, alert),
-                DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, deviceCount),
                 Results = Results is null ? null : Path.GetFullPath(Results),
                 Kill = deadline.Kill,
                 Monitor = deadline.Monitor,

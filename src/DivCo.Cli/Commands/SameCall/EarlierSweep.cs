@@ -21,6 +21,12 @@ internal sealed record EarlierSweep(string Id)
 
     public bool MayDifferByUpgrade => Conflicts.Count == 0 && Edits.Count > 0 && Edits.All(UpgradeEffects.Contains);
 
+    /// <summary>True if divco has changed the definition of a metric that the sweep has measured.</summary>
+    public bool HasOutdatedMetrics { get; init; }
+
+    /// <summary>True if it has all that the call asks for, apart from its <see cref="Edits"/>.</summary>
+    public bool HasResult => IsFinished && Additions.Count == 0 && !HasOutdatedMetrics;
+
     /// <summary>True if rows or weights differ, although the code, the files and the environment don't.</summary>
     public bool MayLackSeed { get; init; }
 

@@ -41,6 +41,7 @@ internal static class SameCall
         {
             (Situation.NoWork, _) or (_, Resume.No) => CallAction.Begin,
             (Situation.SameUnfinished, _) => CallAction.Continue,
+            (Situation.Upgraded, Resume.Named) when old.HasResult => CallAction.Continue,
             (Situation.Upgraded, Resume.Named) => CallAction.KeepTrials,
             (Situation.Upgraded, Resume.Default) when old.IsFinished => CallAction.Begin,
             (Situation.Upgraded, _) => CallAction.Stop,

@@ -83,6 +83,12 @@ internal sealed class SweepFinder(
             SpecInput.ThrowIfRefused(file, terminal);
         }
 
+        if (decision is { Action: CallAction.Continue, Sweep.MayDifferByUpgrade: true })
+        {
+            // The user vouches that only divco has changed, and nothing is left to train.
+            call = call with { Step = old!.Call.Step, Build = old.Call.Build };
+        }
+
         var chosen = decision.Action switch
         {
             CallAction.Stop => throw new CommandException(ExitCode.Usage, decision.Reason!.Split('\n')),
@@ -218,6 +224,7 @@ internal sealed class SweepFinder(
                 .. call.ListUpgradeEffects(old.Call).Select(Violation.Shorten),
                 .. ListOutdatedMetrics(old.Sweep),
             ],
+            HasOutdatedMetrics = ListOutdatedMetrics(old.Sweep).Length > 0,
             MayLackSeed = old.Call.Step is { } before && call.Step?.DiffersOnlyInValues(before) == true,
             IsFinished = old.IsFinished,
             IsRunning = !old.Sweep.HasEnded() && status.State != State.Interrupted,

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
@@ -6,7 +7,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Formats;
 using DivCo.Loops;
-using DivCo.Platform;
 using DivCo.Tasks.Gan;
 
 namespace DivCo.Cli.Commands;
@@ -27,11 +27,12 @@ internal static class BatchCommand
         var differences = new Differences(
             isAccepted ? null : $"the examples of step {step} of {id} can't be read exactly"
         );
-        var trained = await trial.FetchNearestAsync(step);
-        var config = trial.Locate(spec, trained?.Manifest);
-        var dataset = await trial.OpenDatasetAsync(spec, config, trained?.Manifest, differences.Add);
         var path = Path.Combine(OfflineCheckpoint.CreateOutputFolder(arguments, "batch"), "examples");
-        var batch = await Computation.RunAsync(Write, cancel);
+        using var file = File.Create(path);
+        var batch = spec.HasModule
+            ? await RecomputeAsync(trial, spec, step, differences, file)
+            : await ReadAsync(trial, spec, step, differences, file);
+        await file.FlushAsync(cancel);
         if (differences.First is { } reason)
         {
             terminal.WriteNotice($"warning: these may not be the examples that step {step} of {id} had: {reason}");
@@ -47,26 +48,49 @@ internal static class BatchCommand
             },
             batch.Names
         );
+    }
 
-        StepBatch Write()
+    /// <summary>Writes the batch of a built-in task, which follows from the number of its step.</summary>
+    private static async Task<StepBatch> ReadAsync(
+        OfflineTrial trial,
+        TrialSpec spec,
+        int step,
+        Differences differences,
+        FileStream file
+    )
+    {
+        var trained = (await trial.FetchNearestAsync(step))?.Manifest;
+        var config = trial.Locate(spec, trained);
+        var dataset = await trial.OpenDatasetAsync(spec, config, trained, differences.Add);
+        return await Computation.RunAsync(() => TaskBatch.Write(file, config, dataset!, step), trial.Cancel);
+    }
+
+    /// <summary>Writes the batch of a loop. That needs the state before its step, because the steps and the data draw from the same generators.</summary>
+    private static async Task<StepBatch> RecomputeAsync(
+        OfflineTrial trial,
+        TrialSpec spec,
+        int step,
+        Differences differences,
+        FileStream file
+    )
+    {
+        var before = await AnyStep.OpenAsync(trial, step - 1);
+        if (before.Manifest.Approximation is { } approximation)
         {
-            using var file = File.Create(path);
-            if (dataset is not null)
-            {
-                return TaskBatch.Write(file, config, dataset, step);
-            }
-
-            // The transforms compute with the instructions that the trial had.
-            if (CpuInstructions.FindIn(trained?.Manifest.HardwareClass) is not null)
-            {
-                CpuInstructions.Select(trained?.Manifest.HardwareClass);
-            }
-
-            var host = PythonStepCheck.CreateHost(gpu: null, instructions: null, trial.Sweep.Spec.Resources) with
-            {
-                Kill = cancel,
-            };
-            return LoopBatch.Write(file, config, host, step, trained, differences.Add);
+            differences.Add(approximation);
         }
+
+        return await AnyStep.ComputeAsync(
+            trial,
+            spec,
+            before.Manifest,
+            differences,
+            begin: () => { },
+            recomputation =>
+            {
+                recomputation.Load(before);
+                return LoopBatch.Write(file, (PythonReplica)recomputation.Replica);
+            }
+        );
     }
 }

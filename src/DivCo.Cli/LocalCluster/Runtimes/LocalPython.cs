@@ -47,8 +47,7 @@ internal sealed class LocalPython : LocalRuntime
             var host = new ChildHost(hardwareClass)
             {
                 Gpu = gpu?.Id,
-                DataloaderWorkers = ChildHost.CountDataloaderWorkers(resources, isGpu: gpu is not null, devices: 1),
-                MayFork = ChildHost.AllowsForks(resources),
+                DataloaderWorkers = ChildHost.ReadDataloaderWorkers(resources),
                 Recording = recording,
                 Shards = shards,
                 SparesFiles = true,

@@ -54,6 +54,12 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
         }
 
         var finished = repeats.FindAll(trial => SeedGroup.IsWhole(state, trial));
+        if (FindOwnSeed(finished) is { } place)
+        {
+            return "No verdict: your code sets its own seed, so all new seeds gave the same initial weights and the same random numbers. "
+                + $"Remove the call{(place.Length > 0 ? $" at {place}" : " that seeds PyTorch")}: divco seeds each trial.";
+        }
+
         if (FindIgnoredSeed(state, finished) is { } evidence)
         {
             return $"No verdict: the training seems to ignore its seed, because different seeds gave {evidence}. "
@@ -108,6 +114,17 @@ internal sealed record SeedComparison(IReadOnlyList<SeedMean> Means, string Verd
             is { HasDiverged: true }
                 or { Collapse.Found: not null }
                 or { Phase: TrialPhase.Succeeded, LastMeasured: not { IsUnmeasured: true } };
+
+    /// <summary>Returns the line that has given two repeats of the same settings one start. Empty if it's unknown, and null if all starts differ.</summary>
+    private static string? FindOwnSeed(List<TrialRecord> finished) =>
+        (
+            from trial in finished
+            let last = trial.Checkpoints.LastOrDefault()
+            where last?.SeededStart is not null
+            group last by (trial.Repeats, last.SeededStart) into alike
+            where alike.Count() > 1
+            select alike.First().SeededAt ?? ""
+        ).FirstOrDefault();
 
     /// <summary>Returns the sign that the repeats were only copies of one training. Null if there is none.</summary>
     private static string? FindIgnoredSeed(CoordinatorState state, List<TrialRecord> finished)

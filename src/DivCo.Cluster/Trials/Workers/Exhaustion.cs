@@ -28,7 +28,7 @@ internal sealed record Exhaustion(string TrialId, string Reason)
         return new(
             largest.TrialId,
             $"its Python used {Format(largest.Bytes)} of main memory, and server {server} has {Format(memory.TotalBytes)} for all trials; "
-                + $"use less, for example with fewer resources.dataloader_workers, or choose a larger group; {AdviseResume(largest)}"
+                + $"use less, for example with fewer DataLoader workers, or choose a larger group; {AdviseResume(largest)}"
         );
     }
 

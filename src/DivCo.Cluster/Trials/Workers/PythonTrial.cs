@@ -117,12 +117,7 @@ internal sealed class PythonTrial(
         var host = CreateHost() with
         {
             Gpu = Owner.Gpu?.Id,
-            DataloaderWorkers = ChildHost.CountDataloaderWorkers(
-                Resources,
-                isGpu: Owner.Gpu is not null,
-                Options.Devices.Count
-            ),
-            MayFork = ChildHost.AllowsForks(Resources),
+            DataloaderWorkers = ChildHost.ReadDataloaderWorkers(Resources),
             Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
             Alerted = warning => Deliver(Grain.ReportWarning(warning)),
             FoundCarriedState = warning => Deliver(Grain.ReportCarriedState(warning)),

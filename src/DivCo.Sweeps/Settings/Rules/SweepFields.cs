@@ -165,10 +165,10 @@ public static class SweepFields
         new(
             "resources.dataloader_workers",
             new FieldRule.Range(0, 64),
-            "Processes of each worker that read your module's Dataset; 0: the training process reads it. The weights don't depend on the number."
+            "The num_workers for a Dataset that you give without a DataLoader. As in PyTorch, random transforms depend on it, so a trial keeps its first number."
         )
         {
-            Default = new("num_workers of your DataLoader; else chosen by the number of free processors"),
+            Default = new("0; for an IterableDataset: 1"),
             OtherNames = ["num_workers", "dataloader_num_workers", "loader_workers"],
         },
         new(

@@ -19,6 +19,7 @@ import io
 import json
 import os
 import pathlib
+import re
 import struct
 import sys
 import tempfile
@@ -171,8 +172,15 @@ class Bundle:
 
     def names_local_rank(self) -> bool:
         """Returns True if the user's code has that word. It may then choose a GPU by it at any time."""
+        return self._has_word(rb"local_rank")
+
+    def names_rank(self) -> bool:
+        """Returns True if the user's code has a word for a rank. It may then give each shard other data."""
+        return self._has_word(rb"(\b|_)rank\b|process_index")
+
+    def _has_word(self, pattern: bytes) -> bool:
         files = [name for name in self._archive.namelist() if name.startswith(("sources/", "cells/"))]
-        return any(b"local_rank" in self._archive.read(name).lower() for name in files)
+        return any(re.search(pattern, self._archive.read(name).lower()) for name in files)
 
     def find_early_rank(self) -> str | None:
         """Returns a line of the caller's script that has read a rank, and that no worker runs again, or None."""

@@ -7,7 +7,6 @@ After an error, the server ends the child.
 import contextlib
 import dataclasses
 import functools
-import math
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -17,34 +16,32 @@ import torch
 from divco._bundle import bundle
 from divco._child.checks.rehearsals import Rehearsals
 from divco._child.checks.spared_files import sparing_files
-from divco._child.data import data_loader, rank_samplers, stream_layout, streams
-from divco._child.data.host_copies import HostCopies
+from divco._child.data.examples import is_lost_worker
 from divco._child.data.loader_length import LengthCalls
-from divco._child.data.observing import describe_rows
-from divco._child.data.rows import Rows
-from divco._child.data.stream_batches import StreamBatches
+from divco._child.data.opening import OpenedData, open_data
+from divco._child.data.planning import Conditions
+from divco._child.data.source import Source
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
 from divco._child.handlers.checks import Checks
-from divco._child.handlers.dataset import OwnDataset
+from divco._child.handlers.dataset import Examples
 from divco._child.handlers.state import StateFiles
-from divco._child.handlers.stream_dataset import StreamDataset
 from divco._child.handlers.training import Trainer
-from divco._child.process import compilations, forks, tested_versions, user_warnings
+from divco._child.process import compilations, tested_versions, user_warnings
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device, limit_workspace
 from divco._child.process.interruption import Interruption
+from divco._child.stepping.positions import Positions
+from divco._child.stepping.runner import Runner
+from divco._child.stepping.validation import Validation, validates, wants_epochs
 from divco._child.training import construction
 from divco._child.training.exchange import nccl_faults
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.exchange.direct_route import Route
 from divco._child.training.exchange.link import Announce, Link
-from divco._child.training.loop.agreement import find_equal_generators, take_first_weights
-from divco._child.training.loop.runner import Runner
+from divco._child.training.loop.agreement import take_first_weights
 from divco._child.training.optimizers import Optimizers
-from divco._child.training.positions import Positions
-from divco._child.training.seeds import Generators, noting_unseeded
+from divco._child.training.seeds import SetupSeeds
 from divco._child.training.step import Step
-from divco._child.training.validation import Validation, validates
 from divco._core import messages, tensors
 from divco._core.errors import (
     AloneError,
@@ -59,10 +56,9 @@ from divco._core.errors import (
     suggest_fix,
     summarize,
 )
-from divco._core.fixed_data import FixedData
 from divco._core.placement import Redirection, get_own_gpu
 from divco._lightning.step import Length, LightningStep
-from divco._state.found import ROOT
+from divco._state import objects
 from divco._state.live.state import State
 
 
@@ -71,19 +67,17 @@ class _Opened:
     """The result of `open`, on which the training builds.
 
     Attributes:
-        common, equal_generators: Only for a loop with several shards.
-        epoch_steps: The steps of the first epoch of a DataLoader. None if the data have no length.
+        common: Only for a loop with several shards.
+        data: None if the server has left them unopened.
     """
 
     source: bundle.Bundle
     constructor: construction.Constructor
     step: Step
-    seed: int
     switches: Switches
     optimizers: Optimizers
     common: list[str]
-    equal_generators: list[object]
-    epoch_steps: int | None
+    data: OpenedData | None
 
 
 class Worker(messages.Child):
@@ -92,8 +86,6 @@ class Worker(messages.Child):
     Args:
         announce: Sends the server a collective. None if this child never joins other shards.
     """
-
-    _may_fork_streams = True
 
     def __init__(self, announce: Announce | None = None) -> None:
         self.collectives = Collectives(shards=1)
@@ -107,7 +99,6 @@ class Worker(messages.Child):
         self._known_reads: list[messages.StepRead] = []
         self._refusals: dict[str, str] = {}
         self._results: str | None = None
-        self._dataset: OwnDataset | None = None
         self._training: Trainer | None = None
         self._checks: Checks | None = None
         self._state: StateFiles | None = None
@@ -119,8 +110,8 @@ class Worker(messages.Child):
         return require(self._opened, after="open").step
 
     @property
-    def dataset(self) -> OwnDataset:
-        return require(self._dataset, after="open")
+    def dataset(self) -> Examples:
+        return Examples(self.training.training)
 
     @property
     def training(self) -> Trainer:
@@ -186,8 +177,9 @@ class Worker(messages.Child):
         precision: messages.Precision,
         is_exact: bool,
         device: messages.ChildDevice,
+        reads_data: bool,
         dataloader_workers: int | None,
-        may_fork: bool | None,
+        takes_turns: bool | None,
         cudnn_workspace_mib: int | None,
     ) -> messages.PythonStepDefinition:
         self.device = self._create_device(device)
@@ -197,54 +189,18 @@ class Worker(messages.Child):
         source.expect(self._known_reads, self._results, self._refusals)
         redirection = self._create_redirection()
         redirection.is_needed = source.names_other_gpu
-        constructor = construction.Constructor(
-            source, arguments, seed, device, switches, redirection, Length(steps, epochs)
-        )
+        constructor = construction.Constructor(source, arguments, device, switches, redirection, Length(steps, epochs))
         self.collectives = Collectives(shards, self._link)
-        with self.collectives.connected(), self._length_calls.watching(), noting_unseeded():
-            module = constructor.create_module(seed, self.collectives)
+        seeds = SetupSeeds(seed)
+        with self.collectives.connected(), self._length_calls.watching(), seeds.watching():
+            module = constructor.create_module(self.collectives)
             if source.names_local_rank():
                 redirection.is_needed |= self.collectives.shard != get_own_gpu() or not self.device.is_gpu
-            data = constructor.load_data(module, needs_data=dataloader_workers is not None)
+            given = constructor.load_data(module) if reads_data else None
         self._warn_of_ranks(source)
         tested_versions.warn_of_others()
         switches.enforce()
-
-        # Fork the loaders before CUDA starts.
-        described_rows = None
-        if dataloader_workers is not None:
-            dataloader_workers, may_fork = data_loader.choose_workers(data, dataloader_workers, may_fork)
-            copies = HostCopies(data) if self.device.is_gpu or redirection.is_needed else None
-            with forks.leaving_out(construction.list_unused_weights(module, data) if self.device.is_gpu else []):
-                conditions = streams.Conditions(
-                    shards,
-                    batch_rows,
-                    is_exact,
-                    needs_length=epochs is not None,
-                    reads_length=isinstance(module, LightningStep),
-                    may_fork=may_fork and self._may_fork_streams,
-                    on_host=copies.reading if copies else contextlib.nullcontext,
-                )
-                indexed, layout = stream_layout.take_apart(data, conditions)
-                if layout:
-                    dataloader_workers = min(dataloader_workers, 1)  # the stream has the workers of its DataLoader
-                rows, fingerprint = self._open_rows(indexed, dataloader_workers, may_fork, batch_rows, is_exact, copies)
-                rows.hide_epochs_from(module)
-                counted = layout.stream.loader if layout and layout.ranks == 1 else rows.data
-                self._length_calls.trained = counted.batch_sampler
-                rank_samplers.check_ranks(rows.data.batch_sampler, shards)
-                if layout:
-                    batches = StreamBatches(layout, seed, self.collectives.shard)
-                    self._dataset = StreamDataset(rows, seed, self.device, batches)
-                else:
-                    plan = data_loader.plan_epochs(rows.data.batch_sampler, epochs)
-                    self._dataset = OwnDataset(rows, seed, self.device, plan)
-                if is_exact and self.device.is_gpu:
-                    rows.keep_witness()
-            described_rows = _describe_rows(rows, fingerprint)
-            if layout:
-                described_rows = layout.describe(described_rows)
-            source.reads.declare(rows.declared_files)
+        train = _create_source(module, given, batch_rows, dataloader_workers) if reads_data else None
 
         self.device.start(is_exact)
         with self.collectives.connected():
@@ -259,27 +215,32 @@ class Worker(messages.Child):
         if redirection.is_needed:
             torch.overrides._push_mode(redirection)  # for the rest of the process
         step.declare_state(optimizers.list_objects())
-        with self.collectives.connected():
-            equal = find_equal_generators(_list_roots(step, optimizers), device, self.collectives)
-        self._opened = _Opened(
-            source,
-            constructor,
-            step,
-            seed,
-            switches,
-            optimizers,
-            common,
-            equal,
-            _count_epoch_steps(described_rows, shards),
-        )
+
+        own_seed = seeds.describe_own_seed(device)
+        data = None
+        if train:
+            conditions = Conditions(
+                epochs,
+                takes_turns,
+                is_exact,
+                step.is_for_torchrun,
+                is_lightning=isinstance(module, LightningStep),
+                may_ask_rank=source.names_rank,
+                asks_for_ends="is_last_batch" in Positions(step).wanted,
+                validates_epochs=wants_epochs(module),
+            )
+            with self.collectives.connected():
+                data = open_data(train, step, seeds, conditions, self.collectives)
+            source.reads.declare(data.samples.declared_files)
+        self._opened = _Opened(source, constructor, step, switches, optimizers, common, data)
         self.device.release_host_memory()
-        versions = construction.list_versions(module, data)
+        versions = construction.list_versions(module, given)
         names_own_number = self.collectives.shard > 0 and redirection.other_gpu == self.collectives.shard
         return {
             "body": step.body,
             "networks": step.networks,
-            "rows": described_rows,
-            "dataloader_workers": dataloader_workers or 0,
+            "rows": data.definition if data else None,
+            "own_seed": own_seed,
             "validates": validates(module),
             "chooses_gpu_by_rank": source.names_local_rank() or names_own_number,
             "versions": versions,
@@ -293,30 +254,24 @@ class Worker(messages.Child):
         return tensors.combine(tensors.checksum_each(self.step.tensors).values())
 
     def observe(self) -> messages.ObservedStep:
-        source = require(self._opened, after="open").source
-        rows, sampled = describe_rows(self.dataset.rows)
-        libraries = bundle.to_observations("library", source.describe_libraries())
+        opened = require(self._opened, after="open")
+        data = require(opened.data, after="open")
+        with data.feed.pausing():
+            rows, sampled = data.samples.observe()
+        libraries = bundle.to_observations("library", opened.source.describe_libraries())
         return {
             "items": libraries + bundle.to_observations("rows", rows),
             "sampled_rows": sampled,
-            "has_declared_data": bool(self.dataset.rows.declared),
+            "has_declared_data": bool(data.samples.declared),
         }
 
-    def configure(self, *, steps_per_epoch: int | None) -> None:
+    def configure(self) -> None:
         opened = require(self._opened, after="open")
-        step = opened.step
-
-        def count_epochs(steps: int) -> int:
-            if steps_per_epoch is None:
-                batches = steps * self.collectives.shards
-                return self.dataset.count_epochs(batches)
-            return steps // steps_per_epoch
-
-        training = self._create_training(opened, Positions(step, count_epochs), steps_per_epoch or opened.epoch_steps)
-        seeded = list(training.generators.by_path.values())
-        state = State(step, opened.optimizers, seeded)
+        data = require(opened.data, after="open")
+        training = self._create_training(opened, data)
+        state = State(opened.step, opened.optimizers, data.feed)
         rehearsals = Rehearsals(training, state)
-        self._training = Trainer(training, self.dataset, self.device)
+        self._training = Trainer(training, self.device)
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._length_calls)
         self._state = StateFiles(self._training, state, self.device)
 
@@ -363,6 +318,8 @@ class Worker(messages.Child):
             if error.rows:
                 return LoaderError(f"reading {error.rows} hung")
             return HangError(f"your code hung, and was interrupted\n{format_traceback(error)}")
+        if is_lost_worker(error):
+            return LoaderError(f"{summarize(error)}; check the machine's memory")
         if fault := self.device.explain(error) or compilations.explain_limit(error) or explain_lack(error):
             return fault
         text = format_traceback(error)
@@ -388,22 +345,19 @@ class Worker(messages.Child):
                 'as in divco.run("train.py:main")'
             )
 
-    def _create_training(self, opened: _Opened, positions: Positions, epoch_steps: int | None) -> Runner:
-        roots = _list_roots(opened.step, opened.optimizers)
-        sampler = self.dataset.rows.data.batch_sampler
-        generators = Generators(roots, self.device.name, opened.equal_generators)
+    def _create_training(self, opened: _Opened, data: OpenedData) -> Runner:
+        positions = Positions(opened.step)
         return Runner(
             opened.step,
-            opened.seed,
+            data.feed,
+            self.device,
             opened.optimizers,
-            generators,
             opened.switches,
             positions,
             self.collectives,
             opened.common,
-            FixedData(sampler, may_read=True),
-            self.dataset.rows.sampler_inputs.check,
-            Validation(opened.step, generators, opened.switches, positions, self.collectives.shard, epoch_steps),
+            data.inputs.check,
+            Validation(opened.step, data.feed, opened.switches, positions, self.collectives.shard),
         )
 
     # The workers in the user's own process override the following methods.
@@ -417,42 +371,14 @@ class Worker(messages.Child):
     def _load_bundle(self, file: int) -> bundle.Bundle:
         return bundle.load(open(f"/proc/self/fd/{file}", "rb"))  # other children read it too, at other positions
 
-    def _open_rows(
-        self,
-        data: Any,
-        loaders: int,
-        may_fork: bool,
-        batch_rows: int,
-        is_exact: bool,
-        copies: HostCopies | None,
-    ) -> tuple[Rows, str]:
-        """Returns the rows of the step's Dataset, and their fingerprint."""
-        rows = Rows(data, loaders, may_fork, copies=copies, batch_rows=batch_rows)
-        return rows, rows.fingerprint(is_exact)
 
-
-def _list_roots(step: Step, optimizers: Optimizers) -> dict[str, object]:
-    """Returns the objects whose generators a training seeds."""
-    return {ROOT: step.module, "optimizers": [entry.optimizer for entry in optimizers.entries]}
-
-
-def _count_epoch_steps(rows: messages.RowsDefinition | None, shards: int) -> int | None:
-    """Returns the steps until the first epoch of a DataLoader has ended. None if it has no length."""
-    loader = rows["loader"] if rows else None
-    if loader is None or loader["epoch_rows"] is None:
-        return None
-    round_batches = math.floor if loader["drops_last"] else math.ceil
-    if loader["is_distributed"]:
-        return round_batches(math.ceil(loader["epoch_rows"] / shards) / loader["batch_size"])
-    return math.ceil(round_batches(loader["epoch_rows"] / loader["batch_size"]) / shards)
-
-
-def _describe_rows(rows: Rows, fingerprint: str) -> messages.RowsDefinition:
-    return {
-        "count": rows.count,
-        "has_sampler": rows.has_sampler,
-        "is_stream": False,
-        "fingerprint": fingerprint,
-        "drawn": rows.checksum_drawn(),
-        "loader": data_loader.describe(rows.data.batch_sampler, rows.batch_size) if rows.loader else None,
-    }
+def _create_source(module: torch.nn.Module, data: object, batch_rows: int, workers: int | None) -> Source:
+    source = Source.create(data, batch_rows, workers)
+    if not vars(module).get(objects.LOADERS):  # only a loop knows its data from the start
+        vars(module)[objects.LOADERS] = objects.list_data_parts(source.loader)
+    if not source.is_bare and workers not in (None, source.count_workers()):
+        user_warnings.add(
+            f"ignores resources.dataloader_workers ({workers}), which only applies to a Dataset without a DataLoader; "
+            "remove it, and set the num_workers of your DataLoader"
+        )
+    return source

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import io
 from typing import TYPE_CHECKING, Any
 
 from divco._program import Json
@@ -82,7 +83,10 @@ def read_batch(step: int, written: Json) -> Batch:
     entries: list[list[messages.TensorEntry]] | None = written["shards"]
     with open(written["file"], "rb") as file:
         if entries is None:
-            named = torch.load(file, "cpu", weights_only=False)  # the user's own Dataset has made these objects
+            named = []
+            while length := int.from_bytes(file.read(8), "little"):
+                # The user's own Dataset has made these objects.
+                named.append(torch.load(io.BytesIO(file.read(length)), "cpu", weights_only=False))
         else:
             named = [{one["name"]: tensors.read(file.fileno(), one) for one in shard} for shard in entries]
     shards = [create_batch(values) for values in named]

@@ -18,11 +18,10 @@ from divco._bundle import bundle, stored_files
 from divco._child.checks.spared_files import sparing_files
 from divco._child.process.device import Device
 from divco._child.training.exchange import process_group
-from divco._child.training.seeds import Generators, seed_construction
+from divco._child.training.generators import Generators
+from divco._child.training.seeds import seed_globals
 from divco._child.worker import Worker
 from divco._core import messages, placement, switches
-from divco._core.keywords import suggest
-from divco._state.found import ROOT
 
 _ATTRIBUTES = [
     (torch.utils.deterministic, "fill_uninitialized_memory"),
@@ -50,8 +49,6 @@ class LocalWorker(Worker):
         cleanup: Closing it undoes what the worker has done to the process.
     """
 
-    _may_fork_streams = False
-
     def __init__(self, using: Any = None):
         super().__init__()
         self._using = using
@@ -75,25 +72,9 @@ class LocalWorker(Worker):
         return source
 
 
-@suggest(step="at_step")
-def manual_seed(
-    seed: int, at_step: int | None = None, shard: int = 0, *, module: torch.nn.Module | None = None
-) -> None:
-    """Seeds PyTorch, NumPy and `random` as a worker does, so that a plain loop can repeat a trial.
-
-    Args:
-        seed: The trial's seed.
-        at_step: The number of completed steps, for the step that follows. None for the setup, at the start of `main`.
-        module: Your module, if it has generators of its own. A worker seeds those before each step too.
-            Those that are equal in all shards after the setup get the numbers of shard 0. To repeat that, call
-            this function for shard 0 with `module`, and then for your shard without it.
-    """
-    if at_step is None:
-        seed_construction(int(seed))
-        return
-    device = "cuda" if torch.cuda.is_initialized() else "cpu"
-    roots = None if module is None else {ROOT: module}
-    Generators(roots, device).seed_step(int(seed), int(at_step), int(shard))
+def manual_seed(seed: int) -> None:
+    """Seeds PyTorch, NumPy and `random` with a trial's seed, as a worker does before it calls `main`."""
+    seed_globals(int(seed))
 
 
 @contextlib.contextmanager
@@ -149,8 +130,7 @@ def preserve_process(device: str) -> Iterator[None]:
         stack.callback(torch.set_anomaly_enabled, torch.is_anomaly_enabled(), torch.is_anomaly_check_nan_enabled())
         stack.callback(logging.root.setLevel, logging.root.level)
         stack.callback(_refill, logging.root.handlers, list(logging.root.handlers))
-        generators = Generators({}, device)
-        stack.callback(generators.set_states, generators.get_states())
+        stack.enter_context(Generators.find({}, device).preserving())
 
         stack.callback(os.chdir, os.getcwd())
         stack.callback(_refill, sys.path, list(sys.path))

@@ -7,9 +7,6 @@ from typing import Any
 
 from torch import nn
 
-from divco._child.data.host_copies import HostCopies
-from divco._child.data.rows import Rows
-from divco._child.handlers.stream_dataset import StreamDataset
 from divco._child.process import channel
 from divco._child.training.exchange.link import Link
 from divco._client.local_worker import LocalWorker
@@ -17,13 +14,14 @@ from divco._client.weights import read_file
 from divco._core import messages, tensors
 from divco._core.errors import format_names
 from divco._program import write_notice
+from divco._state.found import FEED
 from divco._state.live import shard_parts, whole_files
 
 _EXAMINATION_SECONDS = 600
 
 
 class Replayer(LocalWorker):
-    """A worker that reads its rows itself, so that a debugger stops in the Dataset too.
+    """A worker that trains one step. A debugger also stops in the Dataset, unless the DataLoader has workers.
 
     Attributes:
         losses: See `divco.Replay`.
@@ -53,7 +51,7 @@ class Replayer(LocalWorker):
                 self._send(message)
             if before is not None:
                 before(self.step.module)
-            self._train(training["fields"]["step"], training["fields"]["batches"])
+            self._train(training["fields"]["step"])
 
     def join(self, *, window_file: int, shard: int, shards: int, shares_device: bool = False) -> None:
         """In a recording, the file has the window's size, and then each collective's name and result."""
@@ -85,12 +83,12 @@ class Replayer(LocalWorker):
             stored = tensors.checksum_each(file)
             found = {name: tensors.checksum(tensor.cpu()) for name, tensor in own.items()}
             names += [name for name in found | stored if found.get(name) != stored.get(name)]
-        return names
+        return [name for name in names if not name.startswith(FEED)]  # this process may have more generators
 
-    def _train(self, step: int, batches: dict[str, list[messages.DatasetBatch]]) -> None:
+    def _train(self, step: int) -> None:
+        self.training.training.peek(step)
         start = self.checks.rehearsals.save()
-        end = step + 1
-        trained = self.training.train(step=step, end=end, read_end=end, read_ahead=1, batches=batches, span_file=-1)
+        trained = self.training.train(step=step, end=step + 1, span_file=-1)
         self.collectives.link = None
         [record] = trained["records"]
         self.losses = record["curves"]
@@ -101,46 +99,38 @@ class Replayer(LocalWorker):
         after = self.checks.rehearsals.save()
         try:
             start.restore()
-            write_notice(self._explain_spoiled(step, batches))
+            write_notice(self._explain_spoiled(step))
         finally:
             after.restore()
 
-    def _explain_spoiled(self, step: int, batches: dict[str, list[messages.DatasetBatch]]) -> str:
-        """Computes the shards of the step again under the tracer, until one of them shows the fault."""
+    def _explain_spoiled(self, step: int) -> str:
+        """Computes this shard of the step again, alone and under the tracer."""
         start = f"step {step + 1} left a NaN or an infinity in"
-        for shard, [batch, *_] in batches.items():
-            found = self.checks.examine(
-                step=step, shard=int(shard), batch=batch, redraw=0, seconds=_EXAMINATION_SECONDS, checks_gradients=False
-            )
-            if found["blocker"]:
-                return f"{start} the state; the examination is incomplete: {found['blocker']}"
-            if fault := found["fault"]:
-                lines = [f"{start} {fault['target']} in shard {shard}"]
-                if origin := fault["origin"]:
-                    lines.append(f"it began{' in the backward pass' * origin['is_backward']}: {origin['event']}")
-                    lines += [f"  {place}" for place in origin["places"]]
-                return "\n".join(lines)
-        return f"{start} the state, although each shard is finite alone"
-
-    def _open_rows(
-        self,
-        data: Any,
-        loaders: int,
-        may_fork: bool,
-        batch_rows: int,
-        is_exact: bool,
-        copies: HostCopies | None,
-    ) -> tuple[Rows, str]:
-        """The recording has compared the rows. Loaders and a fingerprint would fork the user's process."""
-        return Rows(data, 0, may_fork=False, copies=copies, batch_rows=batch_rows, is_replay=True), ""
+        found = self.checks.examine(
+            step=step,
+            present=step,
+            source=step,
+            places=None,
+            redraw=0,
+            seconds=_EXAMINATION_SECONDS,
+            checks_gradients=False,
+        )
+        if found["blocker"]:
+            return f"{start} the state; the examination is incomplete: {found['blocker']}"
+        if not (fault := found["fault"]):
+            return f"{start} the state, although shard {self._shard} is finite alone; pass another one as shard="
+        lines = [f"{start} {fault['target']} in shard {self._shard}"]
+        if origin := fault["origin"]:
+            lines.append(f"it began{' in the backward pass' * origin['is_backward']}: {origin['event']}")
+            lines += [f"  {place}" for place in origin["places"]]
+        return "\n".join(lines)
 
     def _send(self, message: messages.RecordedMessage) -> None:
         with contextlib.ExitStack() as stack:
             files = {name: stack.enter_context(open(path, "r+b")).fileno() for name, path in message["files"].items()}
             channel.call(self, message["name"], message["fields"], files)
         if message["name"] == "configure":
-            if isinstance(self._dataset, StreamDataset):
-                self.cleanup.callback(self._dataset.batches.close)
+            self.cleanup.callback(self.state.live.feed.close)
             self.checks.learn_wrappers()
 
 

@@ -393,7 +393,8 @@ class Trial:
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:
         """Returns the examples of a step, with the random crops and transforms that they had, and with their names.
 
-        Steps count from 1, so your loop got `step=232` during step 233. Nothing is recomputed.
+        Steps count from 1, so your loop got `step=232` during step 233. For your own loop, divco recomputes the steps
+        since the checkpoint before, because they draw from the same generators as the data.
 
         Raises LookupError if the trial hasn't trained the step, and RuntimeError if the data have changed.
         """

@@ -119,7 +119,8 @@ def _find_error(value: Any) -> str | None:
     if value is not None and kind not in (bool, int, float, str, list, tuple, dict):
         return (
             f"expected None, a bool, int, float, str, list, tuple or dict, found {kind.__name__} {value!r:.60}; "
-            f"give {_suggest_replacement(value)}, and convert it in the constructor if it needs that type"
+            f"give {_suggest_replacement(value)}, and convert it in main if it needs that type. Or let main take "
+            "one config, which may have any type, and pass that as arguments=config"
         )
     if kind is str and re.search("[\ud800-\udfff]", value):
         return f"{value!r:.60} isn't valid Unicode; remove its surrogates"

@@ -1,4 +1,4 @@
-"""Refuses a step that changes the training data. divco reads batches ahead, so the change would come late or never."""
+"""Refuses a step that changes the training data. A resumed epoch would find the change from its start."""
 
 import contextlib
 import inspect
@@ -48,7 +48,7 @@ class FixedData:
                 if name != "training" and (name in written or _is_replaced(before.get(name), value)):
                     raise StepError(
                         f"{code} changes {type(part).__name__}.{name}, but divco has opened the loader already, and "
-                        f"reads its batches ahead; set it in your setup, or {SET_EPOCH_ADVICE}"
+                        f"no checkpoint would hold that; set it in your setup, or {SET_EPOCH_ADVICE}"
                     )
 
 

@@ -20,9 +20,9 @@ Name = Literal[
     "prove",
     "prove_trained",
     "validate",
-    "list_batches",
+    "keep_batches",
     "name_rows",
-    "write_batches",
+    "write_batch",
     "compute_features",
     "measure_rows",
     "connect_route",
@@ -98,12 +98,6 @@ class RecordedMessage(TypedDict):
     name: Name
     fields: Any
     files: dict[str, str]
-
-
-class DatasetBatch(TypedDict):
-    indexes: list[Any]
-    draws: list[int]
-    epoch: int
 
 
 class StateProof(TypedDict):
@@ -190,14 +184,15 @@ class ProbeResult(TypedDict):
 
 
 class ChecksRole(Protocol):
-    def audit(self, *, step: int, batch: DatasetBatch, may_train: bool, span_file: File) -> AuditResult: ...
+    def audit(self, *, step: int, may_train: bool, span_file: File) -> AuditResult: ...
 
     def examine(
         self,
         *,
         step: int,
-        shard: int,
-        batch: DatasetBatch,
+        present: int,
+        source: int,
+        places: list[int] | None,
         redraw: int,
         seconds: float | None,
         checks_gradients: bool,
@@ -209,21 +204,21 @@ class ChecksRole(Protocol):
 
     def measure_memory(self) -> ChildMemory: ...
 
-    def probe(self, *, batch: DatasetBatch) -> ProbeResult: ...
+    def probe(self) -> ProbeResult: ...
 
-    def prove(self, *, step: int, batch: DatasetBatch) -> StateProof: ...
+    def prove(self, *, step: int) -> StateProof: ...
 
-    def prove_trained(self, *, batch: DatasetBatch) -> StateProof: ...
+    def prove_trained(self) -> StateProof: ...
 
     def validate(self, *, step: int) -> dict[str, float]: ...
 
 
 class DatasetRole(Protocol):
-    def list_batches(self, *, first: int, count: int) -> list[DatasetBatch]: ...
+    def keep_batches(self) -> None: ...
 
-    def name_rows(self, *, batches: list[DatasetBatch], seconds: float) -> list[str]: ...
+    def name_rows(self, *, step: int, present: int) -> list[str]: ...
 
-    def write_batches(self, *, file: File, batches: list[DatasetBatch]) -> list[str]: ...
+    def write_batch(self, *, file: File, step: int) -> list[str]: ...
 
 
 class WrittenFeatures(TypedDict):
@@ -314,8 +309,13 @@ class RowsDefinition(TypedDict):
     has_sampler: bool
     is_stream: bool
     fingerprint: str
-    drawn: str
+    epoch_steps: int | None
     loader: LoaderDefinition | None
+
+
+class OwnSeed(TypedDict):
+    place: str
+    generator: str
 
 
 class PythonStepDefinition(TypedDict):
@@ -324,7 +324,7 @@ class PythonStepDefinition(TypedDict):
     rows: RowsDefinition | None
     versions: dict[str, str]
     libraries: dict[str, str]
-    dataloader_workers: int
+    own_seed: OwnSeed | None
     validates: bool
     chooses_gpu_by_rank: bool
 
@@ -332,7 +332,7 @@ class PythonStepDefinition(TypedDict):
 class SetupRole(Protocol):
     def checksum_tensors(self) -> str: ...
 
-    def configure(self, *, steps_per_epoch: int | None) -> None: ...
+    def configure(self) -> None: ...
 
     def describe_python(self, *, gpus: int) -> StepPython: ...
 
@@ -358,8 +358,9 @@ class SetupRole(Protocol):
         precision: Precision,
         is_exact: bool,
         device: ChildDevice,
+        reads_data: bool,
         dataloader_workers: int | None,
-        may_fork: bool | None,
+        takes_turns: bool | None,
         cudnn_workspace_mib: int | None,
     ) -> PythonStepDefinition: ...
 
@@ -461,16 +462,7 @@ class TrainingRole(Protocol):
 
     def read_pictures(self) -> list[ValidationPicture]: ...
 
-    def train(
-        self,
-        *,
-        step: int,
-        end: int,
-        read_end: int,
-        read_ahead: int,
-        batches: dict[str, list[DatasetBatch]] | None,
-        span_file: File,
-    ) -> TrainedSteps: ...
+    def train(self, *, step: int, end: int, span_file: File) -> TrainedSteps: ...
 
 
 class Child(SetupRole, Protocol):
@@ -506,9 +498,9 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "prove": lambda child: child.checks.prove,
     "prove_trained": lambda child: child.checks.prove_trained,
     "validate": lambda child: child.checks.validate,
-    "list_batches": lambda child: child.dataset.list_batches,
+    "keep_batches": lambda child: child.dataset.keep_batches,
     "name_rows": lambda child: child.dataset.name_rows,
-    "write_batches": lambda child: child.dataset.write_batches,
+    "write_batch": lambda child: child.dataset.write_batch,
     "compute_features": lambda child: child.features.compute_features,
     "measure_rows": lambda child: child.metric.measure_rows,
     "connect_route": lambda child: child.route.connect_route,

@@ -63,6 +63,11 @@ def preserve() -> Iterator[None]:
         write(values)
 
 
+def has_other_default_device() -> bool:
+    """Returns True if new tensors don't get their place on the CPU."""
+    return any(_TABLE[name].read() != value for name, value in ON_HOST.items())
+
+
 @contextlib.contextmanager
 def default_to_host() -> Iterator[None]:
     """Makes the CPU the default device for a block."""

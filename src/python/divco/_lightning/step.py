@@ -124,7 +124,7 @@ class LightningStep(nn.Module):
             if trainer.enable_validation:
                 self._validation_loop.setup_data()
                 self.validates = not self._validation_loop.skip
-            with logs.diverting(self._logger):
+            with logs.diverting(self._logger), self._lightning.utilities.seed.isolate_rng():
                 trainer._run_sanity_check()
             trainer.fit_loop.reset()
             with self._fixed_data.checking("on_train_start"):
@@ -241,6 +241,7 @@ class LightningStep(nn.Module):
         given = connector._request_dataloader(fit_loop._data_source)
         loader = streams.to_loader(trainer._data_connector._prepare_dataloader(given, shuffle=True, mode=stage))
         refusals.check_training_loader(loader, trainer)
+        connector._auto_add_worker_init_fn(loader, trainer.global_rank)  # after seed_everything(workers=True)
         fit_loop._combined_loader = self._lightning.utilities.CombinedLoader(loader, "max_size_cycle")
         self._reads_stream = isinstance(loader.dataset, IterableDataset)
         if self._reads_stream:

@@ -13,11 +13,10 @@ from typing import Any, NoReturn
 from torch import nn
 from torch.optim import Optimizer
 from torch.optim.lr_scheduler import LRScheduler
-from torch.utils.data import DataLoader
 
 from divco._core.errors import StepError, format_names, format_traceback, summarize
 from divco._core.keywords import suggest
-from divco._script.refusals import refuse_ending_blocks, refuse_hidden_variables
+from divco._script.refusals import list_ending_blocks, list_hidden_variables
 from divco._script.variables import find_iterators, find_validation_loaders, find_variables
 from divco._state import objects
 from divco.data import Data
@@ -59,7 +58,8 @@ class Loop(nn.Module):
         train_step: The loop's body, with its own `zero_grad()`, `backward()` and `step()`. It gets a batch, and any of
             the parameters `step`, `epoch`, `batch_idx` and `is_last_batch`. It returns its loss, a dictionary of
             values for the curves, or None.
-        data: A DataLoader, a Dataset or a `divco.Data`. None if `divco.run` gets the data.
+        data: What your script's `for` has taken: a DataLoader, or any other iterable that can start again. Or a
+            Dataset, or a `divco.Data`. None if `divco.run` gets the data.
         validate: Your script's validation, with its own loader, `eval()` and `no_grad()`. It gets no batch, but may
             have the parameters `step` (the completed steps) and `epoch` (that of the last step, from 0). It runs in
             every shard, and is part of the training, so it may step a scheduler. It returns a dictionary, of which
@@ -94,15 +94,15 @@ class Loop(nn.Module):
         _check_validation(validate, validate_every)
         if isinstance(data, Data) and data.validation is not None:
             raise TypeError(VALIDATION_LOADERS_ERROR)
-        refuse_ending_blocks(train_step)
-        refuse_hidden_variables(train_step, validate, data)
+        if refusals := [*list_ending_blocks(train_step), *list_hidden_variables(train_step, validate, data)]:
+            raise StepError("\n".join(refusals))
 
         self.per_shard = per_shard
         self.validate_every = validate_every
         training_data = data.train if isinstance(data, Data) else data
         own = vars(self)
         own[objects.CELLS] = {}
-        own[objects.LOADERS] = _list_loaders(training_data)
+        own[objects.LOADERS] = _list_loaders(data, train_step)
         if data is not None:
             own["load_data"] = lambda: data  # inside a function, the data don't count as state
         if validate is not None:
@@ -208,9 +208,11 @@ def _check_validation(validate: object, every: object) -> None:
         )
 
 
-def _list_loaders(data: object) -> list[object]:
-    """Returns a DataLoader and its samplers. The functions may still use them, as in `len(loader)`."""
-    return [data, data.sampler, data.batch_sampler] if isinstance(data, DataLoader) else []
+def _list_loaders(data: object, train_step: Callable[..., Any]) -> list[object]:
+    """Returns the loaders and samplers in the data. The functions may still use them, as in `len(loader)`."""
+    given = [data.train, data.batch_sampler] if isinstance(data, Data) else [data]
+    owner = getattr(train_step, "__self__", None)
+    return [part for one in given for part in objects.list_data_parts(one) if part is not owner]
 
 
 def _name_function(function: Callable[..., Any]) -> str:

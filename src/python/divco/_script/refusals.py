@@ -20,7 +20,7 @@ from typing import Any
 from torch import Tensor
 
 from divco._bundle.sources import is_own
-from divco._core.errors import PRIVATE_FILES, StepError
+from divco._core.errors import PRIVATE_FILES
 from divco._state import objects
 
 POSITIONS = ("step", "epoch", "batch_idx", "is_last_batch")
@@ -81,8 +81,10 @@ class _Function:
         return bool(uses) and all(use in targets for use in uses)
 
 
-def refuse_hidden_variables(train_step: Callable[..., Any], validate: Callable[..., Any] | None, data: object) -> None:
-    """Raises StepError if a function has its own variable where the loop has shared one with another function."""
+def list_hidden_variables(
+    train_step: Callable[..., Any], validate: Callable[..., Any] | None, data: object
+) -> list[str]:
+    """Returns an error for each variable that a function has for itself, where the loop has shared it with another."""
     body = _unwrap(train_step)
     files = {function.__code__.co_filename for function in (body, _unwrap(validate)) if function}
     functions = _read_sources(_find_functions([train_step, validate, data], files))
@@ -91,9 +93,11 @@ def refuse_hidden_variables(train_step: Callable[..., Any], validate: Callable[.
 
     def is_mistake(hider: types.FunctionType, reader: types.FunctionType, variable: _Variable) -> bool:
         """Only the loop's body has certainly shared its variables. Others may just use a name again, such as x."""
+        if isinstance(functions[hider].around[0], ast.ClassDef):
+            return False
         if functions[hider].only_assigns(variable.name):
             return True
-        if hider not in (body, _unwrap(validate)) or isinstance(functions[hider].around[0], ast.ClassDef):
+        if hider not in (body, _unwrap(validate)):
             return False
         if variable.name in _list_bound(train_step if hider is body else validate, functions[hider].node):
             return False
@@ -105,58 +109,61 @@ def refuse_hidden_variables(train_step: Callable[..., Any], validate: Callable[.
     for reader, source in functions.items():
         for variable in source.reads:
             readers.setdefault((variable.file, variable.name), []).append(reader)
+    errors: dict[tuple[types.FunctionType, str], str] = {}
     for hider, source in functions.items():
         for name in source.own:
             for reader in readers.get((source.file, name), []):
                 variable = source.find_outside(name)
                 if variable in functions[reader].reads and is_mistake(hider, reader, variable):
-                    raise _refuse_hidden(source, functions[reader], variable)
+                    errors.setdefault((hider, name), _describe_hidden(source, functions[reader], variable))
+    return list(errors.values())
 
 
-def refuse_ending_blocks(train_step: Callable[..., Any]) -> None:
-    """Raises StepError if `train_step` is defined, or its loop is being created, in a block that `main` leaves."""
+def list_ending_blocks(train_step: Callable[..., Any]) -> list[str]:
+    """Returns an error for each block that `main` leaves, and in which it defines `train_step` or creates the loop."""
     frames = _list_setup_frames()
     if not frames:
-        return
-    for frame, called in zip(frames[1:], frames):
-        if frame.f_globals.get("__name__") in _DECORATING_MODULES:
-            raise StepError(
-                f"{called.f_code.co_name} has a decorator such as torch.autocast, whose effect ends when it returns, "
-                "before the training. Put that decorator on train_step instead"
-            )
+        return []
+    errors = [
+        f"{called.f_code.co_name} has a decorator such as torch.autocast, whose effect ends when it returns, "
+        "before the training. Put that decorator on train_step instead"
+        for frame, called in zip(frames[1:], frames)
+        if frame.f_globals.get("__name__") in _DECORATING_MODULES
+    ]
 
     body = _unwrap(train_step)
     defined = {body.__code__.co_filename: body.__code__.co_firstlineno} if body else {}
     running = [(frame.f_code.co_filename, frame.f_lineno) for frame in frames]
     for file, line in [*running, *defined.items()]:
         if (file in defined or is_own(file)) and (block := _find_block(file, line)):
-            raise _refuse_block(file, block)
+            errors.append(_describe_block(file, block))
+    return list(dict.fromkeys(errors))
 
 
-def _refuse_hidden(hider: _Function, reader: _Function, variable: _Variable) -> StepError:
+def _describe_hidden(hider: _Function, reader: _Function, variable: _Variable) -> str:
     name = variable.name
     declaration = f"{'nonlocal' if variable.owner else 'global'} {name}"
     place = f"{hider.file}:{hider.own[name]}"
     outer = f"the {name} of {getattr(variable.owner, 'name', 'a lambda')}" if variable.owner else f"the global {name}"
     if name in _list_parameters(hider.node):
-        return StepError(
+        return (
             f"{hider.name} has the parameter {name} at {place}, but {reader.name} reads {outer}, and never sees that "
             f"parameter. Pass it to {reader.name}, or give the other variable a new name, and assign it in {hider.name}"
         )
-    return StepError(
+    return (
         f"{hider.name} assigns its own {name} at {place}, but {reader.name} reads {outer}, and never sees that value. "
         f"If it should, start {hider.name} with `{declaration}`. Otherwise, rename one of the two"
     )
 
 
-def _refuse_block(file: str, block: ast.With | ast.Try) -> StepError:
+def _describe_block(file: str, block: ast.With | ast.Try) -> str:
     if isinstance(block, ast.Try):
-        return StepError(
+        return (
             f"the loop is inside the try at {file}:{block.lineno}, whose finally runs when main returns, before the "
             "training. Remove that finally; the training's processes end by themselves"
         )
     opened = ", ".join(ast.unparse(item.context_expr) for item in block.items)
-    return StepError(
+    return (
         f"the loop is inside `with {opened}` at {file}:{block.lineno}, which ends when main returns, before the "
         "training. If each step needs that block, move it into train_step. If it opens something, open that without "
         "a block. If only the setup needs it, end it before the loop"

@@ -34,6 +34,9 @@ ROOT = "self"
 FOUND = "+found"
 """The name of the JSON text in the optimizer's file. It also begins the names of its tensors, as no attribute can."""
 
+FEED = "+feed"
+"""Like `FOUND`, for the generators and the place in the data."""
+
 _HOOK_TABLES = [name for name in HOOKS if name.endswith("hooks")]
 
 

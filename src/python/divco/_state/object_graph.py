@@ -263,7 +263,7 @@ class Snapshot:
 
     Args:
         ignored: Tensors whose memory the snapshot leaves alone, even through a view such as spectral_norm keeps.
-        seeded: Generators that get a new seed before each use, so that their state doesn't matter.
+        seeded: Generators whose states another part of the state has.
         list_needed: Returns the tensors and arrays that get a copy, whatever their size.
         enter: See `walk`.
         copies_arrays: False to only notice the changes of tensors and arrays.
@@ -326,7 +326,7 @@ class Snapshot:
         for change in self.list_changes():
             change.undo()
 
-    def write(self, holder: object, key: str, value: object) -> None:
+    def write(self, holder: object, key: Any, value: object) -> None:
         """Sets the value that a `Change` with this holder and key has, without calling the user's code."""
         copy = self._copies[id(holder)]
         if value is not ABSENT or key in copy.read():

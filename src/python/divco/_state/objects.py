@@ -18,7 +18,7 @@ from typing import Any
 
 import numpy
 import torch
-from torch.utils.data import DataLoader, Dataset
+from torch.utils.data import DataLoader, Dataset, IterableDataset, Sampler
 
 from divco._core import split
 from divco._core.compiled import strip_key
@@ -57,7 +57,7 @@ CELLS = "_divco_cells"
 """The attribute in which a `divco.Loop` has the variables of its functions. They count as its own attributes."""
 
 LOADERS = "_divco_loaders"
-"""The attribute with the loaders and samplers of a `divco.Loop`. divco reads the batches, so they are no state."""
+"""The attribute with the `list_data_parts` of a step's training data. The feed has their state."""
 
 VALIDATION_LOADERS = "_divco_validation_loaders"
 """The attribute with the loaders, samplers and Datasets that only its validation uses. They are no state either."""
@@ -110,6 +110,64 @@ def list_data(module: torch.nn.Module) -> list[object]:
     """Returns the objects in `LOADERS` and in `VALIDATION_LOADERS`. Empty for a module that's no loop."""
     own = _get_dictionary(module)
     return [*own.get(LOADERS, ()), *own.get(VALIDATION_LOADERS, ())]
+
+
+def list_data_parts(data: object) -> list[object]:
+    """Returns what changes as the training iterates over some data: all their iterables but for plain Datasets."""
+    parts = list_iterables(data)
+    samplers = [part.batch_sampler for part in parts if type(part) is DataLoader]  # of any class
+    parts = [part for part in parts + samplers if has_set_epoch(part) or not has_indexes(part)]
+    parts = [part for part in parts if part is not None and not isinstance(part, torch.nn.Module)]
+
+    # A loader of Accelerate registers there while it runs. All such objects share their attributes.
+    shared = [_get_dictionary(part).get("gradient_state") for part in parts]
+    return parts + [one for state in shared if state is not None for one in (state, _get_dictionary(state))]
+
+
+def list_iterables(data: object) -> list[Any]:
+    """Returns a loader, a sampler or a Dataset, and all others within it."""
+    parts = {id(data): data}
+    waiting = [data]
+    for wrapper in waiting:
+        new = {id(part): part for part in list_wrapped(wrapper) if id(part) not in parts}
+        parts.update(new)
+        waiting.extend(new.values())
+    return waiting
+
+
+def list_wrapped(wrapper: object) -> list[Any]:
+    """Returns the loaders, samplers and Datasets in an object's attributes."""
+    wrapped = []
+    for name, value in _get_dictionary(wrapper).items():
+        if _is_data_part(value):
+            wrapped.append(value)
+        elif isinstance(value, (dict, list, tuple)):
+            members = value.values() if isinstance(value, dict) else value
+
+            # Other lists may have millions of entries.
+            if name == "datasets" or _is_data_part(next(iter(members), None)):
+                wrapped += filter(_is_data_part, members)
+    return wrapped
+
+
+def has_indexes(data: object) -> bool:
+    """Returns True for what a DataLoader would take as a Dataset with indexes, such as a list or a tensor."""
+    kind = type(data)
+    gives_items = hasattr(kind, "__getitem__") or hasattr(kind, "__getitems__")
+    return gives_items and hasattr(kind, "__len__") and not isinstance(data, (DataLoader, IterableDataset, Sampler))
+
+
+def has_set_epoch(value: object) -> bool:
+    return callable(getattr(type(value), "set_epoch", None))
+
+
+def _is_data_part(value: object) -> bool:
+    kind = type(value)
+    if issubclass(kind, (DataLoader, Dataset, Sampler)):
+        return True
+    if not hasattr(kind, "__getitem__") and not hasattr(kind, "__iter__"):
+        return False
+    return has_set_epoch(value) or any(issubclass(type(one), DataLoader) for one in _get_dictionary(value).values())
 
 
 def list_loader_parts(loader: DataLoader[Any]) -> list[object]:

@@ -14,7 +14,7 @@ a third rehearsal, and looks for the cause alone.
 import contextlib
 import dataclasses
 
-from divco._child.checks.rehearsals import Plan, Rehearsals, muting
+from divco._child.checks.rehearsals import Rehearsals, muting
 from divco._child.checks.spared_files import sparing_files
 from divco._child.process import spans
 from divco._child.process.device import Device
@@ -50,14 +50,14 @@ class _Result:
 class Audit:
     """One audit of the present state."""
 
-    def __init__(self, rehearsals: Rehearsals, plan: Plan, device: Device, collectives: Collectives, span_file: int):
+    def __init__(self, rehearsals: Rehearsals, step: int, device: Device, collectives: Collectives, span_file: int):
         self._span_file = span_file
         self._collectives = collectives
         self._rehearsals = rehearsals
         self._state = rehearsals.state
         self._found = rehearsals.state.found
         self._device = device
-        self._plan = plan
+        self._step = step
         self._savepoint = rehearsals.save()
         self._unsaved = self._found.capture().unsaved
         self._memos = self._found.list_memos()
@@ -66,7 +66,7 @@ class Audit:
         """Returns the proof. Raises StepError if a new child would compute other bits.
 
         Args:
-            may_train: True if the plan is the next step. After an exception, the state is the old one anyway.
+            may_train: True to keep the step. After an exception, the state is the old one anyway.
             expected: A new child's proof of this step, if it's known already.
         """
         # A new child empties a functools.cache for good, so this child must then come first.
@@ -174,7 +174,7 @@ class Audit:
                 result.renewed = self._found.capture().unsaved if self._unsaved else {}
 
         try:
-            result.proof, result.record = self._rehearsals.run(self._plan, lambda _: None, prepare)
+            result.proof, result.record = self._rehearsals.run(self._step, lambda _: None, prepare)
         except Exception as error:
             if isinstance(error, (StepError, OSError)) or self._device.explain(error):
                 raise
@@ -186,7 +186,7 @@ class Audit:
     def _explain(self, old: _Result, new: _Result) -> Exception:
         self._found.check_sources()
         step = self._state.step
-        start = f"step {self._plan.step}: {step.body}()"
+        start = f"step {self._step}: {step.body}()"
         if isinstance(step.module, Loop) and old.record and old.record.validation is not None:
             start += " or validate()"
 

@@ -93,13 +93,13 @@ class MadeUpSteps:
     @torch.no_grad()
     def _step(self, entry: Entry, moved: Collection[Tensor], seed: int, rate: float | None = None) -> None:
         """Gives the `moved` weights random gradients, and the others zeros. `seed` is only for the optimizer."""
-        self._training.generators.seed("made-up gradients")
+        self._training.feed.generators.seed("made-up gradients")
         for weight in self._list_weights(entry):
             weight.grad = torch.randn_like(weight) if weight in moved else torch.zeros_like(weight)
         for group in entry.optimizer.param_groups:
             if rate is not None and (old := group.get("lr")) is not None:
                 group["lr"] = torch.full_like(old, rate) if isinstance(old, Tensor) else rate
-        self._training.generators.seed("made-up step", seed)
+        self._training.feed.generators.seed("made-up step", seed)
         try:
             entry.optimizer.step()
         except Exception as error:  # it may need a closure, or something else that only a real step has

@@ -6,16 +6,14 @@ to its metrics, and still reproduce the proof.
 
 import collections
 import contextlib
-import dataclasses
 import io
 import sys
-from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+from collections.abc import Callable, Iterator
 
 from torch import Tensor
 
-from divco._child.data.rows import checksum_batch
-from divco._child.training.loop.runner import Runner
+from divco._child.data.batch_values import checksum_batch
+from divco._child.stepping.runner import Runner
 from divco._child.training.results import Record
 from divco._core import messages, tensors
 from divco._core.errors import StepError
@@ -25,19 +23,6 @@ from divco._state.object_graph import TensorCopy, is_writable
 
 _MOST_HELD_WRITES = 100_000
 _WRITES_BEFORE_ERROR = 200
-
-
-@dataclasses.dataclass(frozen=True)
-class Plan:
-    """The step that a rehearsal trains.
-
-    Attributes:
-        step: The number of completed steps.
-        read_rows: Returns new tensors with the shard's batch.
-    """
-
-    step: int
-    read_rows: Callable[[], Mapping[str, Any]]
 
 
 Observe = Callable[[Record], None]
@@ -63,25 +48,26 @@ class Rehearsals:
             savepoint.restore()
 
     def rehearse(
-        self, plan: Plan, observe: Observe = lambda _: None, prepare: Callable[[], None] = lambda: None
+        self, step: int, observe: Observe = lambda _: None, prepare: Callable[[], None] = lambda: None
     ) -> messages.StateProof:
-        """Returns checksums of the rows, and of the state after the step.
+        """Returns checksums of the next step's batch, and of the state after it. Call the training's `peek` first.
 
         Args:
+            step: The number of completed steps.
             observe: Runs after the step.
-            prepare: Runs before the step, when its rows have been read.
+            prepare: Runs before the step.
         """
         with muting():
             savepoint = self.save()
             try:
-                proof, _ = self.run(plan, observe, prepare)
+                proof, _ = self.run(step, observe, prepare)
             finally:
                 savepoint.restore()
         return proof
 
-    def prove_trained(self, rows: Mapping[str, Any]) -> messages.StateProof:
-        """Returns the proof of the step that has trained on `rows`, and has left the current state. Calls no step."""
-        return {"rows": checksum_batch(rows), "state": self._checksum_state()}
+    def prove_trained(self) -> messages.StateProof:
+        """Returns the proof of the step that has left the current state, without its batch. Calls no step."""
+        return {"rows": "", "state": self._checksum_state()}
 
     def save(self) -> Savepoint:
         """Returns a savepoint with all that a step may change."""
@@ -90,7 +76,7 @@ class Rehearsals:
         changing = {name: tensor for name, tensor in state.mutable.items() if name not in self._originals}
         written = [*changing.values(), *state.capture().tensors.values()]
         originals = [(copy, state.initial[name]) for name, copy in self._originals.items()]
-        return Savepoint(self.training.step, state.found.take_snapshot, written, originals, state.lent.copy)
+        return Savepoint(state.step, state.feed, state.found.take_snapshot, written, originals, state.lent.copy)
 
     def list_originals(self) -> dict[str, Tensor]:
         """Returns the untrained weights that the step may change, but hasn't."""
@@ -103,14 +89,12 @@ class Rehearsals:
         """Uses a file with some of `list_originals` instead of own copies. The file must stay open."""
         self._originals |= {name: TensorCopy(self.state.mutable[name], file.locate(name)) for name in file.entries}
 
-    def run(self, plan: Plan, observe: Observe, prepare: Callable[[], None]) -> tuple[messages.StateProof, Record]:
+    def run(self, step: int, observe: Observe, prepare: Callable[[], None]) -> tuple[messages.StateProof, Record]:
         """Like `rehearse`, but undoes nothing, so that it's a real step. Also returns its record."""
         training = self.training
-        checksum = checksum_batch(plan.read_rows())
-        rows = plan.read_rows()
+        checksum = checksum_batch(training.feed.peek(step).item.batch)
         prepare()
-        training.draw_for(plan.step, training.collectives.shard)
-        record = training.run(plan.step, rows)
+        record = training.run(step, is_checked=True)
         training.check()
         observe(record)
         return {"rows": checksum, "state": self._checksum_state()}, record

@@ -1,6 +1,6 @@
 """Says what a loop trains, what its checkpoints hold, and what divco exchanges between its shards."""
 
-from divco._child.training.loop.runner import Runner
+from divco._child.stepping.runner import Runner
 from divco._child.training.step import find_attribute
 from divco._core.errors import format_names
 

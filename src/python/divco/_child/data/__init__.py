@@ -1,1 +1,1 @@
-"""The rows of a user's Dataset, and the processes that load them."""
+"""The `for` of a script over its training data, at a place that checkpoints hold. `feed.py` is the entry."""

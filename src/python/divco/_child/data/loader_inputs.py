@@ -1,4 +1,4 @@
-"""Refuses a stream or a sampler that reads what the training changes. divco runs a copy, which would stay behind.
+"""Refuses data that read what the training changes. A resumed epoch would find the later values from its start.
 
 A stream often reaches the whole training, for example through a method as its `collate_fn`. So the walk only enters
 those attributes and variables whose names the stream's code has.
@@ -11,13 +11,14 @@ import inspect
 import itertools
 import math
 import types
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from typing import Any
 
 import numpy
 from torch import Tensor, nn
-from torch.utils.data import BatchSampler
+from torch.utils.data import BatchSampler, DataLoader
 
+from divco._child.data.source import Source
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE
 from divco._state import object_graph, objects
@@ -30,48 +31,53 @@ _MOST_COMPARED_VALUES = 1 << 20
 
 
 class LoaderInputs:
-    """The values that a stream or a sampler reads. Create it before that runs.
+    """The values that the data read, and that the step reaches too. Create it before anything reads the data.
 
     Args:
-        reader: The name of the stream or the sampler.
-        besides: The objects that it doesn't enter.
+        unshared: The ids of the objects that only the data reach, and that may change.
     """
 
-    def __init__(self, reader: str, roots: dict[str, object], besides: Sequence[object] = ()):
-        self._reader = reader
-        self._read = functools.partial(_ReadValues, roots, besides)
+    def __init__(self, source: Source, unshared: Container[int]):
+        self._reader, roots, besides = _choose_roots(source)
+        self._read = functools.partial(_ReadValues, roots, besides, unshared)
         self._own: list[str] = []
-        self._first: _ReadValues | None = self._read()
+        self._first: _ReadValues | None = None
 
-    @staticmethod
-    def for_stream(loader: Any) -> "LoaderInputs":
-        name = type(loader.dataset).__name__
-        roots = {name: loader.dataset, "collate_fn": loader.collate_fn, "worker_init_fn": loader.worker_init_fn}
-        return LoaderInputs(name, roots)
-
-    @staticmethod
-    def for_sampler(batch_sampler: object, datasets: Sequence[object]) -> "LoaderInputs":
-        """Leaves out the Datasets, because reading an example may fill their caches."""
-        sampler = batch_sampler.sampler if type(batch_sampler) is BatchSampler else batch_sampler
-        name = type(sampler).__name__
-        return LoaderInputs(name, {name: sampler}, besides=datasets)
+    def begin(self) -> None:
+        """Notes the values with which `check` compares."""
+        self._first = self._read()
 
     def learn_own_changes(self) -> None:
-        """Leaves out what the reader has changed by itself so far, such as a global cache."""
-        self._own = self._first.list_changed() if self._first else []
-        self._first = None
+        """Leaves out what the data have changed by themselves since `begin`, such as a counter."""
+        self._own += self._first.list_changed() if self._first else []
 
     def check(self) -> None:
-        """Raises StepError if a value has changed since the first call."""
-        if self._first is None:
-            self._first = self._read()
-        for path in self._first.list_changed():
+        """Raises StepError if a value has changed since `begin`."""
+        for path in self._first.list_changed() if self._first else ():
             if not any(f"{path}.".startswith(f"{own}.") for own in self._own):
                 raise StepError(
-                    f"train: {self._reader} reads {path}, which the training changes. divco runs it ahead, and "
-                    "again after a failure, so it can't follow the training. Create or choose such examples in your "
-                    f"step, or give {self._reader} a copy; {SET_EPOCH_ADVICE}"
+                    f"train: {self._reader} reads {path}, which the training changes. After a failure, divco runs "
+                    "it again from the start of the epoch, and it would then read other values. Create or choose such "
+                    f"examples in your step, or give {self._reader} a copy; {SET_EPOCH_ADVICE}"
                 )
+
+
+def _choose_roots(source: Source) -> tuple[str, dict[str, object], list[object]]:
+    """Returns the name of the reader, what it runs, and the objects in that to leave out.
+
+    A Dataset without DataLoader workers may follow the training, because nothing reads its examples again.
+    """
+    loader = source.loader
+    if type(loader) is not DataLoader and not source.is_indexed:
+        return source.name, {source.name: loader}, []
+    roots = {source.name: loader.dataset, "collate_fn": loader.collate_fn, "worker_init_fn": loader.worker_init_fn}
+    if not source.is_indexed:
+        return source.name, roots, []
+    sampler = source.sampler.sampler if type(source.sampler) is BatchSampler else source.sampler
+    name = type(sampler).__name__
+    if loader.num_workers:
+        return f"{source.name} or {name}", roots | {name: sampler}, []
+    return name, {name: sampler}, objects.list_iterables(loader.dataset)
 
 
 class _ReadValues:
@@ -81,7 +87,8 @@ class _ReadValues:
     `_globals` has the id of each table of global variables, with those that the code reads.
     """
 
-    def __init__(self, roots: dict[str, object], besides: Sequence[object]):
+    def __init__(self, roots: dict[str, object], besides: Sequence[object], unshared: Container[int]):
+        self._unshared = unshared
         self._besides = set(map(id, besides))
         self._names = set(_CALLED)
         self._method_owners: set[int] = set()
@@ -99,6 +106,8 @@ class _ReadValues:
     def list_changed(self) -> list[str]:
         paths = []
         for change in self._snapshot.list_changes():
+            if id(change.holder) in self._unshared:
+                continue
             if self._is_read_whole(change.holder):
                 paths.append(self._paths[id(change.holder)])
             elif self._is_named(change.holder, change.key):
@@ -139,7 +148,11 @@ class _ReadValues:
                 if name == path or id(part) in self._tables or self._is_named(value, name.rpartition(".")[2])
             ]
             parts += _list_passed_on(path, value)
-        return [(name, _thin_out(part)) for name, part in parts if id(part) not in self._besides]
+        return [(name, _thin_out(part)) for name, part in parts if self._is_watched(part)]
+
+    def _is_watched(self, part: object) -> bool:
+        is_own_array = issubclass(type(part), object_graph.ARRAYS) and id(part) in self._unshared
+        return id(part) not in self._besides and not is_own_array
 
     def _learn(self, value: Any) -> None:
         """Notes an object's tables, and the names in its code."""

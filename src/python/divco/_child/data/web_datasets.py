@@ -11,7 +11,10 @@ from collections.abc import Iterator
 from typing import Any
 from unittest import mock
 
+from torch import distributed
 from torch.utils.data import DataLoader
+
+from divco._core import torchrun
 
 FILE_EXAMPLES = 100_000
 """The most examples that ShardWriter puts into one file by default."""
@@ -32,6 +35,16 @@ def replacing_clocks() -> Iterator[None]:
             for key, seeded in (("os", _SEEDED_OS), ("time", _SEEDED_TIME)):
                 if key in variables:
                     undo.enter_context(mock.patch.object(sys.modules[name], key, seeded))
+        yield
+
+
+@contextlib.contextmanager
+def hiding_ranks() -> Iterator[None]:
+    """Makes this process the only rank. A WebDataset without a `nodesplitter` refuses any other number."""
+    world = distributed.distributed_c10d._world
+    with torchrun.setting_variables(rank=0, ranks=1), contextlib.ExitStack() as undo:
+        undo.callback(setattr, world, "default_pg", world.default_pg)
+        world.default_pg = distributed.ProcessGroup(0, 1)  # type: ignore[call-arg]
         yield
 
 
@@ -59,7 +72,7 @@ def gives_batches(stream: Any) -> bool:
     return False
 
 
-def count_resampled_batches(loader: DataLoader[Any]) -> float | None:
+def count_resampled_batches(loader: Any) -> float | None:
     """Returns the batches in an epoch of a pipeline that draws its files at random, or infinity for an endless one.
 
     None for any other stream, and if only reading could tell the number.

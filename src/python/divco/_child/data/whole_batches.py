@@ -1,6 +1,5 @@
-"""Cuts the named values of a finished batch into rows, and joins such rows. A stream may only give whole batches."""
+"""Finds the single examples among the named values of a finished batch."""
 
-import itertools
 import numbers
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -10,7 +9,7 @@ import torch
 from torch import Tensor
 from torch.utils._pytree import tree_leaves, tree_map
 
-from divco._core.batch import Form, create_batch
+from divco._core.batch import Form
 
 _CONTAINERS = (Tensor, np.ndarray, Mapping, list, tuple)
 
@@ -40,24 +39,6 @@ def split(named: dict[str, Any]) -> list[dict[str, Any]]:
     """Returns a batch for each row. Without a `count_rows`, the whole batch is its only row."""
     count = count_rows(named)
     return [named] if count is None else [select_rows(named, [place]) for place in range(count)]
-
-
-def join(rows: list[dict[str, Any]]) -> Any:
-    """Collates results of `split`. Returns the batch in the form in which the stream has given them."""
-    if len(rows) > 1 and count_rows(rows[0]) is None:
-        raise ValueError("the values in a batch of the stream have different lengths, so it has no examples")
-    named = rows[0] if len(rows) == 1 else tree_map(_concatenate, *rows, is_leaf=_is_column)
-    return create_batch(named)
-
-
-def _concatenate(first: Any, *others: Any) -> Any:
-    if _is_constant(first):
-        return first
-    if isinstance(first, Tensor):
-        return torch.cat([first, *others])
-    if isinstance(first, np.ndarray):
-        return np.concatenate([first, *others])
-    return type(first)(itertools.chain(first, *others))
 
 
 def _is_column(value: Any) -> bool:

@@ -13,7 +13,7 @@ from divco import metrics
 from divco._bundle import bundle
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
-from divco._child.training.seeds import Generators
+from divco._child.training.generators import Generators
 from divco._core import messages, tensors
 from divco._core.errors import StepError
 
@@ -81,7 +81,7 @@ class _Frozen:
     def __init__(self, function: Callable[..., Any], device: Device):
         self._function = function
         self._buffers = {name: buffer.clone() for name, buffer in self._list_buffers()}
-        self._generators = Generators(device=device.name)
+        self._generators = Generators.find(device=device.name)
 
     def __call__(self, *arguments: Tensor, **named: Tensor) -> Any:
         """Refuses a module that changes its buffers, because its results would depend on the calls before."""
@@ -99,7 +99,7 @@ class _Frozen:
 
 def _prepare_process() -> None:
     Switches("float32", is_exact=True, threads=1)
-    Generators().seed("construction")
+    Generators.find().seed("construction")
     torch.cuda.manual_seed_all(0)
 
 

@@ -6,12 +6,12 @@ import os
 
 import torch
 
-from divco._child.checks import step_summary
+from divco._child.checks import data_audit, step_summary
 from divco._child.checks.audit import Audit
 from divco._child.checks.made_up_steps import MadeUpSteps
-from divco._child.checks.nan_experiments import examine_step, redrawing
+from divco._child.checks.nan_experiments import Experiment, examine_step
 from divco._child.checks.nan_tracing import TimeLimitError
-from divco._child.checks.rehearsals import Plan, Rehearsals
+from divco._child.checks.rehearsals import Rehearsals
 from divco._child.checks.spared_files import sparing_files
 from divco._child.data.loader_length import LengthCalls
 from divco._child.handlers.training import Trainer
@@ -21,7 +21,7 @@ from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import Entry
 from divco._child.training.results import Record
 from divco._core import messages, tensors
-from divco._core.errors import LostStateError, StepError, summarize
+from divco._core.errors import LostStateError, StepError, noting_step, summarize
 from divco._state.live import whole_files
 from divco._state.live.state import State, StoredFile
 from divco._state.object_graph import find_view
@@ -71,7 +71,7 @@ class Checks(messages.ChecksRole):
             "inherited": host_memory.measure_inherited(),
         }
 
-    def probe(self, *, batch: messages.DatasetBatch) -> messages.ProbeResult:
+    def probe(self) -> messages.ProbeResult:
         training = self.trainer.training
         curves: list[str] = []
         files: list[list[messages.TensorForm]] = []
@@ -90,16 +90,17 @@ class Checks(messages.ChecksRole):
             absent[:] = training.step.declared.explain_absent()
             idle[:] = made_up.list_idle()
 
+        training.peek(0)
         with sparing_files(), self.length_calls.watching():
             with self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
-                proof = self.rehearsals.rehearse(self._plan(0, batch), observe, prepare)
+                proof = self.rehearsals.rehearse(0, observe, prepare)
             for entry in idle:
                 made_up.check_state(entry)
             self.state.wrappers.is_complete = True
             self.first_proof = proof if is_new_child else None
             self.device.check()
-        lengths = self.length_calls.list_warnings(self.trainer.collectives.shards)
+        lengths = self.length_calls.list_warnings(training.feed.source.list_loaders(), training.feed.plan.turns)
         length = self.constructor.length
         rare = training.validation.list_warnings(length.steps, length.epochs)
         return {
@@ -119,30 +120,32 @@ class Checks(messages.ChecksRole):
         for entry in made_up.list_idle():
             made_up.check_state(entry)
 
-    def prove(self, *, step: int, batch: messages.DatasetBatch) -> messages.StateProof:
+    def prove(self, *, step: int) -> messages.StateProof:
         self.state.found.check_sources()
         self.trainer.check_steps()
+        self.trainer.training.peek(step)
         with self.device.checking(), sparing_files():
-            return self.rehearsals.rehearse(self._plan(step, batch))
+            return self.rehearsals.rehearse(step)
 
-    def prove_trained(self, *, batch: messages.DatasetBatch) -> messages.StateProof:
+    def prove_trained(self) -> messages.StateProof:
         with self.device.checking():
-            return self.rehearsals.prove_trained(self.trainer.dataset.read(batch))
+            return self.rehearsals.prove_trained()
 
-    def audit(
-        self, *, step: int, batch: messages.DatasetBatch, may_train: bool, span_file: int
-    ) -> messages.AuditResult:
+    def audit(self, *, step: int, may_train: bool, span_file: int) -> messages.AuditResult:
         self.trainer.check_steps()
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None
         may_train = may_train and self._has_valid_rates(step)
-        plan = self._plan(step, batch)
         collectives = self.trainer.collectives
+        self.trainer.training.peek(step)
+        with noting_step(step), collectives.connected():
+            difference = data_audit.find_difference(self.state.feed, step)
         with collectives.rehearsing() as transcript:
             try:
-                self.trainer.dataset.audit(batch)
+                if difference:
+                    raise difference
                 with self.device.checking():
-                    return Audit(self.rehearsals, plan, self.device, collectives, span_file).run(may_train, expected)
+                    return Audit(self.rehearsals, step, self.device, collectives, span_file).run(may_train, expected)
             except StepError as error:
                 # Its subclasses are faults of a row or of this machine.
                 if type(error) is not StepError or not transcript.is_complete:
@@ -150,10 +153,13 @@ class Checks(messages.ChecksRole):
                 return {"proof": None, "failure": str(error), "carried": None, "record": None}
 
     def validate(self, *, step: int) -> dict[str, float]:
+        feed = self.state.feed
+        with self.trainer.collectives.connected():
+            epoch = feed.locate(step).last_epoch
         savepoint = self.rehearsals.save()
         try:
-            with self.device.checking(), self.trainer.collectives.connected(), interruption.allowed():
-                return self.trainer.training.validation.run(step)
+            with self.device.checking(), self.trainer.collectives.connected(), interruption.allowed(), feed.drawing():
+                return self.trainer.training.validation.run(step, epoch)
         finally:
             savepoint.restore()
 
@@ -161,8 +167,9 @@ class Checks(messages.ChecksRole):
         self,
         *,
         step: int,
-        shard: int,
-        batch: messages.DatasetBatch,
+        present: int,
+        source: int,
+        places: list[int] | None,
         redraw: int,
         seconds: float | None,
         checks_gradients: bool,
@@ -170,11 +177,15 @@ class Checks(messages.ChecksRole):
         trainer = self.trainer
         training = trainer.training
         fault = blocker = None
+        with trainer.collectives.connected():
+            start = training.recent.find(step, present)
+            taken = training.recent.find_any(source, present).taken
+        if start is None:
+            return {"fault": None, "blocker": "its batch came before the last checkpoint", "finite_calls": 0}
+        experiment = Experiment(step, start, taken, places, redraw)
 
         def compute(limit: float | None) -> messages.ChildFinding | None:
-            rows = trainer.dataset.read(batch)
-            with redrawing(training, redraw):
-                return examine_step(self.rehearsals, step, shard, rows, limit, checks_gradients)
+            return examine_step(self.rehearsals, experiment, limit, checks_gradients)
 
         with self.device.checking(), trainer.collectives.rehearsing() as transcript, sparing_files():
             try:
@@ -188,7 +199,6 @@ class Checks(messages.ChecksRole):
                     raise
                 blocker = f"computing it again has raised {summarize(error)}"
             finally:
-                trainer.dataset.forget(batch)
                 self.device.release_host_memory()
         return {"fault": fault, "blocker": blocker, "finite_calls": transcript.finite_calls}
 
@@ -199,6 +209,3 @@ class Checks(messages.ChecksRole):
         except StepError:
             return False
         return True
-
-    def _plan(self, step: int, batch: messages.DatasetBatch) -> Plan:
-        return Plan(step, lambda: self.trainer.dataset.read(batch))

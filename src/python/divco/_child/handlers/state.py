@@ -7,12 +7,12 @@ from torch import Tensor
 
 from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
+from divco._child.stepping.validation import explain_lost_weights
 from divco._child.training.loop.agreement import refuse_drift
-from divco._child.training.validation import explain_lost_weights
 from divco._core import messages, tensors
 from divco._core.errors import require
 from divco._lightning.step import LightningStep
-from divco._state.found import FOUND
+from divco._state.found import FEED, FOUND
 from divco._state.live import whole_files
 from divco._state.live.shard_parts import Comparison
 from divco._state.live.state import State, StoredFile
@@ -37,7 +37,7 @@ class StateFiles(messages.StateRole):
         if self._collectives.link:
             return self._inspect_shards(weights, optimizer)
         # Each worker may have its own times there.
-        optimizer = {name: tensor for name, tensor in optimizer.items() if not _is_found(name)}
+        optimizer = {name: tensor for name, tensor in optimizer.items() if not name.startswith((FOUND, FEED))}
         named = [pair for file in (weights, optimizer) for pair in sorted(tensors.hash_each(file).items())]
         return {
             "checksum": tensors.combine(f"{name} {checksum}" for name, checksum in named),
@@ -78,7 +78,7 @@ class StateFiles(messages.StateRole):
             "frozen": frozen,
             "keys": self.live.list_keys(),
             "attributes": self.live.describe_attributes(),
-            "has_declared_state": bool(self.live.step.declared) or any(map(_is_found, optimizer)),
+            "has_declared_state": bool(self.live.step.declared) or FOUND in optimizer,
             "non_finite": non_finite,
             "is_lightning": isinstance(self.live.step.module, LightningStep),
             "warning": explain_lost_weights(self.live.step.module),
@@ -125,10 +125,6 @@ class StateFiles(messages.StateRole):
             refuse_drift(self.live.step, self._collectives, is_finite=not non_finite)
             self._comparison = Comparison([weights, optimizer], self._collectives)
         return {"checksum": self._comparison.checksum, "non_finite": non_finite}
-
-
-def _is_found(name: str) -> bool:
-    return name.startswith(FOUND)
 
 
 def _write(file: int, entries: list[messages.TensorEntry], content: Mapping[str, Tensor]) -> None:

@@ -1,16 +1,12 @@
 """Answers the messages that train: see TrainingRole.cs."""
 
-import time
-
-from divco._child.handlers.dataset import OwnDataset
 from divco._child.process import breakpoints, spans
 from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
+from divco._child.stepping.runner import Runner
 from divco._child.training.exchange.direct_route import Route
-from divco._child.training.loop.runner import Runner
 from divco._child.training.results import download_records
 from divco._core import messages
-from divco._core.errors import noting_step
 
 
 class Trainer(messages.TrainingRole):
@@ -20,42 +16,23 @@ class Trainer(messages.TrainingRole):
         route: None while the collectives travel through the server.
     """
 
-    def __init__(self, training: Runner, dataset: OwnDataset, device: Device):
+    def __init__(self, training: Runner, device: Device):
         self.collectives = training.collectives
         self.training = training
-        self.dataset = dataset
         self.route: Route | None = None
         self._recompilations = Recompilations()
         self._device = device
         self._has_unchecked_steps = False
 
-    def train(
-        self,
-        *,
-        step: int,
-        end: int,
-        read_end: int,
-        read_ahead: int,
-        batches: dict[str, list[messages.DatasetBatch]] | None,
-        span_file: int,
-    ) -> messages.TrainedSteps:
-        shard = self.collectives.shard
-        own = map(self._take_batch, range(step, read_end)) if batches is None else iter(batches[str(shard)])
-        coming = self.dataset.read_in_order(own, read_ahead)
+    def train(self, *, step: int, end: int, span_file: int) -> messages.TrainedSteps:
         self._has_unchecked_steps = True
         records = []
-        seconds = 0.0
+        waited = self.training.feed.wait_seconds
         for current in range(step, end):
             self.training.optimizers.check_rates(current)
             breakpoints.note_step(current)
-            start = time.perf_counter()
-            with noting_step(current):
-                rows = next(coming)
-            seconds += time.perf_counter() - start
             calls = self.collectives.count_calls()
-            self.training.draw_for(current, shard)
-            records.append(self.training.run(current, rows))
-            del rows  # the device needn't hold two batches
+            records.append(self.training.run(current))
             self._recompilations.check(current)
             if current + 1 == end or records[-1].validation is not None:
                 break
@@ -65,8 +42,9 @@ class Trainer(messages.TrainingRole):
                 self.collectives.meet()
             if spans.must_end(span_file):
                 break
-            spans.note_step(span_file, shard, current + 1)
+            spans.note_step(span_file, self.collectives.shard, current + 1)
         self._device.check()
+        seconds = self.training.feed.wait_seconds - waited
         return {"records": [record.describe() for record in download_records(records)], "data_seconds": seconds}
 
     def check_steps(self) -> None:
@@ -88,10 +66,6 @@ class Trainer(messages.TrainingRole):
         if self.route:
             self.route.close()
         self._set_route(None)
-
-    def _take_batch(self, step: int) -> messages.DatasetBatch:
-        [batch] = self.dataset.list_batches(first=step * self.collectives.shards + self.collectives.shard, count=1)
-        return batch
 
     def _set_route(self, route: Route | None) -> None:
         self.route = route

@@ -1,66 +1,49 @@
-"""Copies of a child that read the user's data. Each must read what the child alone would read."""
+"""Lets the DataLoader workers, which are forks of a child, read what the child alone would read."""
 
 import collections
 import contextlib
 import fcntl
+import functools
 import gc
 import multiprocessing.pool
 import os
 import pathlib
-import signal
 import stat
 import sys
-import warnings
-from collections.abc import Iterable, Iterator
+import threading
+from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from typing import Any
-
-import torch
-
-from divco._child.process import host_memory, signals
 
 _STANDARD_FILES = 3
 _KEPT_FLAGS = os.O_ACCMODE | os.O_APPEND | os.O_DIRECT | os.O_NONBLOCK
 _POOLS: tuple[type, ...] = (multiprocessing.pool.Pool, ProcessPoolExecutor, ThreadPoolExecutor)
 
-_left_out: list[torch.Tensor] = []
-
-
-def fork() -> int:
-    """Returns the id of a copy of this process, and 0 in that copy. The copy has its own position in each file."""
-    offsets = _list_offsets()  # before the fork, because this process may read on at once
-    with warnings.catch_warnings(), signals.passing_on():
-        warnings.simplefilter("ignore", DeprecationWarning)  # about threads; PyTorch's loaders fork too
-        process = os.fork()
-    if process == 0:
-        if torch.get_num_threads() > 1:
-            torch.set_num_threads(1)  # as in a DataLoader; GNU's OpenMP would wait for threads that a fork has lost
-        for file, offset in offsets.items():
-            _reopen(file, offset)
-        if _left_out:
-            for tensor in _left_out:
-                tensor.data = tensor.new_empty(0)
-            host_memory.release()
-    return process
+_forking = threading.local()
 
 
 @contextlib.contextmanager
-def leaving_out(unused: Iterable[torch.Tensor]) -> Iterator[None]:
-    """Makes the forks of a block free some tensors of the host, which they would otherwise keep for ever."""
-    _left_out.extend(unused)
+def separating_files() -> Iterator[None]:
+    """Gives each fork of a block its own position in each open file. Otherwise, their reads would disturb another."""
+    _watch_forks()
+    _forking.separates = True
     try:
         yield
     finally:
-        _left_out.clear()
+        _forking.separates = False
 
 
-def kill(process: int) -> str:
-    """Ends a forked process with all that it has started, and returns its signal or its exit code."""
-    for member in list_family(process):
-        with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.kill(member, signal.SIGKILL)
-    code = os.waitstatus_to_exitcode(os.waitpid(process, 0)[1])
-    return signal.Signals(-code).name if code < 0 else f"exit code {code}"
+@functools.cache
+def _watch_forks() -> None:
+    def note_offsets() -> None:  # before the fork, because this process may read on at once
+        _forking.offsets = _list_offsets() if getattr(_forking, "separates", False) else {}
+
+    def reopen_files() -> None:
+        _forking.separates = False
+        for file, offset in _forking.offsets.items():
+            _reopen(file, offset)
+
+    os.register_at_fork(before=note_offsets, after_in_child=reopen_files)
 
 
 def renew_pools() -> None:

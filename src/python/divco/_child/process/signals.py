@@ -23,6 +23,12 @@ def ignore_here() -> None:
         signal.siginterrupt(number, False)
 
 
+def ignore_if_passed_on() -> None:
+    """Calls `ignore_here` in a fork that `passing_on` has surrounded. A DataLoader worker has replaced SIGTERM."""
+    if signal.getsignal(signal.SIGUSR2) is signal.SIG_IGN:
+        ignore_here()
+
+
 @contextlib.contextmanager
 def passing_on() -> Iterator[None]:
     """Lets a fork or a new program inherit the ignored signals. The program must call `ignore_here` itself."""

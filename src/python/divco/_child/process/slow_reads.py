@@ -7,12 +7,12 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from divco._child.process import user_warnings
+from divco._child.process import interruption, user_warnings
 
 SLOW_SECONDS = 10
 FORK_ADVICE = (
-    "A loader is a fork, which lacks the Dataset's threads, such as those of an open cv2.VideoCapture. "
-    'If it hangs, open such decoders in __getitem__, or set resources={"dataloader_workers": 0}'
+    "A DataLoader worker is a fork, which lacks the Dataset's threads, such as those of an open cv2.VideoCapture. "
+    "If it hangs, open such decoders in __getitem__, or give the DataLoader num_workers=0"
 )
 _MOST_NAMED = 3
 
@@ -28,12 +28,16 @@ _current: _Wait | None = None
 
 @contextlib.contextmanager
 def waiting(describe: Callable[[], str], is_forked: bool) -> Iterator[None]:
-    """Marks a wait for rows. Another thread may call `describe`, which names the row that's being read."""
+    """Marks a wait for rows, which the server may interrupt. Any thread may call `describe` for the present row."""
     global _current
     outer = _current
     _current = _Wait(describe, is_forked)
     try:
-        yield
+        with interruption.allowed():
+            yield
+    except interruption.Interruption as hang:
+        hang.rows = describe()
+        raise
     finally:
         _current = outer
 

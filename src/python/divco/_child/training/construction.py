@@ -7,7 +7,7 @@ import platform
 import sys
 from typing import Any
 
-from torch import Tensor, nn
+from torch import nn
 
 from divco._bundle import bundle, digests
 from divco._child.process import user_warnings
@@ -15,7 +15,7 @@ from divco._child.process.backend_flags import Switches
 from divco._child.training import distributions
 from divco._child.training.exchange import process_group
 from divco._child.training.exchange.collectives import Collectives
-from divco._child.training.seeds import Generators, seed_construction, seed_data
+from divco._child.training.training_setup import TrainingSetup
 from divco._core import messages
 from divco._core.compiled import unwrap
 from divco._core.errors import (
@@ -40,39 +40,34 @@ class Constructor:
 
     source: bundle.Bundle
     arguments: dict[str, Any]
-    seed: int
     device: messages.ChildDevice
     switches: Switches
     redirection: Redirection
     length: Length
 
-    def create_module(self, seed: int, group: Collectives) -> nn.Module:
+    def create_module(self, group: Collectives) -> nn.Module:
         """Imports and constructs the user's module.
 
         Args:
             group: The process runs as one of its ranks.
         """
-        called = None
+        setup = TrainingSetup()
 
         def prepare(target: object) -> None:
-            nonlocal called
-            called = target
+            setup.target = target
             self.switches.enforce()
             process_group.install(group, self.redirection.device)
 
         process_group.launch(group, self.redirection.device)
-        seed_construction(seed)
-        with self.redirection.applying(), process_group.awaiting_request():
+        with self.redirection.applying(), process_group.awaiting_request(), setup.refusing(self.source.name):
             module = _unwrap_step(self.source.create(self.arguments, self.redirection.device, prepare))
             bundle.refuse_plain_module(module, self.source.name)
             module = adapt(module, self.source.fit, self.source.data, self.length, self.device)
-        self._compare_length(called)
+        self._compare_length(setup.target)
         return module
 
-    def load_data(self, module: nn.Module, needs_data: bool) -> Any:
-        """Returns the data that divco.run has got, or else the step's own. None unless the caller needs them."""
-        if not needs_data:
-            return None
+    def load_data(self, module: nn.Module) -> Any:
+        """Returns the data that divco.run has got, or else the step's own."""
         if self.source.data is not None and not isinstance(module, LightningStep):
             _check_given_data(module, self.source.data)
             return self.source.data
@@ -82,7 +77,6 @@ class Constructor:
     def start(self, module: nn.Module) -> None:
         """Lets Lightning complete its module, once the device has started. Any other step is complete already."""
         if isinstance(module, LightningStep):
-            Generators(device=self.device).seed(self.seed, "start")
             with self.redirection.applying(), self.source.watch():
                 module.configure()
             with self.redirection.applying(), self.source.watch(is_data=True):
@@ -139,7 +133,6 @@ def _load_data(module: nn.Module, source: bundle.Bundle) -> Any:
             "or give divco.run a DataLoader or a Dataset as data="
         )
 
-    seed_data()
     try:
         with source.watch(is_data=True):
             return load_data()
@@ -149,15 +142,6 @@ def _load_data(module: nn.Module, source: bundle.Bundle) -> Any:
         # Libraries report missing data in many ways, such as torchvision with a RuntimeError.
         message = f"loading the data has failed with {summarize(error)}\n{format_traceback(error)}"
         raise explain_lack(error) or MissingError(message, error) from error
-
-
-def list_unused_weights(module: nn.Module, data: object) -> list[Tensor]:
-    """Returns those of a module's weights on the host that its data can't reach, and so no loader needs."""
-    reached = [value for _, value in object_graph.walk({"data": data})]
-    layers = [value for value in reached if issubclass(type(value), nn.Module)]
-    used = {*map(id, reached), *(id(weight) for layer in layers for weight in layer.parameters())}
-    plain = [weight for weight in module.parameters() if weight.is_cpu and object_graph.find_view(weight)]
-    return [weight for weight in plain if id(weight) not in used and not weight.is_inference()]
 
 
 def list_versions(*roots: object) -> dict[str, str]:

@@ -32,14 +32,14 @@ _PROCESS_MODULES = ("torch.nn.parallel.", "torch.distributed.", DataLoader.__mod
 """The attributes of their classes describe this process: its buckets, its workers and so on."""
 
 _TABLES = (list, dict, collections.defaultdict)
-_TWO_SOURCES = 'give the loop one Dataset whose examples have both parts; see "Two sources" in docs/datasets.md'
+_TWO_SOURCES = 'give the loop one iterable that yields the batches of both; see "Two sources" in docs/datasets.md'
 
 
 class FoundState:
     """Create it before the first call of the step's methods.
 
     Args:
-        seeded: The generators that get a new seed before each use.
+        seeded: The generators of the feed.
         list_saved: Returns the tensors of the optimizers and of the declared state.
 
     Attributes:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Collection, Iterable
 
 from torch import Tensor
 
+from divco._child.data.feed import Feed
 from divco._child.training.step import Step
 from divco._core import oom, tensors
 from divco._core.errors import LostStateError, StepError, format_names
@@ -12,7 +13,7 @@ from divco._state.object_graph import ARRAYS, Snapshot, TensorCopy, is_writable
 
 
 class Savepoint:
-    """A step's Python objects, its modes, its declared state and some of its tensors, as they are now.
+    """A step's Python objects, its modes, its declared state, its feed and some of its tensors, as they are now.
 
     Args:
         take_snapshot: Returns a snapshot of the Python objects, without the given tensors.
@@ -24,12 +25,15 @@ class Savepoint:
     def __init__(
         self,
         step: Step,
+        feed: Feed,
         take_snapshot: Callable[[list[Tensor]], Snapshot],
         written: Iterable[Tensor] = (),
         originals: Collection[tuple[TensorCopy, str]] = (),
         copy: Callable[[Tensor], TensorCopy] = TensorCopy,
     ):
         self._step = step
+        self._feed = feed
+        self._progress = feed.progress
         self._originals = dict(originals)
         self._leftovers = step.leftovers.capture()
         self._declared = step.declared.capture()
@@ -43,6 +47,7 @@ class Savepoint:
     def restore(self) -> None:
         """Returns to the savepoint, as often as needed."""
         self._step.reset_gradients()
+        self._feed.restore(self._progress)
         try:
             self.objects.restore()
             self._restore_tensors()

@@ -1,7 +1,8 @@
 """The state of a training, as the tensors of a checkpoint's two files.
 
 The weights' file has the module's tensors by their names, except for frozen ones that are large or quantized. The
-optimizer's file has all the rest, and a JSON text that says what its tensors are. The found state has its own text.
+optimizer's file has all the rest, and a JSON text that says what its tensors are. The found state and the feed have
+their own texts.
 """
 
 import contextlib
@@ -14,6 +15,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from divco._child.data.feed import Feed
 from divco._child.process import host_memory
 from divco._child.training import finite
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
@@ -25,7 +27,7 @@ from divco._lightning.step import LightningStep
 from divco._script.variables import OWNER
 from divco._state import descriptions
 from divco._state.captured import Captured, format_tree, parse_tree
-from divco._state.found import FOUND, StoredValues
+from divco._state.found import FEED, FOUND, StoredValues
 from divco._state.live import serialization, shard_parts
 from divco._state.live.found_state import FoundState
 from divco._state.live.leftovers import GRADIENTS
@@ -137,9 +139,12 @@ class State:
         initial: The checksum of each of the module's untrained tensors, as the step was created.
         mutable: The module's tensors. A loop may change any of them.
         found: The undeclared state. Files have it, but proofs don't, because it may have times.
+        feed: The generators, and the place in the data. Proofs only have their effects, because a library that logs
+            may draw at any time.
     """
 
-    def __init__(self, step: Step, optimizers: Optimizers, seeded: list[object]):
+    def __init__(self, step: Step, optimizers: Optimizers, feed: Feed):
+        self.feed = feed
         self.lent = LentCopy()
         self.wrappers = serialization.Wrappers()
         self._step = step
@@ -150,7 +155,7 @@ class State:
         self._attributes = descriptions.describe(step.module)
         self.mutable = step.tensors
         self._first_grades = finite.read_grades(self.mutable | self.capture().tensors)
-        self.found = FoundState(step, seeded, lambda: self.capture().tensors)
+        self.found = FoundState(step, list(feed.generators.by_path.values()), lambda: self.capture().tensors)
 
     @property
     def step(self) -> Step:
@@ -172,7 +177,7 @@ class State:
         Pending gradients don't count, because a GradScaler or the loop itself may discard them.
         Nor does the found state, which may have the loss of such a step.
         """
-        pending = (f"{LEFTOVERS}.{GRADIENTS}.", FOUND)
+        pending = (f"{LEFTOVERS}.{GRADIENTS}.", FOUND, FEED)
         changing = {name: one for name, one in stored.items() if not name.startswith(pending)}
         grades = finite.read_grades(changing).items()
         return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
@@ -265,7 +270,7 @@ class State:
         text = format_tree(captured.tree | facts)
         tree = torch.frombuffer(bytearray(text), dtype=torch.uint8)
         found = self.found.capture().list_file_tensors()
-        return weights, captured.tensors | found | {TREE: tree}, frozen
+        return weights, captured.tensors | found | self.feed.list_file_tensors() | {TREE: tree}, frozen
 
     def borrow(self, weights: StoredFile, optimizer: StoredFile) -> None:
         """Fills `lent` with files that have the result of `list_files`, apart from the parts of split tensors.
@@ -288,6 +293,7 @@ class State:
                 self._overwrite(name, tensor, weights.read(name))
         self.found.install(read_found(optimizer))
         self.install(tree, optimizer.read)
+        self.feed.load(optimizer.entries, optimizer.read)
 
     def _read_averages(self, stored: Mapping[str, Tensor]) -> dict[str, Tensor]:
         """Returns what `load()` and exports use in place of some stored tensors, by the names of those."""

@@ -6,7 +6,6 @@ from torch import Tensor
 
 from divco._child.process import user_warnings
 from divco._child.training.exchange.collectives import Collectives
-from divco._child.training.seeds import Generators
 from divco._child.training.step import CONSTANT, Step, advise_per_shard, is_inside
 from divco._core import tensors
 from divco._core.compiled import name_buffers, name_layers
@@ -30,17 +29,6 @@ def take_first_weights(step: Step, collectives: Collectives) -> list[str]:
             [value] = collectives.gather(f"the broadcast of {name}", own[name], source=0)
             own[name].data.copy_(value)
     return common
-
-
-def find_equal_generators(roots: Mapping[str, object], device: str, collectives: Collectives) -> list[object]:
-    """Returns those of a new step's own generators that have one state in all shards."""
-    if collectives.link is None:
-        return []
-
-    generators = Generators(roots, device)
-    own = generators.hash_own()
-    shards = collectives.gather_json("the comparison of generators", own)
-    return [generators.by_path[path] for path in own if all(other.get(path) == own[path] for other in shards)]
 
 
 def refuse_drift(step: Step, collectives: Collectives, is_finite: bool) -> None:

@@ -1,19 +1,19 @@
 """Runs a loop's own validation, in every shard, as a part of its training."""
 
 import contextlib
-import random
 from collections.abc import Iterator
 from typing import Any
 from unittest import mock
 
-import numpy
 import torch
-from torch.utils.data import DistributedSampler, dataloader
+from torch.utils.data import DistributedSampler
 
+from divco._child.data import persistent_workers
+from divco._child.data.cursor import Taken
+from divco._child.data.feed import Feed
 from divco._child.process import user_warnings
 from divco._child.process.backend_flags import Switches
-from divco._child.training.positions import Positions
-from divco._child.training.seeds import Generators
+from divco._child.stepping.positions import Positions
 from divco._child.training.step import Step
 from divco._child.training.validation_results import Results, read_results
 from divco._core import messages, progress
@@ -33,6 +33,11 @@ def validates(module: torch.nn.Module) -> bool:
     return module.validates if isinstance(module, LightningStep) else "validate" in vars(module)
 
 
+def wants_epochs(module: torch.nn.Module) -> bool:
+    """Returns True for a loop that validates after each epoch, if its data have a length."""
+    return isinstance(module, Loop) and validates(module) and module.validate_every is None
+
+
 def explain_lost_weights(module: torch.nn.Module) -> str | None:
     """Returns a warning if Lightning has validated weights that checkpoints don't give back. Otherwise None."""
     return averages.MISMATCH if isinstance(module, LightningStep) and module.has_lost_weights else None
@@ -41,32 +46,24 @@ def explain_lost_weights(module: torch.nn.Module) -> str | None:
 class Validation:
     """Decides when a loop validates, and calls its function. Lightning's Trainer does both by itself.
 
-    Args:
-        generators: Those of the training.
-        epoch_steps: The steps of the first epoch. None if the data have no length.
-
     Attributes:
         pictures: Those of the latest validation.
     """
 
-    def __init__(
-        self,
-        step: Step,
-        generators: Generators,
-        switches: Switches,
-        positions: Positions,
-        shard: int,
-        epoch_steps: int | None,
-    ):
+    def __init__(self, step: Step, feed: Feed, switches: Switches, positions: Positions, shard: int):
         self.pictures: list[messages.ValidationPicture] = []
         self._step = step
+        self._feed = feed
         self._switches = switches
         self._positions = positions
         self._shard = shard
-        self._epoch_steps = epoch_steps
-        self._loaders = vars(step.module).get(objects.VALIDATION_LOADERS, [])
-        self._loader_generators = Generators({"validation": self._loaders}, step.device)
-        self._generators = [generators, self._loader_generators]
+        self._epoch_steps = feed.plan.epoch_steps
+        self._persistent = persistent_workers.select(vars(step.module).get(objects.VALIDATION_LOADERS, []))
+
+    @property
+    def follows_epochs(self) -> bool:
+        """True if a loop validates after each epoch."""
+        return wants_epochs(self._step.module) and self._epoch_steps is not None
 
     @property
     def first_step(self) -> int | None:
@@ -79,27 +76,31 @@ class Validation:
         return module.validate_every or self._epoch_steps or WITHOUT_EPOCHS
 
     def prepare_step(self) -> None:
-        """Seeds the generators of Lightning's loaders, since any step may validate. Seed the step's own afterwards."""
-        if self._loaders and isinstance(self._step.module, LightningStep):
-            self._loader_generators.seed_validation(self._shard)
+        """Prepares Lightning's loaders, since any step may validate."""
+        if isinstance(self._step.module, LightningStep):
+            self._prepare_workers()
 
-    def follow(self, step: int) -> dict[str, float] | None:
+    def follow(self, step: int, taken: Taken) -> dict[str, float] | None:
         """Validates if that's due after `step` completed steps. Returns the metrics, or else None."""
         module = self._step.module
         if isinstance(module, LightningStep):
+            persistent_workers.end(self._persistent)
             logged = module.take_validation()
-            return None if logged is None else self._keep(self._read(logged))
-        return self.run(step) if self._is_due(step) else None
+            metrics = None if logged is None else self._keep(self._read(logged))
+        else:
+            metrics = self.run(step, taken.epoch) if self._is_due(step, taken) else None
+        if metrics is not None and self._persistent:
+            self._feed.count_validation()
+        return metrics
 
-    def run(self, step: int) -> dict[str, float]:
-        """Validates after `step` completed steps. Only shard 0 returns metrics."""
+    def run(self, step: int, epoch: int) -> dict[str, float]:
+        """Validates after `step` completed steps, the last of which was in `epoch`. Only shard 0 returns metrics."""
         module: Any = self._step.module
         self._switches.check(self._step.body)  # or the validation would get the blame
-        position = self._positions.find_for_validation(step)
-        sampler_epochs = self._patch_sampler_epochs(step)
-        self._seed()
+        position = self._positions.select_for_validation(step, epoch)
+        self._prepare_workers()
         with (
-            sampler_epochs,
+            self._patch_sampler_epochs(epoch),
             self._step.split.settling("validate"),
             torch.enable_grad(),
             _restoring_modes(module),
@@ -108,7 +109,7 @@ class Validation:
             try:
                 result = module.validate(**position)
             finally:
-                self._end_workers()
+                persistent_workers.end(self._persistent)
         self._switches.check("validate")
         self._step.check_parameters()
         self._step.keep_assigned_buffers()
@@ -117,7 +118,7 @@ class Validation:
     def list_warnings(self, steps: int | None, epochs: int | None) -> list[str]:
         """Returns advice if a trial with so many steps, or else epochs, hardly validates by default."""
         module = self._step.module
-        if not isinstance(module, Loop) or not validates(module) or module.validate_every is not None:
+        if not wants_epochs(module):
             return []
         if self._epoch_steps:
             count = epochs or (steps or 0) / self._epoch_steps
@@ -132,38 +133,30 @@ class Validation:
             "for more points on its curves, give divco.Loop a number of steps as validate_every"
         ]
 
-    def _is_due(self, step: int) -> bool:
+    def _is_due(self, step: int, taken: Taken) -> bool:
         module = self._step.module
         if not isinstance(module, Loop) or not validates(module):
             return False
-        if module.validate_every is None and self._epoch_steps:
-            return self._positions.ends_epoch(step - 1)
+        if self.follows_epochs:
+            return taken.is_last_batch
         return step % (module.validate_every or WITHOUT_EPOCHS) == 0
 
-    def _patch_sampler_epochs(self, step: int) -> contextlib.ExitStack:
+    def _patch_sampler_epochs(self, epoch: int) -> contextlib.ExitStack:
         """Brings the training's DistributedSampler to its epoch until the stack closes, in case `validate` reads it.
 
-        The training only moves copies of it. This calls no `set_epoch`, because nothing could undo that of a user.
+        A rehearsal may have begun the next epoch. This calls no `set_epoch`, because nothing could undo that of a user.
         """
         patches = contextlib.ExitStack()
         for part in vars(self._step.module).get(objects.LOADERS, []):
             if isinstance(part, DistributedSampler):
-                patches.enter_context(mock.patch.object(part, "epoch", self._positions.find_last_epoch(step)))
+                patches.enter_context(mock.patch.object(part, "epoch", epoch))
         return patches
 
-    def _seed(self) -> None:
-        """The global generators get a plain seed, so that a user can repeat a validation after `load()`."""
-        for generators in self._generators:
-            generators.seed_validation(self._shard)
-        random.seed(self._shard)
-        numpy.random.seed(self._shard)
-        torch.manual_seed(self._shard)
-
-    def _end_workers(self) -> None:
-        """Persistent workers would draw on from random numbers that no checkpoint holds."""
-        for loader in self._loaders:
-            if isinstance(loader, dataloader.DataLoader):
-                loader._iterator = None
+    def _prepare_workers(self) -> None:
+        if self._persistent:
+            module = self._step.module
+            has_checked = isinstance(module, LightningStep) and module.trainer.num_sanity_val_steps > 0
+            persistent_workers.prepare(self._persistent, self._feed.progress.validations + has_checked)
 
     def _read(self, result: Any) -> Results:
         if self._shard == 0 and (warning := explain_lost_weights(self._step.module)):

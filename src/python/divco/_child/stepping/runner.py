@@ -1,26 +1,30 @@
 """Runs a loop's body on this process's shard, as it's written."""
 
+import contextlib
 import dataclasses
 from collections.abc import Callable, Mapping
 from typing import Any
 
 import torch
 
+from divco._child.data.batch_values import move_batch
+from divco._child.data.cursor import Taken
+from divco._child.data.feed import Feed
 from divco._child.process import interruption
 from divco._child.process.backend_flags import Switches
+from divco._child.process.device import Device
+from divco._child.stepping.positions import Positions
+from divco._child.stepping.recent_batches import RecentBatches
+from divco._child.stepping.validation import Validation
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.loop.buffer_broadcast import BufferBroadcast
 from divco._child.training.loop.gradient_mean import GradientMean
 from divco._child.training.loop.measured_steps import MeasuredSteps
 from divco._child.training.loop.step_calls import OnStep, StepCalls
 from divco._child.training.optimizers import Optimizers
-from divco._child.training.positions import Positions
 from divco._child.training.results import Curves, Record, read_curves
-from divco._child.training.seeds import Generators
 from divco._child.training.step import Step
-from divco._child.training.validation import Validation
 from divco._core import split
-from divco._core.batch import create_batch
 from divco._core.errors import StepError, noting_step
 from divco._core.fixed_data import FixedData
 
@@ -33,24 +37,23 @@ class Runner:
 
     Attributes:
         common: The result of `take_first_weights`.
-        fixed_data: Watches the sampler. A change of the Dataset fails the next audit instead.
-        check_sampler: Raises StepError if a value that the sampler reads has changed since the first call.
+        check_inputs: Raises StepError if the training has changed a value that the data read.
     """
 
     step: Step
-    seed: int
+    feed: Feed
+    device: Device
     optimizers: Optimizers
-    generators: Generators
     switches: Switches
     positions: Positions
     collectives: Collectives
     common: list[str]
-    fixed_data: FixedData
-    check_sampler: Callable[[], None]
+    check_inputs: Callable[[], None]
     validation: Validation
 
     def __post_init__(self) -> None:
-        self.check_sampler()
+        self.recent = RecentBatches(self.feed)
+        self._fixed_sampler = FixedData(self.feed.source.sampler, may_read=True)
         self._calls = StepCalls(self.step, self.optimizers)
         for entry in self.optimizers.entries:
             if entry.is_schedule_free and not self.step.split.pieces.keys().isdisjoint(entry.weights):
@@ -65,40 +68,66 @@ class Runner:
         self._mean = GradientMean(weights, optimized, self.collectives, leftovers)
         self._broadcast = BufferBroadcast(self.step, buffers, self.collectives, leftovers)
 
-    def run(self, step: int, rows: Mapping[str, Any]) -> Record:
-        """Trains one step with the random numbers that `draw_for` has chosen, and validates if that's due."""
-        steps = MeasuredSteps(self.step.split, self.collectives)
-        with noting_step(step), self.collectives.stepping(), interruption.allowed():
-            record = steps.create_record(self._train(step, rows, steps))
-            record.validation = self.validation.follow(step + 1)
-            if record.validation is not None:
-                self._broadcast.end_validation()
+    def run(self, step: int, is_checked: bool = False) -> Record:
+        """Makes one turn of the script's `for`: reads a batch, trains on it, and validates if that's due.
+
+        Args:
+            is_checked: True to refuse a body that changes the data. That takes a walk through them.
+        """
+        feed = self.feed
+        with noting_step(step), self.collectives.stepping(), interruption.allowed(), feed.drawing():
+            taken = feed.take(step)
+            self.recent.note(step, taken)
+            with feed.objects.refusing_changes(self.step.body) if is_checked else contextlib.nullcontext():
+                record = self._train(step, taken, move_batch(taken.item.batch, self.device))
+
+            # A script validates every few steps inside its `for`, and at the end of an epoch after it.
+            if taken.is_last_batch and self.validation.follows_epochs:
+                feed.finish_epoch()
+            self._validate(step, taken, record)
+            if taken.is_last_batch and not self.validation.follows_epochs:
+                feed.finish_epoch()
         return record
 
+    def experiment(self, step: int, taken: Taken, batch: Any) -> Record:
+        """Like `run`, but with the present random numbers, and with a batch on the device. The data don't move."""
+        with noting_step(step), self.collectives.stepping(), interruption.allowed():
+            record = self._train(step, taken, batch)
+            self._validate(step, taken, record)
+        return record
+
+    def peek(self, step: int) -> Taken:
+        """Reads the next batch for the rehearsals that follow. All shards must call it, outside a rehearsal."""
+        with noting_step(step), self.collectives.connected(), interruption.allowed():
+            return self.feed.peek(step)
+
     def check(self) -> None:
-        """Raises StepError if the steps so far have changed a switch, the parameters, or the sampler's inputs."""
+        """Raises StepError if the steps so far have changed a switch, the parameters, or the inputs of the data."""
         self.switches.check(self.step.body)
         self.step.check_parameters()
         self._calls.check_groups()
-        self.check_sampler()
+        self.check_inputs()
 
-    def draw_for(self, step: int, shard: int) -> None:
-        """Gives the next call the random numbers of a step and a shard."""
-        self.positions.find(step)  # it may run a sampler, which must not draw after this
+    def _train(self, step: int, taken: Taken, batch: Any) -> Record:
+        steps = MeasuredSteps(self.step.split, self.collectives)
         self.validation.prepare_step()
-        self.generators.seed_step(self.seed, step, shard)
+        return steps.create_record(self._call_body(batch, self.positions.select(step, taken), steps))
 
-    def _train(self, step: int, rows: Mapping[str, Any], on_step: OnStep) -> Curves:
-        position = self.positions.find(step)
+    def _validate(self, step: int, taken: Taken, record: Record) -> None:
+        record.validation = self.validation.follow(step + 1, taken)
+        if record.validation is not None:
+            self._broadcast.end_validation()
+
+    def _call_body(self, batch: Any, position: Mapping[str, int], on_step: OnStep) -> Curves:
         with (
             self.step.split.settling(self.step.body),
             torch.enable_grad(),
-            self.fixed_data.checking(self.step.body),
+            self._fixed_sampler.checking(self.step.body),
             self._mean.following_passes(),
             self._broadcast.following_networks(),
             self._calls.intercepting(on_step),
         ):
-            result = getattr(self.step.module, self.step.body)(create_batch(rows), **position)
+            result = getattr(self.step.module, self.step.body)(batch, **position)
         self.step.keep_assigned_buffers()
         self._broadcast.end_step()
         result = _gather(result) if self.step.split else result
