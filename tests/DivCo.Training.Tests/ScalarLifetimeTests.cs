@@ -1,30 +1,43 @@
+using System.Runtime.CompilerServices;
 using Mono.Cecil;
+using TorchSharp;
 
 namespace DivCo.Training.Tests;
 
 /// <summary>
-/// A search of the compiled code for calls that create a Scalar inside TorchSharp 0.107. TorchSharp doesn't keep
-/// such a Scalar alive, so the garbage collector may free it while libtorch reads it. The analyzer for banned
-/// symbols warns in the editor, but it misses compound assignments and all calls that aren't on its list.
+/// TorchSharp 0.107 doesn't keep a Scalar alive, so the garbage collector may free it while libtorch reads it. Our programs have a patched
+/// copy. The users of DivCo.Losses don't, so its compiled code is searched for calls that the list of banned symbols misses.
 /// </summary>
 public sealed class ScalarLifetimeTests
 {
     private static readonly Dictionary<string, string?> MakingScalars = FindMakingScalars();
 
-    [Theory]
-    [InlineData("DivCo.Losses.dll")]
-    [InlineData("DivCo.Tasks.dll")]
-    [InlineData("DivCo.Training.Tests.dll")]
-    public void Nothing_calls_what_makes_a_scalar_inside_TorchSharp(string assembly)
+    [Fact]
+    public void A_scalar_outlives_a_collection_after_TorchSharp_has_passed_it_to_libtorch()
     {
-        // This method creates Scalars only for arguments that are numbers, and DivCo passes only tensors.
-        const string invoke = "CompilationUnit::invoke(";
-        using var module = Read(assembly);
+        var scalar = MultiplyOnce();
+        GC.Collect();
+        Assert.True(scalar.IsAlive);
+
+        [MethodImpl(MethodImplOptions.NoInlining)]
+        static WeakReference MultiplyOnce()
+        {
+            using var scope = torch.NewDisposeScope();
+            Scalar two = 2;
+            torch.ones(1).mul(two);
+            return new(two);
+        }
+    }
+
+    [Fact]
+    public void The_losses_call_nothing_that_makes_a_scalar_inside_TorchSharp()
+    {
+        using var module = Read("DivCo.Losses.dll");
         Assert.Empty(
             from method in Methods(module)
             from called in Calls(method)
             where
-                (MakingScalars.ContainsKey(called) && !called.Contains(invoke, StringComparison.Ordinal))
+                MakingScalars.ContainsKey(called)
                 || called.Contains("TorchSharp.Scalar::op_Implicit(", StringComparison.Ordinal)
             select $"{method.FullName} calls {Path(called)}"
         );

@@ -14,8 +14,8 @@ namespace DivCo.Tasks.Gan;
 /// </summary>
 internal sealed class TrainingState : IDisposable
 {
-    private static readonly Scalar _momentum = 0.1.ToScalar();
-    private static readonly Scalar _rest = 0.9.ToScalar();
+    private const double Momentum = 0.1;
+    private const double Rest = 0.9;
 
     private readonly Dictionary<FlatTensors, Adam> _optimizers = [];
 
@@ -239,7 +239,7 @@ internal sealed class TrainingState : IDisposable
         var layout = tensors.Layout;
         if (layout.Tensors.All(tensor => tensor.Update == StateUpdate.MovingAverage))
         {
-            return tensors.Buffer.mul(_rest).add_(mean, _momentum);
+            return tensors.Buffer.mul(Rest).add_(mean, Momentum);
         }
 
         var changed = tensors.Buffer.clone();
@@ -249,8 +249,8 @@ internal sealed class TrainingState : IDisposable
             var given = mean.narrow(0, layout.Offsets[i], layout.Tensors[i].Length);
             _ = layout.Tensors[i].Update switch
             {
-                StateUpdate.Sum => kept.add_(given, Layers.One),
-                StateUpdate.MovingAverage => kept.mul_(_rest).add_(given, _momentum),
+                StateUpdate.Sum => kept.add_(given),
+                StateUpdate.MovingAverage => kept.mul_(Rest).add_(given, Momentum),
             };
         }
 

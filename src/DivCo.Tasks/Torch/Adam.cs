@@ -76,7 +76,7 @@ internal sealed class Adam : IDisposable
         ).ToList();
         foreach (var (exact, rounded) in parts.Select(part => part.Counter))
         {
-            exact.add_(verdict.IsApplied, Layers.One);
+            exact.add_(verdict.IsApplied);
             rounded.copy_(exact);
         }
 
@@ -129,8 +129,7 @@ internal sealed class Adam : IDisposable
         _parts = parts;
         foreach (var (part, counter) in parts.Zip(_counters))
         {
-            using var value = count(part).ToScalar();
-            counter.Exact.fill_(value);
+            counter.Exact.fill_(count(part));
         }
     }
 

@@ -245,13 +245,7 @@ public sealed class ComputeDevice(Device device, string description)
     internal Tensor Empty(ReadOnlySpan<long> shape, ScalarType type = ScalarType.Float32) => empty(shape, type, device);
 
     /// <summary>Returns the int64 numbers 0, 1, 2...</summary>
-    internal Tensor Range(long length)
-    {
-        using var start = 0L.ToScalar();
-        using var end = length.ToScalar();
-        using var step = 1L.ToScalar();
-        return arange(start, end, step, ScalarType.Int64, device);
-    }
+    internal Tensor Range(long length) => arange(0L, length, 1L, ScalarType.Int64, device);
 
     /// <summary>Returns a new tensor with a copy of numbers from the host.</summary>
     internal Tensor From<T>(ReadOnlySpan<T> values, params ReadOnlySpan<long> shape)

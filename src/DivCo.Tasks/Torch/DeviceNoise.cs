@@ -13,12 +13,8 @@ internal static class DeviceNoise
     private const int WordBits = 32,
         MantissaBits = 52;
 
-    private static readonly Scalar _one = 1.ToScalar();
-    private static readonly Scalar _half = 0.5.ToScalar();
-    private static readonly Scalar _scale = Math.ScaleB(1, 1 - MantissaBits).ToScalar();
-    private static readonly Scalar _sqrt2 = Math.Sqrt(2).ToScalar();
-    private static readonly Scalar _m0 = ((long)Philox.M0).ToScalar();
-    private static readonly Scalar _m1 = ((long)Philox.M1).ToScalar();
+    private static readonly double _scale = Math.ScaleB(1, 1 - MantissaBits);
+    private static readonly double _sqrt2 = Math.Sqrt(2);
     private static readonly Tensor _word = Constant(WordBits).DetachFromDisposeScope();
     private static readonly Tensor _lower = Constant(uint.MaxValue).DetachFromDisposeScope();
 
@@ -37,14 +33,11 @@ internal static class DeviceNoise
         int length
     )
     {
-        using var firstIndex = ((long)PhiloxSequence.FirstIndex(purpose)).ToScalar();
-        using var firstSample = ((long)first).ToScalar();
-
         // The four 32-bit words of Philox's counter, each in the lower half of an int64. Each value of the counter gives the random bits of two
         // numbers.
         var c0 = device.Range((length + 1) / 2);
-        var c1 = device.Range(indices).add(firstIndex, _one).view(-1, 1, 1);
-        var c2 = device.Range(samples).add(firstSample, _one).view(-1, 1);
+        var c1 = device.Range(indices).add((long)PhiloxSequence.FirstIndex(purpose)).view(-1, 1, 1);
+        var c2 = device.Range(samples).add((long)first).view(-1, 1);
         var c3 = Constant(step);
         (c0, c1, c2, c3) = Encrypt(c0, c1, c2, c3, seed);
 
@@ -53,7 +46,7 @@ internal static class DeviceNoise
         const int upper = MantissaBits - WordBits;
         var lower = stack([c0, c2], -1).bitwise_right_shift(Constant(WordBits - upper));
         var bits = stack([c1, c3], -1).bitwise_left_shift(Constant(upper)).bitwise_or(lower);
-        var uniform = bits.to(float64).add(_half, _one).mul(_scale).sub(_one);
+        var uniform = bits.to(float64).add(0.5).mul(_scale).sub(1);
         var normal = uniform.erfinv().mul(_sqrt2).to(float32);
         Free(c0, c1, c2, c3);
         return normal.flatten(2).narrow(2, 0, length).MoveToOuterDisposeScope();
@@ -76,8 +69,8 @@ internal static class DeviceNoise
             var last = (c0, c1, c2, c3);
             using (var scope = NewDisposeScope())
             {
-                var p0 = c0.mul(_m0);
-                var p1 = c2.mul(_m1);
+                var p0 = c0.mul((long)Philox.M0);
+                var p1 = c2.mul((long)Philox.M1);
                 c0 = Mix(p1, c1, k0);
                 c1 = p1;
                 c2 = Mix(p0, c3, k1);

@@ -87,11 +87,7 @@ internal sealed class FlatTensors : IDisposable
     }
 
     /// <summary>Sets all elements to zero.</summary>
-    public void Clear()
-    {
-        using var zero = 0.ToScalar();
-        Buffer.fill_(zero);
-    }
+    public void Clear() => Buffer.zero_();
 
     /// <summary>Copies all elements from tensors of the same layout, on any device.</summary>
     public void CopyFrom(FlatTensors other)

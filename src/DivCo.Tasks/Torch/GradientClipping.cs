@@ -6,8 +6,7 @@ namespace DivCo.Tasks.Torch;
 /// <summary>Limits the norm of a network's gradient, after the gradients of all shards were added.</summary>
 internal static class GradientClipping
 {
-    private static readonly Scalar _epsilon = 1e-6.ToScalar();
-    private static readonly Scalar _one = 1.ToScalar();
+    private const double Epsilon = 1e-6;
 
     /// <summary>Multiplies the gradient in place by min(1, limit / (norm + 1e-6)), like PyTorch's <c>clip_grad_norm_</c>.</summary>
     /// <param name="parts">The gradient in one or more tensors, each with the sum of its squares.</param>
@@ -19,9 +18,8 @@ internal static class GradientClipping
             return;
         }
 
-        using var numerator = largest.ToScalar();
-        var norm = parts.Select(part => part.Square.to(float64)).Aggregate(Layers.Add).sqrt();
-        var factor = norm.add(_epsilon, _one).reciprocal().mul(numerator).clamp_max(_one).to(float32);
+        var norm = parts.Select(part => part.Square.to(float64)).Aggregate(add).sqrt();
+        var factor = (norm + Epsilon).reciprocal().mul(largest).clamp_max(1).to(float32);
         foreach (var (values, _) in parts)
         {
             values.mul_(factor);

@@ -13,21 +13,17 @@ internal static class Layers
     /// The slope of most leaky ReLUs. The discriminators of DRIT (Lee et al., ECCV 2018) and the first layer of its content encoder use
     /// <see cref="SmallSlope"/> instead.
     /// </summary>
-    public static readonly Scalar Slope = 0.2.ToScalar();
+    public const double Slope = 0.2;
 
-    public static readonly Scalar SmallSlope = 0.01.ToScalar();
-
-    public static readonly Scalar One = 1.ToScalar();
+    public const double SmallSlope = 0.01;
 
     private static readonly ConcurrentDictionary<(DeviceType Type, int Index, double Value), Tensor> _numbers = [];
     private static readonly ConcurrentDictionary<(DeviceType Type, int Index, string Values), Tensor> _vectors = [];
 
     /// <summary><see cref="SumTaps"/> as a matrix, with which a CPU is much faster.</summary>
     private static readonly Lazy<Tensor> _sumsOfTaps = new(() =>
-        SumTaps(ComputeDevice.Cpu.Zeros([9]).fill_(One).diag().view(9, 1, 3, 3)).flatten(1).DetachFromDisposeScope()
+        SumTaps(ComputeDevice.Cpu.Zeros([9]).fill_(1).diag().view(9, 1, 3, 3)).flatten(1).DetachFromDisposeScope()
     );
-
-    public static Tensor Add(Tensor x, Tensor y) => x.add(y, One);
 
     /// <summary>
     /// Returns a float64 scalar on the device of another tensor. Calls with the same value return the same tensor, so don't change it. Creating a new
@@ -35,10 +31,8 @@ internal static class Layers
     /// </summary>
     public static Tensor Number(Tensor neighbour, double value) =>
         _numbers.GetOrAdd((neighbour.device_type, neighbour.device_index, value), _ =>
-        {
-            using var scalar = value.ToScalar();
-            return neighbour.new_full(ReadOnlySpan<long>.Empty, scalar, float64).DetachFromDisposeScope();
-        });
+            neighbour.new_full(ReadOnlySpan<long>.Empty, value, float64).DetachFromDisposeScope()
+        );
 
     /// <summary>Returns a float64 vector. Like <see cref="Number"/>, the tensor is shared, so don't change it.</summary>
     public static Tensor Numbers(Tensor neighbour, double[] values) =>
@@ -259,7 +253,7 @@ internal static class Layers
             Activation.Relu,
             padding: 0
         );
-        return Add(
+        return add(
             x,
             ConvolveAndNormalize(parameters, $"{block}.layer2", PadReflected(inner, 1), Activation.None, padding: 0)
         );

@@ -88,7 +88,7 @@ internal static class Norms
 
         var (output, means, variances) = Fuse(x, NormExtent.Batch, scales, shifts, activation);
         var count = (double)x.NumberOfElements / x.Shape[1];
-        using var correction = (count / (count - 1)).ToScalar();
+        var correction = count / (count - 1);
         using var _ = no_grad();
         mean.copy_(means.view(-1));
         variance.copy_(variances.view(-1).mul(correction));
@@ -111,7 +111,7 @@ internal static class Norms
         }
 
         var normalised = functional.layer_norm(x, x.Shape[1..], null, null, Epsilon);
-        var scaled = Layers.Add(normalised * scales.view(1, -1, 1, 1), shifts.view(1, -1, 1, 1));
+        var scaled = (normalised * scales.view(1, -1, 1, 1)) + shifts.view(1, -1, 1, 1);
         return LayerWatch.Note(layer, Activate(scaled, activation));
     }
 
@@ -121,7 +121,7 @@ internal static class Norms
         {
             Activation.None => 1,
             Activation.Relu => 0,
-            Activation.LeakyRelu => Layers.Slope.ToDouble(),
+            Activation.LeakyRelu => Layers.Slope,
         };
         return NormOperator.Apply(x, extent, scales, shifts, slope);
     }

@@ -14,8 +14,6 @@ namespace DivCo.Tasks.Torch;
 internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double decay, ComputeDevice device)
     : IDisposable
 {
-    private static readonly Scalar _zero = 0.ToScalar();
-
     private readonly OrderedDictionary<FlatTensors, FlatTensors> _averages = new(
         sources.Where(_ => decay > 0).Select(source => KeyValuePair.Create(source, CopyOf(source)))
     );
@@ -37,12 +35,12 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
     {
         if (_averages.Count > 0)
         {
-            _hold.masked_fill_(verdict.IsSkipped, Layers.One);
+            _hold.masked_fill_(verdict.IsSkipped, 1);
         }
     }
 
     /// <summary>Sets whether the average stays as it is in this step, after the state was overwritten.</summary>
-    public void SetHold(bool isHeld) => _hold.fill_(isHeld ? Layers.One : _zero);
+    public void SetHold(bool isHeld) => _hold.fill_(isHeld ? 1 : 0);
 
     /// <summary>Sets the steps from which the averages count. Call it before <see cref="Add"/>.</summary>
     /// <param name="findStart">Gets the name of a weight.</param>
@@ -93,18 +91,17 @@ internal sealed class RunningAverage(IReadOnlyList<FlatTensors> sources, double 
     private void Move(Part part, int step)
     {
         var kept = OptimizerConfig.LimitDecay(decay, step - part.Start);
-        using var old = kept.ToScalar();
-        using var share = (1 - kept).ToScalar();
+        var share = 1 - kept;
         var source = part.Range.Select(part.Source.Buffer);
         var average = part.Range.Select(part.Average.Buffer);
         if (device.IsCpu)
         {
-            average.mul_(old).add_(source, share);
+            average.mul_(kept).add_(source, share);
             return;
         }
 
         // Older parts come later and keep more, so each can raise the factor in place.
-        average.mul_(_hold.clamp_min_(old)).addcmul_(_moves, source, share);
+        average.mul_(_hold.clamp_min_(kept)).addcmul_(_moves, source, share);
     }
 
     private static FlatTensors CopyOf(FlatTensors source)

@@ -9,14 +9,12 @@ namespace DivCo.Tasks.Torch;
 /// <param name="FoundInf"><paramref name="IsSkipped"/> as float32, for libtorch's fused optimizers.</param>
 internal sealed record UpdateVerdict(Tensor IsApplied, Tensor IsSkipped, Tensor FoundInf)
 {
-    private static readonly Scalar _infinity = double.PositiveInfinity.ToScalar();
-
     /// <summary>Returns the verdict that skips an update unless some numbers are finite. The caller's dispose scope owns its tensors.</summary>
     /// <param name="magnitudes">Numbers that aren't negative.</param>
     public static UpdateVerdict Create(Tensor magnitudes)
     {
         // The maximum is NaN if any number is, and NaN isn't less than anything.
-        var isApplied = magnitudes.max().lt(_infinity);
+        var isApplied = magnitudes.max().lt(double.PositiveInfinity);
         var isSkipped = isApplied.logical_not();
         return new(isApplied, isSkipped, isSkipped.to(float32));
     }

@@ -88,7 +88,7 @@ internal static class KernelCases
             var weights = slope.detach().to(type).requires_grad_();
             var first = autograd.grad([output], leaves, [weights], retain_graph: true);
             var recorded = autograd.grad([output], leaves, [weights], retain_graph: true, create_graph: true);
-            var penalty = recorded.Select(gradient => (gradient * gradient).sum()).Aggregate(Layers.Add);
+            var penalty = recorded.Select(gradient => (gradient * gradient).sum()).Aggregate(add);
 
             // The gradient of a bias or a shift doesn't depend on itself, so it's left out.
             return [output, .. first, .. recorded, .. autograd.grad([penalty], [weights, .. leaves.Take(2)])];

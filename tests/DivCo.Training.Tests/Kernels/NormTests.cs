@@ -37,7 +37,7 @@ public sealed unsafe class NormTests
     public void Batch_norm_over_several_slices_has_the_statistics_of_float64_despite_a_large_mean()
     {
         using var scope = NewDisposeScope();
-        var x = Layers.Add(DrawTensor(new Random(1), 30, 5, 40, 40), ComputeDevice.Cpu.From<float>([300], 1));
+        var x = DrawTensor(new Random(1), 30, 5, 40, 40) + ComputeDevice.Cpu.From<float>([300], 1);
         var expected = Measure(x.to(float64));
         var found = Measure(x);
         AssertClose(expected[0], found[0], "mean");

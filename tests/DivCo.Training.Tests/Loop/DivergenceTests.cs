@@ -100,7 +100,7 @@ public sealed class DivergenceTests
             if (communicator.Rank == 1)
             {
                 using var scope = torch.NewDisposeScope();
-                replica.EnsureState().Moments.Last().Tensors.Buffer.narrow(0, 0, 1).fill_(Layers.One);
+                replica.EnsureState().Moments.Last().Tensors.Buffer.narrow(0, 0, 1).fill_(1);
             }
 
             run = run with { EndsAfter = null };

@@ -48,8 +48,8 @@ public sealed class GpuAllocatorTests : NullGpuTest
         Set("workspaces", "1");
         using var scope = NewDisposeScope();
         var gpu = Gpu(2);
-        var images = gpu.Zeros([7, 3, 500, 500]).fill_(Layers.One);
-        var weights = gpu.Zeros([1, 3, 1, 1]).fill_(Layers.One);
+        var images = gpu.Zeros([7, 3, 500, 500]).fill_(1);
+        var weights = gpu.Zeros([1, 3, 1, 1]).fill_(1);
         Assert.Equal(3, gpu.ComputeExactly(Convolve));
 
         gpu.ReleaseMemory();

@@ -62,7 +62,7 @@ public sealed class PinnedSumsTests : NullGpuTest
                 gradient.Begin(Length);
                 foreach (var shard in Enumerable.Range(own.Start, own.Count))
                 {
-                    gradient.Add(shard, sum => sum.add_(source.narrow(0, update + shard, Length), Layers.One));
+                    gradient.Add(shard, sum => sum.add_(source.narrow(0, update + shard, Length)));
                 }
 
                 var total = gradient.ReserveTotal();

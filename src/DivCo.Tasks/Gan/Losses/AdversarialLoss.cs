@@ -9,16 +9,13 @@ namespace DivCo.Tasks.Gan;
 /// </summary>
 internal sealed class AdversarialLoss(AdversarialForm form)
 {
-    private static readonly Scalar One = 1.0.ToScalar();
-    private static readonly Scalar Half = 0.5.ToScalar();
-
     /// <summary>Returns the discriminator's loss on real samples: bce log(1 + exp(-x)), hinge max(0, 1 - x), least squares (x - 1)^2.</summary>
     public Tensor Real(Tensor logits) =>
         form switch
         {
             AdversarialForm.Bce => NegativeLogSigmoid(logits),
             AdversarialForm.Hinge => BelowMargin(logits),
-            AdversarialForm.Lsgan => Square(logits.sub(One)),
+            AdversarialForm.Lsgan => Square(logits - 1),
         };
 
     /// <summary>Returns the discriminator's loss on generated samples: bce log(1 + exp(x)), hinge max(0, 1 + x), least squares x^2.</summary>
@@ -36,7 +33,7 @@ internal sealed class AdversarialLoss(AdversarialForm form)
         {
             AdversarialForm.Bce => NegativeLogSigmoid(logits),
             AdversarialForm.Hinge => -logits,
-            AdversarialForm.Lsgan => Square(logits.sub(One)),
+            AdversarialForm.Lsgan => Square(logits - 1),
         };
 
     /// <summary>
@@ -49,13 +46,13 @@ internal sealed class AdversarialLoss(AdversarialForm form)
         // weights.
         var real = Real(map.to(float64)).sum();
         var fake = Fake(map.to(float64)).sum();
-        return MultiScaleLoss.AverageOverMap(real.add(fake, One).mul(Half), map);
+        return MultiScaleLoss.AverageOverMap((real + fake) * 0.5, map);
     }
 
     // Libtorch computes log_sigmoid as min(0, x) - log(1 + exp(-|x|)), which is finite for every x.
     private static Tensor NegativeLogSigmoid(Tensor logits) => -logits.log_sigmoid();
 
-    private static Tensor BelowMargin(Tensor logits) => (-logits).add(One, One).relu();
+    private static Tensor BelowMargin(Tensor logits) => (1 - logits).relu();
 
     private static Tensor Square(Tensor differences) => differences * differences;
 }

@@ -10,11 +10,9 @@ namespace DivCo.Tasks.Gan;
 /// <param name="tau">The temperature.</param>
 /// <param name="every">n: the term is computed only for every n-th condition, and multiplied by n to make up for the conditions left out.</param>
 internal sealed class ContrastiveTerm(double weight, int negatives, double tau, Reduction reduction, int every = 1)
-    : IDisposable
 {
     // Each shard normalizes its own features, before they are exchanged.
     private readonly Contrastive _loss = new(tau, negatives: negatives, normalize: false);
-    private readonly Scalar _every = every.ToScalar();
 
     public double Weight => weight;
 
@@ -24,7 +22,7 @@ internal sealed class ContrastiveTerm(double weight, int negatives, double tau, 
     public LossTerm CreateTerm(Tensor rows, Tensor queries)
     {
         var compared = _loss.Compare(rows).sum();
-        var sum = every == 1 ? compared : compared.mul(_every);
+        var sum = every == 1 ? compared : compared.mul(every);
         var reduced = reduction switch
         {
             Reduction.Mean => sum / queries,
@@ -32,6 +30,4 @@ internal sealed class ContrastiveTerm(double weight, int negatives, double tau, 
         };
         return new LossTerm(Objectives.Contrastive.Metric, weight, reduced);
     }
-
-    public void Dispose() => _every.Dispose();
 }

@@ -9,7 +9,7 @@ namespace DivCo.Tasks.Gan;
 /// term, write a class derived from <see cref="DiversityTerm"/>, and declare it in <see cref="Objectives"/>. Tasks need no change.
 /// Terms with the weight 0 are left out, with the latents and images that only they need.
 /// </summary>
-internal sealed class DiversityTerms : IDisposable
+internal sealed class DiversityTerms
 {
     private static readonly Dictionary<Objective, DiversityTerm> _terms = new()
     {
@@ -97,11 +97,9 @@ internal sealed class DiversityTerms : IDisposable
                 from direction in Enumerable.Range(0, directions)
                 let own = term.SumNames.ToDictionary(name => name, name => means[Qualify(name, objective, direction)])
                 select term.Loss(own);
-            yield return new LossTerm(objective.Metric, weight, losses.Aggregate(Layers.Add));
+            yield return new LossTerm(objective.Metric, weight, losses.Aggregate(add));
         }
     }
-
-    public void Dispose() => Contrast?.Dispose();
 
     private static string Qualify(string name, Objective objective, int direction) =>
         $"{objective.Name}/{direction}/{name}";

@@ -9,15 +9,10 @@ namespace DivCo.Tasks.Gan;
 /// </summary>
 internal static class GaussianPrior
 {
-    private static readonly Scalar One = 1.ToScalar();
-    private static readonly Scalar Two = 2.ToScalar();
-    private static readonly Scalar Half = 0.5.ToScalar();
-    private static readonly Scalar MinusHalf = (-0.5).ToScalar();
-
     /// <summary>Draws latents from an encoder's distributions: mean + noise * standard deviation.</summary>
     /// <param name="noise">Standard normal noise, [rows, latent dim].</param>
     public static Tensor Sample(Tensor mean, Tensor logVariance, Tensor noise) =>
-        Layers.Add(mean, noise * logVariance.mul(Half).exp());
+        mean + (noise * (logVariance * 0.5).exp());
 
     /// <summary>
     /// Returns the Kullback-Leibler divergence of N(mean, exp(log variance)) from N(0, I): -1/2 (1 + log variance - mean^2 - exp(log variance)),
@@ -29,11 +24,11 @@ internal static class GaussianPrior
     {
         var m = mean.to(float64);
         var v = logVariance.to(float64);
-        return (v - (m * m) - v.exp()).add(One, One).sum().mul(MinusHalf);
+        return (v - (m * m) - v.exp() + 1).sum() * -0.5;
     }
 
     /// <summary>
     /// Returns the sum of squares over all elements, in float64. Used instead of <see cref="Divergence"/> for encoders that return no variance.
     /// </summary>
-    public static Tensor SquaredNorm(Tensor codes) => codes.to(float64).pow(Two).sum();
+    public static Tensor SquaredNorm(Tensor codes) => codes.to(float64).square().sum();
 }

@@ -82,13 +82,13 @@ internal sealed class GradientLayout
         var offset = GradientLength;
         foreach (var call in calls)
         {
-            sum.narrow(0, offset, call.Layout.Length).add_(call.Buffer, Layers.One);
+            sum.narrow(0, offset, call.Layout.Length).add_(call.Buffer);
             offset += call.Layout.Length;
         }
 
         if (term is not null)
         {
-            Term(sum)!.add_(term.to(float32), Layers.One);
+            Term(sum)!.add_(term.to(float32));
         }
     }
 
@@ -103,13 +103,12 @@ internal sealed class GradientLayout
         foreach (var (tensors, calls) in _update.RunningStatistics)
         {
             var length = tensors.Layout.Length;
-            using var contributions = (calls * shards).ToScalar();
             means.Add(
                 sum.narrow(0, offset, calls * length)
                     .view(calls, length)
                     .to(float64)
                     .sum(dim: 0)
-                    .div(contributions)
+                    .div(calls * shards)
                     .to(float32)
             );
             offset += calls * length;

@@ -15,7 +15,7 @@ namespace DivCo.Tasks.Gan;
 internal sealed class GradientSum(int capacity, ComputeDevice device) : IDisposable
 {
     // Adding a number to -0 never changes its bits, but +0 + -0 is +0.
-    private static readonly Scalar _nothing = double.NegativeZero.ToScalar();
+    private const double Nothing = double.NegativeZero;
 
     private readonly List<Tensor> _buffers = [];
     private readonly Stack<Tensor> _free = [];
@@ -54,7 +54,7 @@ internal sealed class GradientSum(int capacity, ComputeDevice device) : IDisposa
         else
         {
             var buffer = Rent();
-            accumulate(View(buffer).fill_(_nothing));
+            accumulate(View(buffer).fill_(Nothing));
             _tree.Put(leaf, buffer);
         }
     }
@@ -83,7 +83,7 @@ internal sealed class GradientSum(int capacity, ComputeDevice device) : IDisposa
 
     private Tensor AddInPlace(Tensor left, Tensor right)
     {
-        View(left).add_(View(right), Layers.One);
+        View(left).add_(View(right));
         _free.Push(right);
         return left;
     }

@@ -122,7 +122,7 @@ internal sealed class RankExchange : IDisposable
         var peers = Array.FindAll(_group, rank => rank != self && (HasPart(rank) || HasPart(self)));
 
         // 1. Fetch this rank's part from the other GPUs of the group, and add as far as the tree allows.
-        var tree = new ReductionTree<Tensor>(Layers.Add);
+        var tree = new ReductionTree<Tensor>(add);
         var fetched = _copies?.Swap(first, peers, PartsFor, (_, _, given) => _device.Empty(given.Shape, given.dtype));
         foreach (var (node, sum) in PartsFor(self).Concat(fetched ?? []))
         {

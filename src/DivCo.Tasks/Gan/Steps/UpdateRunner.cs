@@ -119,7 +119,7 @@ internal sealed class UpdateRunner : IDisposable
     /// <summary>Returns the tensor that has the sums over all shards after the exchange, float64.</summary>
     private Tensor SumStatistics(GanUpdate update, Dictionary<int, ShardOutput> outputs, Action<Exchange> exchange)
     {
-        var tree = new ReductionTree<Tensor>(Layers.Add);
+        var tree = new ReductionTree<Tensor>(add);
         foreach (var shard in _own)
         {
             tree.Put(TreeNode.Leaf(shard), outputs.GetValueOrDefault(shard)?.Statistics?.detach().contiguous());

@@ -59,11 +59,11 @@ internal sealed class DiscriminatorAugmentation(ulong seed)
         var brightness = spread(drawn[0]);
         var saturation = spread(drawn[1]);
         var contrast = spread(drawn[2]);
-        var x = Layers.Add(images, brightness);
+        var x = images + brightness;
         var grey = x.mean([1], keepdim: true);
-        x = Layers.Add((x - grey) * saturation, grey);
+        x = ((x - grey) * saturation) + grey;
         var mean = x.mean([1, 2, 3], keepdim: true);
-        x = Layers.Add((x - mean) * contrast, mean);
+        x = ((x - mean) * contrast) + mean;
         return Move(x, drawn, spread);
     }
 

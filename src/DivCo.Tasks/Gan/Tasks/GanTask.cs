@@ -30,7 +30,7 @@ internal abstract class GanTask : IDisposable
         Type = type ?? float32;
         Grid = new ShardGrid(config.DataShards, config.NegativeShards);
         Inputs = Own(new InputFeed(device));
-        Terms = Own(new DiversityTerms(config));
+        Terms = new DiversityTerms(config);
         Adversarial = new AdversarialLoss(config.Adversarial);
         Latents = new ShardLatents(config, Grid, Terms.Contrast is not null, Terms.SecondCode);
     }

@@ -97,7 +97,7 @@ internal sealed class FixedFilters : ILayoutNet
     private static Tensor Draw(int layer, int inputs, int outputs, ComputeDevice device)
     {
         using var scope = NewDisposeScope();
-        using var scale = Math.Sqrt(2.0 / (9 * inputs)).ToScalar();
+        var scale = Math.Sqrt(2.0 / (9 * inputs));
         var values = new float[outputs * inputs * 9];
         NormalDistribution.Draw(new PhiloxSequence(seed: 0, StreamPurpose.FixedFilter), 0, layer, 0, values);
         var filters = device.From<float>(values, outputs, inputs, 3, 3);
@@ -114,11 +114,7 @@ internal sealed class FixedFilters : ILayoutNet
     }
 
     /// <summary>Scales features, so that their share of a distance doesn't depend on their number. They stay near 1, as the kernel distance expects.</summary>
-    private Tensor Weigh(Tensor features, double weight)
-    {
-        using var factor = (weight * Math.Sqrt((double)Length / features.shape[1]) / TextureWeight).ToScalar();
-        return features.mul(factor);
-    }
+    private Tensor Weigh(Tensor features, double weight) => features * (weight * Math.Sqrt((double)Length / features.shape[1]) / TextureWeight);
 
     /// <summary>Returns the magnitudes of each layer's responses, [patches, filters, h, w].</summary>
     private List<Tensor> Respond(Tensor maps)

@@ -18,7 +18,7 @@ internal sealed class PhotoFeatures(ImageSize size, int stages, ComputeDevice de
     private const int MostPixels = 64 * 64;
     private const int Patch = 32;
 
-    private static readonly Scalar _tiny = 1e-10.ToScalar();
+    private const double Tiny = 1e-10;
 
     private readonly ResNet18 _net = new(stages, device);
 
@@ -49,8 +49,8 @@ internal sealed class PhotoFeatures(ImageSize size, int stages, ComputeDevice de
     /// <summary>Flattens maps to vectors of length 1, in which all positions have the same weight.</summary>
     public static Tensor Normalise(Tensor maps)
     {
-        using var positions = Layers.SizeOf(maps).Pixels.ToScalar();
-        var squares = maps.mul(maps).sum(dim: 1, keepdim: true).clamp_min(_tiny);
+        var positions = Layers.SizeOf(maps).Pixels;
+        var squares = maps.mul(maps).sum(dim: 1, keepdim: true).clamp_min(Tiny);
         return (maps / squares.mul(positions).sqrt()).flatten(1);
     }
 

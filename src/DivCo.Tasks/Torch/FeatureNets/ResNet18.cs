@@ -16,7 +16,7 @@ internal sealed class ResNet18 : IDisposable
 {
     private const string Sha256 = "90720d879a1bbe51b17869fd0c3f8a97eda70af9e908bcc6ba68af985dea802b";
 
-    private static readonly Scalar _halfRange = 127.5.ToScalar();
+    private const double HalfRange = 127.5;
     private static readonly Lazy<byte[]> _weights = new(
         () => ReadWeights(Path.Combine(AppContext.BaseDirectory, FeatureSource.ResNetFile)),
         LazyThreadSafetyMode.PublicationOnly
@@ -82,7 +82,7 @@ internal sealed class ResNet18 : IDisposable
     public List<Tensor> Forward(Tensor images)
     {
         using var scope = NewDisposeScope();
-        var x = PutChannelsLast(_offset.add(images.flip(1), _halfRange));
+        var x = PutChannelsLast(_offset.add(images.flip(1), HalfRange));
         x = functional.max_pool2d(_stem.Apply(x), [3, 3], [2, 2], [1, 1]).relu_();
         List<Tensor> results = [];
         foreach (var blocks in _stages)
@@ -107,6 +107,6 @@ internal sealed class ResNet18 : IDisposable
     private sealed record Block(Layer? Shortcut, Layer First, Layer Second)
     {
         public Tensor Apply(Tensor x) =>
-            Second.Apply(First.Apply(x).relu_()).add_(Shortcut?.Apply(x) ?? x, Layers.One).relu_();
+            Second.Apply(First.Apply(x).relu_()).add_(Shortcut?.Apply(x) ?? x).relu_();
     }
 }

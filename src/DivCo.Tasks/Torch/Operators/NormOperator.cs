@@ -111,18 +111,16 @@ internal static unsafe class NormOperator
     /// <summary>Computes the gradients with libtorch's operators, so that they can be differentiated again.</summary>
     private static Tensor?[] RecordBackward(Norm norm, Tensor gradient)
     {
-        using var epsilon = NormShape.Epsilon.ToScalar();
-        using var slope = norm.Slope.ToScalar();
         long[] axes = [.. Enumerable.Range(0, 4).Where(axis => axis >= 2 || norm.Means.Shape[axis] == 1)];
         var deviations = norm.X - norm.X.mean(axes, keepdim: true);
-        var inverses = (deviations * deviations).mean(axes, keepdim: true).add(epsilon, Layers.One).rsqrt();
+        var inverses = (deviations * deviations).mean(axes, keepdim: true).add(NormShape.Epsilon).rsqrt();
         var normalised = deviations * inverses;
 
         // The forward pass has decided on which side of the activation each value lies.
         var y = ChannelsLast.Create(norm.X.Shape);
         var again = norm with { Means = norm.Means.clone(), Variances = norm.Variances.clone(), Slope = 0 };
         OwnOperators.Kernels.Normalize(again.Shape, again.Locate(), Locate(y), CpuThreads.Team);
-        var ofZ = where(y.to(ScalarType.Bool), gradient, gradient.mul(slope));
+        var ofZ = where(y.to(ScalarType.Bool), gradient, gradient.mul(norm.Slope));
 
         var scaled = norm.HasScales ? ofZ * norm.Scales.reshape(-1, norm.Shape.Channels, 1, 1) : ofZ;
         var along = normalised * (scaled * normalised).mean(axes, keepdim: true);

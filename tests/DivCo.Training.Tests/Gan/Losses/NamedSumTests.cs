@@ -14,7 +14,7 @@ public sealed class NamedSumTests
         using var scope = NewDisposeScope();
         var first = NamedSum.Pack(_names, [new("fake", tensor(1.0), 1), new("real", tensor(6.0), 2)])!;
         var second = NamedSum.Pack(_names, [new("fake", tensor(7.0), 3)])!;
-        var means = NamedSum.ComputeMeans(_names, Layers.Add(first, second));
+        var means = NamedSum.ComputeMeans(_names, first + second);
         Assert.Equal(3, means["real"].item<double>());
         Assert.Equal(2, means["fake"].item<double>());
     }

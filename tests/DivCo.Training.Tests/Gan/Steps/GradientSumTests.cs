@@ -29,7 +29,7 @@ public sealed class GradientSumTests
             var own = ShardRanges.For(shards.Length, ranks, communicator.Rank);
             foreach (var shard in Enumerable.Range(own.Start, own.Count))
             {
-                gradient.Add(shard, sum => sum.add_(ComputeDevice.Cpu.From<float>(shards[shard], length), Layers.One));
+                gradient.Add(shard, sum => sum.add_(ComputeDevice.Cpu.From<float>(shards[shard], length)));
             }
 
             var total = exchange.IsAlone ? gradient.Root(shards.Length) : gradient.ReserveTotal();

@@ -17,7 +17,7 @@ internal sealed class DcganDiscriminator : IDiscriminator
     private const string Prefix = "discriminator";
     private const string ClassVectors = Prefix + ".classes";
 
-    private static readonly Scalar _projectionGain = 4.ToScalar();
+    private const int ProjectionGain = 4;
 
     private readonly ModelConfig _model;
     private readonly long[] _channels;
@@ -73,7 +73,7 @@ internal sealed class DcganDiscriminator : IDiscriminator
             if (Projects)
             {
                 var vectors = select(labels).mm(parameters[$"{ClassVectors}.weight"]);
-                logits = logits.add((vectors * selected.mean([2, 3])).sum(dim: 1), _projectionGain);
+                logits = logits.add((vectors * selected.mean([2, 3])).sum(dim: 1), ProjectionGain);
             }
 
             return new Judgement(logits, selected);

@@ -16,7 +16,7 @@ internal sealed class DcganGenerator : IGenerator
     private const string Prefix = "generator";
 
     /// <summary>One-hot labels are much shorter than latents, so a generator would be slow to notice them.</summary>
-    private static readonly Scalar _labelGain = 3.ToScalar();
+    private const int LabelGain = 3;
 
     private readonly ModelConfig _model;
     private readonly long[] _channels;
@@ -58,7 +58,7 @@ internal sealed class DcganGenerator : IGenerator
     {
         var labels = LatentRows.Expand(conditions, latents.Shape[0], order);
         var norms = new NormLayers(_model.Norm, statistics);
-        var x = cat([latents, Resizes ? labels.mul(_labelGain) : labels], 1).view(latents.Shape[0], -1, 1, 1);
+        var x = cat([latents, Resizes ? labels.mul(LabelGain) : labels], 1).view(latents.Shape[0], -1, 1, 1);
         foreach (var layer in Layers)
         {
             var name = Layer(layer);

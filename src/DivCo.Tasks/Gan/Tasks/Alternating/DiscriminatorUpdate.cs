@@ -63,7 +63,7 @@ internal sealed class DiscriminatorUpdate(
 
     protected override IReadOnlyList<LossTerm> CreateTerms(IReadOnlyDictionary<string, Tensor> means)
     {
-        List<LossTerm> terms = [new(LossName, 1, Layers.Add(means[Real], means[Fake]))];
+        List<LossTerm> terms = [new(LossName, 1, means[Real] + means[Fake])];
         if (config.R1 > 0)
         {
             terms.Add(new(MetricNames.LossR1, config.R1 / 2, means[Penalty]));

@@ -15,7 +15,7 @@ internal sealed class ModulatedUNet : IGenerator
     private const string ToImage = "generator.to_image";
 
     /// <summary>Keeps the scales near 1, and the shifts near 0, at the start.</summary>
-    private static readonly Scalar _styleGain = 0.3.ToScalar();
+    private const double StyleGain = 0.3;
 
     private readonly ModelConfig _model;
     private readonly int _depth;
@@ -62,10 +62,10 @@ internal sealed class ModulatedUNet : IGenerator
         {
             using var scope = NewDisposeScope();
             var skip = levels[level - 1];
-            var style = Layers.Linear(parameters, Style(level), latents).mul(_styleGain);
+            var style = Layers.Linear(parameters, Style(level), latents).mul(StyleGain);
             var scaleAndShift = style.view(latents.Shape[0], 2, -1).unbind(1);
             x = Layers.ResizeAndConvolve(parameters, Up(level), x, Layers.SizeOf(skip));
-            var scales = scaleAndShift[0].add(Layers.One, Layers.One);
+            var scales = scaleAndShift[0].add(1);
             x = Norms.Instance(level == _depth ? Expand(x) : x, scales, scaleAndShift[1], Activation.Relu);
             x = level > 1 ? cat([x, Expand(skip)], 1) : x;
             x.MoveToOuterDisposeScope();

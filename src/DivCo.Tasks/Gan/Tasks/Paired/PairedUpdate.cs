@@ -66,7 +66,7 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
             new(
                 DiscriminatorLoss,
                 1,
-                Layers.Add(Sum(Quantity.Real, Quantity.OtherReal), Sum(Quantity.Fake, Quantity.RandomFake))
+                Sum(Quantity.Real, Quantity.OtherReal) + Sum(Quantity.Fake, Quantity.RandomFake)
             )
             {
                 Loss = DiscriminatorLoss,
@@ -82,7 +82,7 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
         Tensor Sum(string first, string ofSecondDiscriminator) =>
             networks.RandomDiscriminator is null
                 ? means[first]
-                : Layers.Add(means[first], means[ofSecondDiscriminator]);
+                : means[first] + means[ofSecondDiscriminator];
     }
 
     /// <summary>Estimates the latents of images. The encoder's parameters are constants here, so the encoder gets no gradient.</summary>

@@ -45,7 +45,7 @@ internal sealed class ResNetEncoder(ModelConfig model)
             var means = nn.functional.avg_pool2d(residual, [2, 2], [1, 1], [1, 1], false, count_include_pad: true);
             residual = Layers.Convolve(parameters, $"{Block(block)}.layer2", means, stride: 2, padding: 0);
             var shortcut = Layers.Convolve(parameters, $"{Block(block)}.shortcut", Layers.Pool(x, 2), padding: 0);
-            x = Layers.Add(residual, shortcut);
+            x = residual + shortcut;
         }
 
         var pooled = Layers.PoolToGrid(Layers.LeakyRelu(x), cells: 1).flatten(1);

@@ -51,7 +51,7 @@ internal sealed class AttributeEncoder
 
         // DRIT pools the result of a convolution. Pooling its input instead gives the same values with a quarter of the multiplications.
         var means = functional.avg_pool2d(Layers.PadReflected(inner, 1), 2, 1);
-        return Layers.Add(Layers.Convolve(parameters, $"{block}.layer2", means, stride: 2, padding: 0), shortcut);
+        return Layers.Convolve(parameters, $"{block}.layer2", means, stride: 2, padding: 0) + shortcut;
     }
 
     private static string Name(Domain domain) => domain == Domain.A ? $"{Prefix}.a" : $"{Prefix}.b";

@@ -34,7 +34,7 @@ internal sealed class ContentDiscriminatorUpdate(
             fakes: a,
             _bce
         );
-        var sum = Layers.Add(ofA, ofB);
+        var sum = ofA + ofB;
         return new ShardOutput(Pack([new(LossName, sum, inputs.Samples)]), Rows: null, []);
     }
 
@@ -71,13 +71,13 @@ internal sealed class ImageDiscriminatorUpdate(
     private Tensor SumLosses(DiscriminatorLoss loss, int shard)
     {
         var (reals, fakes) = loss.Images(shard);
-        using var latents = (fakes.Shape[0] / reals.Shape[0]).ToScalar();
+        var latents = fakes.Shape[0] / reals.Shape[0];
         var (real, fake) = DiscriminatorLosses.Sum(
             images => loss.Network.Forward(networks.DiscriminatorParameters.Leaves, images),
             inputs.Augment(shard, reals, real: true),
             inputs.Augment(shard, fakes, real: false),
             adversarial
         );
-        return real.add(fake.div(latents), Layers.One);
+        return real + (fake / latents);
     }
 }

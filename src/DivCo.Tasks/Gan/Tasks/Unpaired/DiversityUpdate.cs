@@ -90,15 +90,12 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
         List<NamedSum> sums = [];
         if (HasCycleTerm)
         {
-            using var elements = (Config.Model.Channels * Config.Model.ImageSize.Pixels).ToScalar();
+            var elements = Config.Model.Channels * Config.Model.ImageSize.Pixels;
             var distance = Reconstruct(inputs.SliceOf(shard), order, reals, images);
             sums.Add(new(Cycle, distance.div(elements), inputs.Samples));
         }
 
-        var judged = Layers.Add(
-            AdversarialLossSum(shard, Domain.A, images[0], order),
-            AdversarialLossSum(shard, Domain.B, images[1], order)
-        );
+        var judged = AdversarialLossSum(shard, Domain.A, images[0], order) + AdversarialLossSum(shard, Domain.B, images[1], order);
         sums.Add(new(Adversarial, judged, inputs.Samples));
         return [.. sums, .. Shown(Domain.A), .. Shown(Domain.B)];
 
@@ -150,7 +147,7 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
                 var latents = Task.Device.Zeros([inputs.Samples, Task.LatentDim], Task.Type);
                 return Distance.Sum(Translate(domain, images, noise, latents), reals[(int)domain]);
             })
-            .Aggregate(Layers.Add);
+            .Aggregate(add);
 
     /// <summary>
     /// Returns the features in the order of <see cref="LatentRows.Contrast"/>: queries, positives, first negatives and so on. In each of these

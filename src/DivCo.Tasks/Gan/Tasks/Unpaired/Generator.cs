@@ -79,7 +79,7 @@ internal sealed class Generator
         Tensor latents
     )
     {
-        var x = Layers.Add(maps, ConvolveLatents(parameters[$"{Layer(domain, 1)}.weight"], latents, maps));
+        var x = maps + ConvolveLatents(parameters[$"{Layer(domain, 1)}.weight"], latents, maps);
         x = Norms.Layer(parameters, $"{Layer(domain, 1)}.norm", x, Activation.Relu);
         x = Layers.ConvolveTransposed(parameters, Layer(domain, 2), Layers.AppendLatents(x, latents), kernel: 3);
         x = Norms.Layer(parameters, $"{Layer(domain, 2)}.norm", x, Activation.Relu);
@@ -88,7 +88,7 @@ internal sealed class Generator
         var last = Layer(domain, 3);
         var weights = parameters[$"{last}.weight"].split([x.Shape[1], latents.Shape[1]]);
         var shift = addmm(parameters[$"{last}.bias"], latents, weights[1].flatten(1), 1, 1);
-        x = Layers.Add(Layers.ConvolveTransposed(x, weights[0], bias: null), shift.view(latents.Shape[0], -1, 1, 1));
+        x = Layers.ConvolveTransposed(x, weights[0], bias: null) + shift.view(latents.Shape[0], -1, 1, 1);
         return LayerWatch.Note(last, x).tanh();
     }
 

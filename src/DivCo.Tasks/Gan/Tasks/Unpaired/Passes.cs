@@ -30,7 +30,7 @@ internal static class Translation
     )
     {
         var content = ContentEncoder.Forward(encoder, OtherDomain(domain), images);
-        content = noise is null ? content : Layers.Add(content, noise);
+        content = noise is null ? content : content + noise;
         return Generator.Forward(generator, domain, content, latents, order);
     }
 
@@ -117,7 +117,7 @@ internal sealed class AttributePass : IDisposable
         );
         var content = ContentEncoder
             .Forward(_networks.ContentEncoderParameters.Leaves, domain, images)
-            .add(_inputs.ContentNoise(domain, call, _slice), Layers.One);
+            .add(_inputs.ContentNoise(domain, call, _slice));
         return new Parts(
             content,
             mean,

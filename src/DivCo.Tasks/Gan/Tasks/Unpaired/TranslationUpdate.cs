@@ -37,7 +37,7 @@ internal sealed class TranslationUpdate(
         var pass = passes(shard);
         var a = OfDomain(shard, Domain.A, pass[Domain.A]);
         var b = OfDomain(shard, Domain.B, pass[Domain.B]);
-        var sums = a.Keys.Select(name => new NamedSum(name, Layers.Add(a[name], b[name]), inputs.Samples));
+        var sums = a.Keys.Select(name => new NamedSum(name, a[name] + b[name], inputs.Samples));
         return new ShardOutput(Pack([.. sums]), Rows: null, []);
     }
 

@@ -140,7 +140,7 @@ internal sealed class UnpairedTask : GanTask
                     domain,
                     _inputs.ContentImages(domain, update, slice)
                 )
-                .add(_inputs.ContentNoise(domain, EncoderCall.FirstContentUpdate + update, slice), Layers.One);
+                .add(_inputs.ContentNoise(domain, EncoderCall.FirstContentUpdate + update, slice));
         }
     }
 }

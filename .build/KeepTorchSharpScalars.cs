@@ -1,0 +1,78 @@
+using System;
+using System.IO;
+using System.Linq;
+using Microsoft.Build.Framework;
+using Microsoft.Build.Utilities;
+using Mono.Cecil;
+using Mono.Cecil.Cil;
+
+/// <summary>
+/// Build task that patches a copy of TorchSharp.dll, so that the garbage collector can't free a Scalar while libtorch reads it. TorchSharp 0.107
+/// passes a Scalar's handle to libtorch, and doesn't keep the Scalar. In the copy, each thread keeps the last ones whose handles it has read.
+/// </summary>
+public class KeepTorchSharpScalars : Task
+{
+    /// <summary>A power of two. One call of libtorch takes a few Scalars at most.</summary>
+    private const int Kept = 64;
+
+    [Required]
+    public string Source { get; set; }
+
+    [Required]
+    public string Destination { get; set; }
+
+    public override bool Execute()
+    {
+        using var module = ModuleDefinition.ReadModule(Source);
+        var scalar = module.GetType("TorchSharp.Scalar");
+        var getter = scalar.Methods.Single(method => method.Name == "get_Handle").Body;
+        var first = getter.Instructions[0];
+        foreach (var instruction in CreateKeeping(scalar))
+        {
+            getter.GetILProcessor().InsertBefore(first, instruction);
+        }
+
+        // Don't overwrite the existing file. It may be a hard link to a file in another output folder, which would change too.
+        Directory.CreateDirectory(Path.GetDirectoryName(Destination));
+        File.Delete(Destination);
+        module.Write(Destination);
+        return true;
+    }
+
+    /// <summary>Returns the instructions of <c>(recent ??= new Scalar[Kept])[++count % Kept] = this;</c></summary>
+    private static Instruction[] CreateKeeping(TypeDefinition scalar)
+    {
+        var recent = AddThreadStatic(scalar, "recent", new ArrayType(scalar));
+        var count = AddThreadStatic(scalar, "count", scalar.Module.TypeSystem.Int32);
+        var store = Instruction.Create(OpCodes.Ldsfld, recent);
+        return new[]
+        {
+            Instruction.Create(OpCodes.Ldsfld, recent),
+            Instruction.Create(OpCodes.Brtrue, store),
+            Instruction.Create(OpCodes.Ldc_I4, Kept),
+            Instruction.Create(OpCodes.Newarr, scalar),
+            Instruction.Create(OpCodes.Stsfld, recent),
+            store,
+            Instruction.Create(OpCodes.Ldsfld, count),
+            Instruction.Create(OpCodes.Ldc_I4_1),
+            Instruction.Create(OpCodes.Add),
+            Instruction.Create(OpCodes.Dup),
+            Instruction.Create(OpCodes.Stsfld, count),
+            Instruction.Create(OpCodes.Ldc_I4, Kept - 1),
+            Instruction.Create(OpCodes.And),
+            Instruction.Create(OpCodes.Ldarg_0),
+            Instruction.Create(OpCodes.Stelem_Ref),
+        };
+    }
+
+    private static FieldDefinition AddThreadStatic(TypeDefinition owner, string name, TypeReference type)
+    {
+        var module = owner.Module;
+        var attribute = new TypeReference("System", nameof(ThreadStaticAttribute), module, module.TypeSystem.CoreLibrary);
+        var constructor = new MethodReference(".ctor", module.TypeSystem.Void, attribute) { HasThis = true };
+        var field = new FieldDefinition(name, FieldAttributes.Private | FieldAttributes.Static, type);
+        field.CustomAttributes.Add(new CustomAttribute(constructor));
+        owner.Fields.Add(field);
+        return field;
+    }
+}
