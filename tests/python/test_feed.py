@@ -14,7 +14,17 @@ import torch
 from assertions import assert_mentions
 from divco._child.process import user_warnings
 from divco._core.errors import AloneError, StepError
-from fed_steps import Noisy, create_main, open_trial, run_script, run_sharded, run_trial, select, shorten
+from fed_steps import (
+    Noisy,
+    create_main,
+    open_trial,
+    run_script,
+    run_sharded,
+    run_trial,
+    select,
+    shorten,
+    split_by_worker,
+)
 from torch import distributed
 from torch.utils.data import (
     BatchSampler,
@@ -22,6 +32,7 @@ from torch.utils.data import (
     DataLoader,
     Dataset,
     DistributedSampler,
+    IterableDataset,
     Subset,
     WeightedRandomSampler,
     get_worker_info,
@@ -119,8 +130,26 @@ class Doubling(DataLoader):
         return (2 * batch for batch in super().__iter__())
 
 
+class Rotating(IterableDataset):
+    """Counts its passes and shuffles its values in place, which only lasts in persistent workers."""
+
+    def __init__(self):
+        self.values = list(range(8))
+        self.passes = 0
+
+    def __iter__(self):
+        self.passes += 1
+        random.shuffle(self.values)
+        return (value + self.passes * get_worker_info().seed % 97 for value in split_by_worker(self.values))
+
+
 def shuffled(**options):
     return DataLoader(Noisy(), 2, shuffle=True, **options)
+
+
+def look_into(loader):
+    next(iter(loader))
+    return loader
 
 
 LOADERS = {
@@ -137,6 +166,12 @@ LOADERS = {
     "worker_init_fn": lambda: DataLoader(Opened(), 2, num_workers=2, worker_init_fn=open_in_worker),
     "wrapper": lambda: Wrapper(shuffled()),
     "wrapper with workers": lambda: Wrapper(shuffled(num_workers=2)),
+    "wrapper with persistent workers": lambda: Wrapper(shuffled(num_workers=2, persistent_workers=True)),
+    "persistent stream": lambda: DataLoader(Rotating(), 2, num_workers=2, persistent_workers=True),
+    "started in the setup": lambda: look_into(shuffled(num_workers=2, persistent_workers=True)),
+    "wrapper started in the setup": lambda: look_into(
+        Wrapper(DataLoader(Noisy(), batch_sampler=Buckets(), num_workers=1, persistent_workers=True))
+    ),
     "subclass": lambda: Doubling(Noisy(), 2, shuffle=True),
 }
 
@@ -157,10 +192,17 @@ class TestOneShard:
         main = create_main(LOADERS[name], create_validation=lambda: DataLoader(Noisy(3), shuffle=True))
         assert run_trial(main, 14, kills=[5, 6])[0] == run_script(main, 14)
 
-    def test_a_validation_with_persistent_workers_draws_their_seed_only_once(self):
-        main = create_main(
-            shuffled, create_validation=lambda: DataLoader(range(2), num_workers=1, persistent_workers=True)
-        )
+    def test_the_persistent_workers_of_a_validation_draw_on(self):
+        def main():
+            held_out = DataLoader(Noisy(9), num_workers=2, persistent_workers=True)
+
+            def validate():
+                torch.manual_seed(torch.randint(99, ()) + shorten(next(iter(held_out))))
+                return {"error": 0}
+
+            loop = create_main(shuffled)()
+            return divco.Loop(loop.train_step, loop.load_data(), validate=validate)
+
         assert run_trial(main, 19, kills=[7])[0] == run_script(main, 19)
 
     @pytest.mark.parametrize("workers", [{}, {"num_workers": 2}])

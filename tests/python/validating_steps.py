@@ -112,8 +112,7 @@ def create_loop(case):
 
     points = Points(first=0, count=4 * SHARDS * EPOCH_STEPS)
     loader = DataLoader(points, 4, sampler=DistributedSampler(points))
-    noise = 0 if case.has_persistent_workers else 0.3  # divco starts those anew, with other numbers
-    held_out = Points(first=100, count=24, noise=noise, has_cache=case.has_cache)
+    held_out = Points(first=100, count=24, noise=0.3, has_cache=case.has_cache)
     sampler = DistributedSampler(held_out, shuffle=False) if case.readers == "all" else None
     workers = {"num_workers": case.workers, "persistent_workers": case.has_persistent_workers}
     val_loader = DataLoader(held_out, 4, sampler=sampler, **workers)

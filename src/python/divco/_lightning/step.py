@@ -383,8 +383,8 @@ class LightningStep(nn.Module):
         self.module._metric_attributes = None  # its keys are addresses
         trainer._last_val_time = 0.0
         if validation._data_fetcher is not None:
-            validation._data_fetcher.teardown()
             validation._data_fetcher = None
+            _drop_iterators(validation._combined_loader)
 
     @contextlib.contextmanager
     def _calling_on_exception(self) -> Iterator[None]:
@@ -422,6 +422,13 @@ def adapt(module: nn.Module, fit: Fit | None, data: object, length: Length, devi
     # Messages name a step after its class.
     kind = type(type(module).__name__, (LightningStep,), {"__module__": __name__})
     return kind(lightning, module, fit or Fit(), loaders, length, device)
+
+
+def _drop_iterators(loaders: Any) -> None:
+    """Unlike `CombinedLoader.reset`, this leaves persistent workers running, because their generators are state."""
+    if loaders._iterator is not None:
+        loaders._iterator.reset()
+        loaders._iterator = None
 
 
 def _merge(outputs: list[Mapping[str, Any]]) -> dict[str, Any]:

@@ -22,6 +22,7 @@ from torch import Tensor
 from divco._bundle.sources import is_own
 from divco._core.errors import PRIVATE_FILES
 from divco._state import objects
+from divco._state.object_graph import is_own_class
 
 POSITIONS = ("step", "epoch", "batch_idx", "is_last_batch")
 """The parameters for which divco passes a loop's body a value."""
@@ -211,6 +212,8 @@ def _find_functions(roots: list[object], files: set[str]) -> list[types.Function
             if is_users(value.__code__.co_filename):
                 functions.append(value)
                 parts += map(value.__globals__.get, _list_globals(value))
+        elif issubclass(kind, type):  # a library's class leads to all of PyTorch, and to nothing of the user's
+            parts = gc.get_referents(value) if is_own_class(value) else []
         elif not issubclass(kind, (types.ModuleType, types.FrameType)):
             parts = gc.get_referents(value)
         if len(parts) <= _MOST_ITEMS:

@@ -175,8 +175,8 @@ class Cursor:
         if self._plan.needs_ends and self._length not in (None, self._taken):
             raise self._refuse_length(found=self._taken)
         order = self._passes.iteration.order
-        self._passes.end()
-        self._start = Position(self._start.epoch + 1, objects=self._objects.capture(), order=order)
+        kept = self._passes.end()
+        self._start = Position(self._start.epoch + 1, objects=self._objects.capture(), order=order, kept=kept)
         self._taken = 0
 
     def _refuse_length(self, found: int | None) -> StepError:

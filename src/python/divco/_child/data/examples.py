@@ -19,6 +19,8 @@ import torch
 from torch.utils.data import DataLoader, Dataset
 from torch.utils.data._utils import worker
 
+from divco._child.data import persistent_workers
+from divco._child.data.position import Kept
 from divco._child.process import forks, signals, slow_reads
 from divco._child.training.generators import Generators, States
 from divco._core import switches
@@ -156,13 +158,19 @@ class Workers:
         generators: Those of this process. The workers inherit them, and PyTorch then seeds the global ones.
         seeder: PyTorch draws the workers' seeds from it.
         states: Each worker goes on with these generators, unless it has None.
+        started: The workers that the setup has started. Those without `states` go on with their generators.
 
     Attributes:
         states: Each worker's generators after its latest batch that `receive` has returned.
     """
 
     def __init__(
-        self, reader: Reader, generators: Generators, seeder: torch.Generator, states: Sequence[States | None]
+        self,
+        reader: Reader,
+        generators: Generators,
+        seeder: torch.Generator,
+        states: Sequence[States | None],
+        started: Kept | None = None,
     ):
         self.states = list(states)
         self._reader = reader
@@ -170,7 +178,7 @@ class Workers:
         self._received = 0
         self._answers: Any = None
         loader = reader.loader
-        work = _Work(reader, generators, self.states)
+        work = _Work(reader, generators, self.states, started)
         self._loader: DataLoader[Any] = DataLoader(
             work,
             batch_size=None,
@@ -245,10 +253,11 @@ class _Tasks:
 class _Work(Dataset[Any]):
     """The Dataset of the workers' DataLoader. Its methods only run in the workers."""
 
-    def __init__(self, reader: Reader, generators: Generators, states: Sequence[States | None]):
+    def __init__(self, reader: Reader, generators: Generators, states: Sequence[States | None], started: Kept | None):
         self._reader = reader
         self._generators = generators
         self._states = states
+        self._started = started
         self._id = 0
         self._error: StepError | None = None
 
@@ -270,6 +279,8 @@ class _Work(Dataset[Any]):
                 message = f"worker_init_fn has failed with {summarize(error)}\n{format_traceback(error)}"
                 self._error = RowError(message, error)
             created = list(object_graph.walk({"worker": loader.dataset}))
+        if self._started:
+            persistent_workers.find_generators().write(self._started.workers[worker_id])
         self._generators = self._generators.extend(created)
         self._generators.write(self._states[worker_id] or {})
 

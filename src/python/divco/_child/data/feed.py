@@ -8,7 +8,7 @@ position, the feed starts the epoch again, and runs it up to there.
 import contextlib
 import dataclasses
 import time
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterator, Sequence
 from typing import Any
 
 from torch import Tensor
@@ -17,7 +17,7 @@ from divco._child.data import position as positions
 from divco._child.data.batch_values import copy_batch
 from divco._child.data.cursor import Cursor, Plan, Taken
 from divco._child.data.data_objects import DataObjects, Effects
-from divco._child.data.position import Position, Progress
+from divco._child.data.position import Kept, Position, Progress
 from divco._child.data.source import Source
 from divco._child.training.generators import Generators, States
 from divco._core.progress import report as report_progress
@@ -144,8 +144,8 @@ class Feed:
             self._end = self._record(before, lambda cursor: cursor.finish_epoch(), with_own=True)
         self._repeat(self._end)
 
-    def count_validation(self) -> None:
-        self._progress = dataclasses.replace(self._progress, validations=self._progress.validations + 1)
+    def keep_validation_workers(self, kept: Sequence[Kept | None]) -> None:
+        self._progress = dataclasses.replace(self._progress, validation_workers=kept)
 
     def read_ahead(self, step: int, count: int) -> list[Taken]:
         """Returns copies of the batches of some steps, from the next one on. The state stays."""

@@ -2,6 +2,7 @@
 
 import dataclasses
 
+from divco._child.data import persistent_workers
 from divco._child.data.data_objects import DataObjects
 from divco._child.data.feed import Feed
 from divco._child.data.loader_inputs import LoaderInputs
@@ -29,6 +30,9 @@ class OpenedData:
 
 def open_data(source: Source, step: Step, seeds: SetupSeeds, conditions: Conditions, group: Collectives) -> OpenedData:
     """All shards must call it. Raises StepError for data that can't be trained."""
+    started = persistent_workers.collect(persistent_workers.select(source.list_loaders()))
+    source = dataclasses.replace(source, started=started)
+
     # The walk leaves out a loop's loaders once it has met the loop.
     parts = {f"{_DATA}{at}": part for at, part in enumerate([source.loader, *objects.list_data(step.module)])}
     generators = Generators.find(parts | {ROOT: step.module, "optimizers": step.steppers}, step.device)

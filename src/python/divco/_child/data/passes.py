@@ -3,7 +3,7 @@
 import contextlib
 import copy
 import dataclasses
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import torch
@@ -11,7 +11,7 @@ import torch
 from divco._child.data import epochs, persistent_workers
 from divco._child.data.examples import Reader, Task, Workers, is_lost_worker
 from divco._child.data.iteration import Iteration
-from divco._child.data.position import Position
+from divco._child.data.position import Kept, Position
 from divco._child.data.source import Source
 from divco._child.process import forks, slow_reads, user_warnings
 from divco._child.training.generators import Generators, States
@@ -60,6 +60,7 @@ class Passes:
         self._shard = shard
         self._epoch = 0
         self._followers = source.list_followers()
+        self._persistent = [] if source.is_indexed else persistent_workers.select(source.list_loaders())
 
     @property
     def worker_states(self) -> tuple[States | None, ...]:
@@ -69,6 +70,7 @@ class Passes:
     def start(self, position: Position, own: range) -> Iteration:
         """Starts the epoch of a position with the present generators. `own` is that of `Iteration`."""
         self._epoch = position.epoch
+        persistent_workers.prepare(self._persistent, position.kept or self._source.started)
         self.iteration = Iteration(self._generators, position.order, own)
         self.iteration.start(self._create_iterator)
         return self.iteration
@@ -87,17 +89,17 @@ class Passes:
         """Returns the shard's next batch, once `iteration.has` it."""
         return Item(self.iteration.take(number), self._epoch, number)
 
-    def end(self) -> None:
-        """Ends the epoch, also if it has more batches."""
+    def end(self) -> Sequence[Kept | None]:
+        """Ends the epoch, also if it has more batches. Returns `Position.kept` for the next one."""
         self.iteration.close()
+        return persistent_workers.collect(self._persistent)
 
     def close(self) -> None:
-        self.end()
-        persistent_workers.end(self._source.list_loaders())
+        self.iteration.close()
+        persistent_workers.end(self._persistent)
 
     def _create_iterator(self) -> Iterator[Any]:
         epochs.set_epoch(self._followers, self._epoch)
-        persistent_workers.prepare(self._source.list_loaders(), earlier_passes=self._epoch)
         return _guard(self._source, self._epoch)
 
 
@@ -113,6 +115,7 @@ class IndexedPasses(Passes):
         self._reader = Reader(source.loader)
         self._workers: Workers | None = None
         self._seeder = torch.Generator()
+        self._started = source.started[0] if source.started else None
 
     @property
     def worker_states(self) -> tuple[States | None, ...]:
@@ -138,13 +141,13 @@ class IndexedPasses(Passes):
             batch = self._reader.read_here(task)
         return Item(batch, self._epoch, number, task.indexes)
 
-    def end(self) -> None:
-        super().end()
+    def end(self) -> Sequence[Kept | None]:
         if not self._loader.persistent_workers:
             self._close_workers()
+        return super().end()
 
     def close(self) -> None:
-        self.end()
+        super().close()
         self._close_workers()
 
     def _create_iterator(self) -> Iterator[Any]:
@@ -152,7 +155,9 @@ class IndexedPasses(Passes):
         sampler = self._source.sampler
         with _explaining_sampler():
             indexes = iter(sampler)
-            if self._workers is None:
+            if self._started:
+                self._seeder.manual_seed(self._started.seed + self._shard)
+            elif self._workers is None:
                 self._draw_seed()
                 if self._loader.num_workers:
                     indexes = iter(sampler)  # PyTorch resets an iterator with workers at once
@@ -170,7 +175,8 @@ class IndexedPasses(Passes):
 
     def _create_workers(self, position: Position) -> Workers:
         states = position.workers or [None] * self._loader.num_workers
-        self._workers = Workers(self._reader, self._generators, self._seeder, states)
+        started = None if self._shard else self._started
+        self._workers = Workers(self._reader, self._generators, self._seeder, states, started)
         return self._workers
 
     def _close_workers(self) -> None:

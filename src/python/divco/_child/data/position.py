@@ -27,6 +27,13 @@ class Note(NamedTuple):
     state: bytes
 
 
+class Kept(NamedTuple):
+    """The persistent workers of a DataLoader between two passes: their base seed, and the state of each."""
+
+    seed: int
+    workers: Sequence[States]
+
+
 @dataclasses.dataclass(frozen=True, eq=False)
 class Position:
     """All that a new process needs to give the next batch. Two positions are only equal if they are one object.
@@ -40,6 +47,7 @@ class Position:
         calls: The number of times that this epoch's iterator was called. It may have run ahead of `taken`.
         journal: Only the notes of those calls count, because the running iterator appends to this list.
         workers: For each DataLoader worker, its generators after its latest batch. None before its first one.
+        kept: Only for data that aren't indexed: their persistent workers at the start of this epoch, by loader.
     """
 
     epoch: int = 0
@@ -51,6 +59,7 @@ class Position:
     calls: int = 0
     journal: Sequence[Note] = ()
     workers: Sequence[States | None] = ()
+    kept: Sequence[Kept | None] = ()
 
 
 @dataclasses.dataclass(frozen=True)
@@ -60,12 +69,12 @@ class Progress:
     Attributes:
         position: None after loading a checkpoint that has none. The number of the step then tells it.
         generators: Their states after the latest step.
-        validations: The number of validations so far.
+        validation_workers: The persistent workers of the validation's loaders.
     """
 
     position: Position | None
     generators: States
-    validations: int = 0
+    validation_workers: Sequence[Kept | None] = ()
 
 
 def encode(position: Position, progress: Progress) -> dict[str, Tensor]:
@@ -79,13 +88,18 @@ def encode(position: Position, progress: Progress) -> dict[str, Tensor]:
     def place_each(states: States | None) -> dict[str, list[int]] | None:
         return None if states is None else {path: place(state) for path, state in states.items()}
 
+    def place_kept(loaders: Sequence[Kept | None]) -> list[Any]:
+        return [kept and [kept.seed, list(map(place_each, kept.workers))] for kept in loaders]
+
     tree = {
-        "counts": [position.epoch, position.taken, position.last_epoch, position.calls, progress.validations],
+        "counts": [position.epoch, position.taken, position.last_epoch, position.calls],
         "generators": place_each(progress.generators),
         "order": place_each(position.order),
         "start": place_each(position.start),
         "journal": [[note.call, note.path, place(note.state)] for note in _list_notes(position)],
         "workers": list(map(place_each, position.workers)),
+        "kept": place_kept(position.kept),
+        "validation_workers": place_kept(progress.validation_workers),
         "objects": position.objects.nodes,
         "tensors": list(position.objects.tensors),
     }
@@ -104,7 +118,10 @@ def decode(names: Container[str], read: Callable[[str], Tensor]) -> Progress | N
         def cut_each(places: dict[str, Any] | None) -> Any:
             return None if places is None else {path: data[start:end] for path, (start, end) in places.items()}
 
-        epoch, taken, last_epoch, calls, validations = map(int, tree["counts"])
+        def cut_kept(loaders: list[Any]) -> list[Kept | None]:
+            return [kept and Kept(int(kept[0]), list(map(cut_each, kept[1]))) for kept in loaders]
+
+        epoch, taken, last_epoch, calls = map(int, tree["counts"])
         position = Position(
             epoch,
             taken,
@@ -115,8 +132,9 @@ def decode(names: Container[str], read: Callable[[str], Tensor]) -> Progress | N
             calls=calls,
             journal=[Note(call, path, data[start:end]) for call, path, (start, end) in tree["journal"]],
             workers=list(map(cut_each, tree["workers"])),
+            kept=cut_kept(tree["kept"]),
         )
-        return Progress(position, cut_each(tree["generators"]), validations)
+        return Progress(position, cut_each(tree["generators"]), cut_kept(tree["validation_workers"]))
 
 
 def _list_notes(position: Position) -> list[Note]:

@@ -5,12 +5,13 @@ import dataclasses
 import functools
 import itertools
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from torch.utils.data import DataLoader, Dataset, IterableDataset
 
 from divco._child.data import epochs, hugging_face, web_datasets
+from divco._child.data.position import Kept
 from divco._core import switches
 from divco._core.errors import MissingError, StepError
 from divco._state import objects
@@ -26,6 +27,7 @@ class Source:
         is_bare: True if the user has given a Dataset, and `loader` is divco's DataLoader over it.
         most_batches: The batches after which each epoch ends. None if only the loader ends it.
         is_only_rank: True if the loader must not see the other shards.
+        started: The persistent workers that the setup has started, as with `next(iter(loader))`, by loader.
     """
 
     loader: Any
@@ -33,6 +35,7 @@ class Source:
     is_bare: bool = False
     most_batches: int | None = None
     is_only_rank: bool = False
+    started: Sequence[Kept | None] = ()
 
     @staticmethod
     def create(given: object, batch_size: int, workers: int | None) -> "Source":

@@ -59,6 +59,7 @@ class Validation:
         self._shard = shard
         self._epoch_steps = feed.plan.epoch_steps
         self._persistent = persistent_workers.select(vars(step.module).get(objects.VALIDATION_LOADERS, []))
+        self._collect_workers()  # the setup may have validated, as Lightning's sanity check does
 
     @property
     def follows_epochs(self) -> bool:
@@ -84,14 +85,10 @@ class Validation:
         """Validates if that's due after `step` completed steps. Returns the metrics, or else None."""
         module = self._step.module
         if isinstance(module, LightningStep):
-            persistent_workers.end(self._persistent)
+            self._collect_workers()
             logged = module.take_validation()
-            metrics = None if logged is None else self._keep(self._read(logged))
-        else:
-            metrics = self.run(step, taken.epoch) if self._is_due(step, taken) else None
-        if metrics is not None and self._persistent:
-            self._feed.count_validation()
-        return metrics
+            return None if logged is None else self._keep(self._read(logged))
+        return self.run(step, taken.epoch) if self._is_due(step, taken) else None
 
     def run(self, step: int, epoch: int) -> dict[str, float]:
         """Validates after `step` completed steps, the last of which was in `epoch`. Only shard 0 returns metrics."""
@@ -108,6 +105,7 @@ class Validation:
         ):
             try:
                 result = module.validate(**position)
+                self._collect_workers()
             finally:
                 persistent_workers.end(self._persistent)
         self._switches.check("validate")
@@ -153,10 +151,11 @@ class Validation:
         return patches
 
     def _prepare_workers(self) -> None:
+        persistent_workers.prepare(self._persistent, self._feed.progress.validation_workers)
+
+    def _collect_workers(self) -> None:
         if self._persistent:
-            module = self._step.module
-            has_checked = isinstance(module, LightningStep) and module.trainer.num_sanity_val_steps > 0
-            persistent_workers.prepare(self._persistent, self._feed.progress.validations + has_checked)
+            self._feed.keep_validation_workers(persistent_workers.collect(self._persistent))
 
     def _read(self, result: Any) -> Results:
         if self._shard == 0 and (warning := explain_lost_weights(self._step.module)):
