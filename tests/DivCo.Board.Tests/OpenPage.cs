@@ -31,11 +31,14 @@ internal sealed class OpenPage : IAsyncDisposable
 
     public IReadOnlyList<string> ConsoleMessages => _consoleMessages;
 
-    /// <summary>Opens an address and waits until the page's script is ready.</summary>
+    /// <summary>Opens an address and waits until the page's script is ready, and has drawn its charts.</summary>
     public async Task Go(string address)
     {
         await Page.GotoAsync(address);
         await Page.Locator("body[data-ready]").WaitForAsync(new() { State = WaitForSelectorState.Attached });
+
+        // A chart draws in the next frame, and ignores keys until then.
+        await Page.EvaluateAsync("new Promise(requestAnimationFrame)");
     }
 
     /// <summary>Calls a function of one of the page's scripts. The arguments are JavaScript.</summary>

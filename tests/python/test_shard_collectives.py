@@ -220,6 +220,7 @@ def use_barriers_and_a_group_of_all_ranks():
     group = distributed.new_group(list(range(get_world_size())))
     distributed.barrier(group)
     distributed.monitored_barrier()
+    group.monitored_barrier()  # as Fabric does in rank_zero_first
     tensor = create(5)
     distributed.all_reduce(tensor, group=group)
     return tensor, get_rank(group), get_world_size(group)

@@ -178,6 +178,9 @@ class ShardGroup(_ProcessGroup):  # type: ignore[misc]
         _collectives[self].gather("barrier", torch.empty(0, dtype=torch.uint8, device="cpu"))
         return _fill([], [])
 
+    def monitored_barrier(self, *_: object, **__: object) -> None:
+        self.barrier()
+
     allreduce_coalesced = allreduce
 
     # Their names in older versions of PyTorch.
