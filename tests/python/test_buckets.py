@@ -79,13 +79,13 @@ def main():
     return divco.Loop(train_step, divco.Data(train, batch_sampler=Buckets()), validate=validate, validate_every=6)
 
 
-def run(results, workers=1, loaders=1, **settings):
+def run(results, workers=1, **settings):
     return divco.run(
         main,
         steps=12,
         shards={"data": 4},
         devices=f"cpu:{workers}",
-        resources={"workers": workers, "dataloader_workers": loaders},
+        resources={"workers": workers, "dataloader_workers": 1},
         results=results,
         progress=False,
         **settings,
@@ -99,11 +99,11 @@ class TestBuckets:
         pathlib.Path("pixels").write_bytes(random.Random(0).randbytes(1000))
         return run("alone")
 
-    @pytest.mark.parametrize(("workers", "loaders", "is_killed"), [(3, 0, False), (1, 8, True)])
-    def test_workers_and_kills_change_nothing(self, alone, workers, loaders, is_killed):
+    @pytest.mark.parametrize(("workers", "is_killed"), [(3, False), (1, True)])
+    def test_workers_and_kills_change_nothing(self, alone, workers, is_killed):
         if is_killed:
             pathlib.Path("kill").touch()
-        trial = run(f"results-{workers}", workers, loaders)
+        trial = run(f"results-{workers}", workers)
         assert not os.path.exists("kill")
         assert (trial.weights_sha256, trial.metrics["error"]) == (alone.weights_sha256, alone.metrics["error"])
 

@@ -1,9 +1,8 @@
 """Trains loops with the real libraries, such as diffusers and peft."""
 
-import itertools
-
 import divco
 import library_steps
+import plain_loop
 import pytest
 import torch
 from ordinary_steps import Base
@@ -20,11 +19,14 @@ STEPS = 3
 def test_the_program_gives_the_weights_of_a_plain_loop(kind, server):
     trial = divco.run(kind.main, server=server, steps=STEPS, batch_size=4, seed=0, progress=False)[0]
 
-    divco.manual_seed(0)
-    trainer = kind()
-    for batch in itertools.islice(DataLoader(trainer.load_data(), 4, shuffle=True), STEPS):
-        trainer.train_step(batch)
-    torch.testing.assert_close(trial.load(at_step=STEPS).self.state_dict(), trainer.state_dict())
+    def main():
+        trainer = kind()
+        loader = DataLoader(trainer.load_data(), 4, shuffle=True)
+        trainer.load_data = lambda: loader
+        return trainer.create_loop()
+
+    expected = plain_loop.train(main, STEPS).self.state_dict()
+    torch.testing.assert_close(trial.load(at_step=STEPS).self.state_dict(), expected, rtol=0, atol=0)
 
 
 class TestState:
