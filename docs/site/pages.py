@@ -37,8 +37,10 @@ def on_config(config):
             section = []
             open_sections[-1].append({heading[2]: section})
             open_sections.append(section)
-        elif link := re.fullmatch(r"\* \[.+\]\(([^#]+)\)", line):
+        elif link := re.match(r"\* \[.+?\]\(([^#)]+)\)", line):
             open_sections[-1].append(resolve(link[1], INDEX))
+
+    config.nav = [section for section in config.nav if any(section.values())]  # the glossary lists no pages
 
 
 def on_files(files, config):

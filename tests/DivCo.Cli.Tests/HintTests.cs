@@ -41,7 +41,7 @@ public sealed class HintTests : IDisposable
     [InlineData("trial: {model: {encoder: mine}}")]
     [InlineData("parameters: {model.discriminator: {values: [mine]}}")]
     public async Task A_field_of_own_networks_names_the_way_in_Python(string spec) =>
-        Assert.Mentions((await Validate($"  {spec}")).Error, "Python", "docs/examples.md");
+        Assert.Mentions((await Validate($"  {spec}")).Error, "Python", "docs/from-a-loop.md");
 
     [Theory]
     [InlineData("run \u2013devices cpu x.yaml", "U+2013", "--devices")]

@@ -1,6 +1,6 @@
 """Runs the same tests for a built-in task and for a loop.
 
-They follow the table in docs/two-ways.md, and share one server.
+They follow the table in docs/loops.md, and share one server.
 """
 
 import os

@@ -61,9 +61,9 @@ class Guide:
         """Runs a page's code between two headings. A block of Python continues the earlier ones."""
         text = (REPOSITORY / page).read_text()
         if since:
-            text = text[text.index(f"\n## {since}") :]
+            text = text[text.index(f"## {since}") :]
         if until:
-            text = text[: text.index(f"\n## {until}")]
+            text = text[: text.index(f"## {until}")]
         python = ""
         blocks = re.findall(r"^```(?!text\n|csharp\n)(\w+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
         next_languages = [language for language, _ in blocks[1:]]
@@ -105,7 +105,7 @@ class TestReadme(Guide):
     @pytest.mark.long
     def test_own_loop(self):
         """In CI, WithoutLibtorchTests runs this script with the newest PyTorch."""
-        self.follow("README.md", since="Your own loop", until="A cluster for your team")
+        self.follow("README.md", since="Your own loop", until="Figures")
         self.assert_written("denoiser.pt")
 
 
@@ -182,14 +182,14 @@ class TestFirstHour(Guide):
         self.assert_written("results/*/trials/0/samples/*.png")
 
     def test_loop(self):
-        self.follow("docs/loops.md", until="Epochs and validation")
+        self.follow("docs/loops.md", until="Epochs and steps")
 
     def test_trainer_class(self):
         self.follow("docs/loops.md", since="A trainer class", until="Common mistakes")
 
     def test_validation(self):
-        self.follow("docs/validation.md", until="Your own EMA")
+        self.follow("docs/loops.md", since="Validation metrics and pictures", until="Your own EMA")
         self.assert_written("denoised.png")
 
     def test_streams(self):
-        self.follow("docs/streams.md", until="The time to resume")
+        self.follow("docs/datasets.md", since="Streams", until="The time to resume")

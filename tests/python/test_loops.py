@@ -74,7 +74,7 @@ class TestWeights:
 
 
 class TestGuide:
-    text = (REPOSITORY / "docs/from-a-loop.md").read_text()
+    text = (REPOSITORY / "docs/from-a-loop.md").read_text().partition("\n## Examples to copy\n")[0]
 
     def test_its_original_code_is_that_of_the_files(self):
         printed = re.findall(r"^```python\n(?!def main)(.*?)\n```", self.text, re.MULTILINE | re.DOTALL)

@@ -1,4 +1,4 @@
-"""Tests fine-tuning with the real program: the two stages of docs/continue.md, and an edited validation."""
+"""Tests fine-tuning with the real program: the two stages of docs/reuse.md, and an edited validation."""
 
 import pathlib
 import re
@@ -13,7 +13,7 @@ from torch import nn
 
 pytestmark = pytest.mark.long
 
-GUIDE = pathlib.Path(__file__).resolve().parents[2] / "docs/continue.md"
+GUIDE = pathlib.Path(__file__).resolve().parents[2] / "docs/reuse.md"
 PATIENCE_SECONDS = 900
 RATE = 0.01
 
@@ -25,7 +25,7 @@ torch.save([base.id, tuned.id, tuned.best.weights_sha256], "sweeps.pt")
 
 
 def read_code(heading):
-    section = GUIDE.read_text().partition(f"\n## {heading}\n")[2]
+    section = GUIDE.read_text().partition(f"## {heading}\n")[2]
     return re.search(r"^```python\n(.*?)^```", section, re.MULTILINE | re.DOTALL)[1]
 
 
@@ -46,7 +46,7 @@ def assert_second_stage_began_at_the_first():
 
 class TestGuide:
     def test_the_second_stage_starts_from_the_first_and_a_second_run_trains_nothing(self):
-        code = read_code("Two stages of your own code")
+        code = read_code("Fine-tuning: your own code")
         output, sweeps = run_script(code)
         assert "from the beginning" in output
         assert_second_stage_began_at_the_first()
@@ -56,7 +56,7 @@ class TestGuide:
         assert "from the beginning" not in output
 
     def test_the_weights_travel_to_a_cluster_without_a_file(self, remote_server):
-        definitions = read_code("Two stages of your own code").partition("\nbase = ")[0]
+        definitions = read_code("Fine-tuning: your own code").partition("\nbase = ")[0]
         stages = read_code("Two stages on a cluster").replace("https://host:7400", remote_server)
         run_script(definitions + stages)
         assert_second_stage_began_at_the_first()

@@ -1,6 +1,6 @@
 """Trains and tunes generative models, with the same weights for any number of workers and after any failure.
 
-There are two ways to train: DivCo's built-in GANs, or your own PyTorch loop. docs/python.md is the guide.
+There are two ways to train: DivCo's built-in GANs, or your own PyTorch loop. docs/loops.md is the guide.
 
     import divco
 

@@ -22,7 +22,7 @@ class Data:
     Attributes:
         train: A DataLoader, whose batch size counts for each shard, or any other iterable of batches that can start
             again. Or a Dataset: anything with `__len__` and `__getitem__`, which gets a DataLoader that shuffles it
-            into steps of `batch_size` examples. Or an IterableDataset: see docs/streams.md.
+            into steps of `batch_size` examples. Or an IterableDataset: see docs/datasets.md.
         validation: Only for a LightningModule: its `val_dataloaders`. A loop's `validate` reads its own loader.
         collate_fn: Only for Datasets; as in a DataLoader. By default, the Dataset's attribute of this name, or else
             PyTorch's `default_collate`.

@@ -2,7 +2,7 @@
 
 PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/DivCo.Bench/real_size/eight_gpus.py [CASE ...]
 
-docs/measurements/benchmarks.md explains the assumptions.
+docs/benchmarks.md explains the assumptions.
 """
 
 import argparse

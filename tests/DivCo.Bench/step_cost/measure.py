@@ -1,7 +1,7 @@
 """Measures what divco adds to the steps of a loop, beside the plain script or DDP. Prints tables in Markdown.
 
 It needs no GPU, but DIVCO_TEST_PYTHON, and a DIVCO_TEST_CUDA_PYTHON that has Lightning.
-docs/measurements/benchmarks.md explains the figures.
+docs/benchmarks.md explains the figures.
 """
 
 import argparse

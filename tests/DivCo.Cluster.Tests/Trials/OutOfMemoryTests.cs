@@ -71,7 +71,7 @@ public sealed class OutOfMemoryTests
             Shards = new() { Data = 8 },
         };
         var advice = TrainingWay.Python.AdviseMemory(trial, new() { Workers = WorkerCount.Exactly(1) }, workers);
-        Assert.Mentions(advice, words, "docs/memory.md");
+        Assert.Mentions(advice, words, "docs/multi-gpu.md");
     }
 
     [Theory]

@@ -94,7 +94,7 @@ public sealed partial class SeveralMachinesTests : IDisposable
     [Fact]
     public async Task Every_option_exists()
     {
-        var used = Command().Matches(_pages + Source.Read("docs/submit.md"));
+        var used = Command().Matches(_pages);
         Assert.NotEmpty(used);
         foreach (var uses in used.GroupBy(command => command.Groups["name"].Value))
         {

@@ -84,7 +84,7 @@ public sealed partial class MonitoringTests
     [Fact]
     public void The_page_for_operators_explains_every_alert()
     {
-        Assert.Equal(Alerts("deploy/observability/prometheus/alerts.yaml"), Alerts("docs/alerts.md"));
+        Assert.Equal(Alerts("deploy/observability/prometheus/alerts.yaml"), Alerts("docs/observability.md"));
 
         static IEnumerable<string> Alerts(string file) =>
             Alert().Matches(Source.Read(file)).Select(match => match.Value).Distinct().Order();

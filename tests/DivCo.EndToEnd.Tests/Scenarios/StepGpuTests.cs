@@ -106,7 +106,13 @@ public sealed class StepGpuTests
         scenario.Write("sweep.yaml", SmallStep.CreateSweep(steps: 2, more: "arguments: {scratch_mib: 2000}"));
         var result = await scenario.Run("run", "sweep.yaml");
         result.MustEndWith(1);
-        Assert.Mentions(result.Output + result.Errors, "ran out of memory", "1.95 GiB", "train.py", "docs/memory.md");
+        Assert.Mentions(
+            result.Output + result.Errors,
+            "ran out of memory",
+            "1.95 GiB",
+            "train.py",
+            "docs/multi-gpu.md"
+        );
     }
 
     private static Scenario CreateScenario(int gpus)

@@ -294,7 +294,7 @@ public sealed record TrainingConfig
 
     internal static FieldDefault StepsDefault => EpochFields.StepsDefault;
 
-    /// <summary>The term only acts if tau is near the distance between the features of two images. docs/measurements/defaults-compared.md has the measurements.</summary>
+    /// <summary>The term only acts if tau is near the distance between the features of two images. docs/quality.md has the measurements.</summary>
     internal static FieldDefault TauDefault =>
         new("1; encoder vae or attribute: 0.1; generator or content: 0.01; other image-to-image networks: 0.03")
         {

@@ -62,7 +62,7 @@ public static class PythonStepFields
         var fix = path.Split('.') switch
         {
             ["start_from" or "origin"] =>
-                "to start from trained weights, call load_state_dict in main, as docs/continue.md shows",
+                "to start from trained weights, call load_state_dict in main, as docs/reuse.md shows",
             ["dataset", _] or ["model", "image_size" or "channels" or "input_channels"] => DataAdvice,
             ["evaluation" or "metrics", ..] =>
                 "compute the metrics in the function validate of your loop, for example with torchmetrics, and return them",

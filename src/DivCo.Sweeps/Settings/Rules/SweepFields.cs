@@ -353,13 +353,13 @@ public static class SweepFields
             [.., "lr_discriminator" or "lr_d" or "d_lr" or "lr_disc" or "disc_lr" or "discriminator_lr"] =>
                 "the learning rate of the discriminator is optimizers.D.lr",
             [.., "model", "generator" or "discriminator" or "encoder" or "initial"] =>
-                "your own networks train in Python: copy one of the scripts in docs/examples.md, and put your networks into it",
+                "your own networks train in Python: copy one of the scripts in docs/from-a-loop.md, and put your networks into it",
             ["", "metric" or "metrics"] or ["trial", "metric" or SweepGoal.Field] =>
                 $"to rank trials, write {GoalForms} below spec; your own modules belong in trial.metrics",
             ["trial", "validation"] =>
                 "did you mean dataset.validation, a share of a folder's images? A loop validates with divco.Loop(..., validate=)",
             [.., "lambda_identity" or "lambda_idt"] =>
-                "the built-in tasks have no identity loss; add it to a copy of a script in docs/examples.md",
+                "the built-in tasks have no identity loss; add it to a copy of a script in docs/from-a-loop.md",
             [.., var last] when last.Contains("accum", StringComparison.Ordinal) =>
                 "a loop accumulates by itself, with all but the last backward() inside divco.no_sync(), and Lightning takes trainer={\"accumulate_grad_batches\": N}. "
                     + "For a built-in task, raise trial.shards.data, and set resources.activation_memory: one_shard",

@@ -45,7 +45,7 @@ internal sealed class PythonWay : TrainingWay
 
     public override string AdviseMemory(TrialSpec trial, Resources resources, int workers)
     {
-        const string Guide = "see docs/memory.md for the memory of weights, optimizers and single examples";
+        const string Guide = "see docs/multi-gpu.md for the memory of weights, optimizers and single examples";
         const string NcclAdvice =
             "on GPUs, NCCL_MAX_CTAS=2 in the environment of divco shrinks NCCL's buffers to a quarter, and resources.route: grpc needs none";
         var least = WorkerCount.FindAsked(resources);

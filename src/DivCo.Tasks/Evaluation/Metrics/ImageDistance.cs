@@ -23,7 +23,7 @@ internal static class ImageDistance
 
     /// <summary>
     /// The weight of realism for pairs. The energy score pays for any variety, so with a weight of 1, colourful smears beat plausible images that
-    /// vary little. See docs/measurements/metrics-checked.md.
+    /// vary little. See docs/metrics.md.
     /// </summary>
     private const double RealismOfPairs = 2;
 

@@ -125,7 +125,7 @@ def run(
         progress: False to show only warnings and notices. For more details, set the variable DIVCO_VERBOSE to 1.
         callback: A function that gets a `Report` for each reported step of each trial, such as `WandbLogger()`.
             It runs in this process, and gets a trial's steps in order and only once, also after failures and when a
-            later call continues the sweep. Its exceptions are warnings, and the training goes on. See docs/logging.md.
+            later call continues the sweep. Its exceptions are warnings, and the training goes on. See docs/board.md.
         trust_code: True to run a stored sweep whose code, arguments, files or state aren't yours, such as a download.
         settings: Any other fields of the sweep or its trial (docs/fields.md), such as `epochs=2`, `steps=2000`,
             `seed=1`, `method="grid"` or `shards={"data": 4}`. None removes a field.

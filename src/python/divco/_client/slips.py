@@ -89,7 +89,7 @@ _LOOP_ADVICE = {
     ),
     "amp fp16 bf16 mixed_precision": "use torch.autocast in your train_step",
     "num_workers": "give that to your DataLoader",
-    "start_from": "to start from trained weights, call load_state_dict in main, as docs/continue.md shows",
+    "start_from": "to start from trained weights, call load_state_dict in main, as docs/reuse.md shows",
 }
 
 

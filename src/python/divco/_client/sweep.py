@@ -251,7 +251,7 @@ class Trial:
     end: it has no goal, several goals, or one that `train_step` returns. `metrics` and `weights_sha256` are the latest.
 
     Methods with `at_step` use the checkpoint of `value` by default. Give "last", or any step that the trial has
-    trained: this machine recomputes one without a checkpoint, as docs/any-step.md explains. If that can't give the
+    trained: this machine recomputes one without a checkpoint, as docs/failures.md explains. If that can't give the
     trial's bits, they raise RuntimeError, unless you accept an approximation with `inexact=True`.
     `trust_code=True` allows code, arguments, stored files and states that aren't yours.
     """

@@ -64,7 +64,7 @@ class Loop(nn.Module):
             have the parameters `step` (the completed steps) and `epoch` (that of the last step, from 0). It runs in
             every shard, and is part of the training, so it may step a scheduler. It returns a dictionary, of which
             that of shard 0 counts: numbers are metrics, and images are pictures, as tensors or from PIL.
-            docs/validation.md is the guide.
+            docs/loops.md is the guide.
         validate_every: The steps between two validations. By default, each epoch ends with one. If the data have no
             length, the default is 1,000.
         per_shard: The names of the networks of which each shard has its own weights.

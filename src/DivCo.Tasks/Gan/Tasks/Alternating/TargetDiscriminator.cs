@@ -10,7 +10,7 @@ namespace DivCo.Tasks.Gan.Alternating;
 /// </summary>
 /// <remarks>
 /// As in BicycleGAN (Zhu et al., NeurIPS 2017), it doesn't see the input, so only the L1 term ties an image to it. That gave more realistic images
-/// with the same error: see docs/measurements/defaults-compared.md.
+/// with the same error: see docs/quality.md.
 /// </remarks>
 internal sealed class TargetDiscriminator : IDiscriminator
 {

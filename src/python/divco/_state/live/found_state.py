@@ -109,7 +109,7 @@ class FoundState:
         if replaced := [change.name for change in self.first.list_changes() if id(change.old) in loaders]:
             raise StepError(
                 f"the loop replaces its loader {self.format(replaced)}, but divco only reads the one that divco.Loop "
-                "has got. Let its Dataset change in set_epoch, or train in two stages, as docs/continue.md shows"
+                "has got. Let its Dataset change in set_epoch, or train in two stages, as docs/reuse.md shows"
             )
 
     def format(self, paths: Iterable[str]) -> str:
