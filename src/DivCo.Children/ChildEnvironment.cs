@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using DivCo.Engine.Inputs;
+using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 

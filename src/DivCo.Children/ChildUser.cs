@@ -1,7 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Globalization;
-using DivCo.Engine.Inputs;
+using DivCo.Formats;
 using DivCo.Platform;
 
 namespace DivCo.Children;

@@ -194,7 +194,7 @@ public sealed class ClusterClient : IDisposable
     }
 
     /// <summary>Runs a call on the thread pool, so that it never needs the caller's synchronization context, such as a window's thread.</summary>
-    private async Task<T> CallAsync<T>(Func<ClusterApi, Task<T>> call, CancellationToken cancel)
+    internal async Task<T> CallAsync<T>(Func<ClusterApi, Task<T>> call, CancellationToken cancel)
     {
         try
         {

@@ -1,7 +1,7 @@
 using System.Drawing;
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>The random crop and mirroring of one image, applied when the image is read.</summary>
 /// <param name="CropX">

@@ -1,9 +1,8 @@
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
-using DivCo.Tasks.Data.Folders;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>The files in a <see cref="CacheFolder"/>.</summary>
 public static class CacheContents

@@ -1,10 +1,9 @@
 using System.Text;
 using System.Text.Json;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>
 /// The results of passed checks, in the <see cref="CacheFolder"/>. A key must describe everything that a result depends on, by its content. If the

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>The rules for the names of classes.</summary>
 public static class ClassName

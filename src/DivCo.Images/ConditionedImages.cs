@@ -1,6 +1,6 @@
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>Images that each have a condition: a class or another image.</summary>
 public abstract class ConditionedImages(string name, int channels, ImageSize imageSize, string sha256)

@@ -1,9 +1,8 @@
-using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>
 /// Images for training or evaluation, read-only and shared by all devices of a process. Depending on the task, they are
@@ -48,7 +47,7 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     internal abstract long[] ConditionShape { get; }
 
     /// <summary>True if divco draws the images itself, as plain shapes.</summary>
-    internal bool IsSynthetic => Name is Modes.DatasetName or Fills.DatasetName;
+    internal bool IsSynthetic => KnownDataset.All.Any(known => known.Name == Name && known.HasModes);
 
     /// <summary>True if images keep their own scale, and some have another size than the part that the model sees.</summary>
     internal bool HasPatches =>

@@ -1,6 +1,6 @@
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>Matches tasks with data sets: each task needs one kind of data, and each data set holds one kind.</summary>
 public static class DatasetKinds

@@ -1,9 +1,8 @@
 using DivCo.Api.V1;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>Settings for opening a data set. Each description starts with the spec field that holds the setting.</summary>
 /// <param name="Name"><c>dataset.name</c>.</param>

@@ -1,6 +1,6 @@
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>Images of two domains, A and B, without any pairs.</summary>
 public abstract class ImageDomains(string name, int channels, ImageSize imageSize, string sha256)

@@ -1,6 +1,6 @@
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>Pairs of an input image (the condition) and a target image, aligned pixel by pixel.</summary>
 public abstract class ImagePairs(string name, int channels, ImageSize imageSize, string sha256)

@@ -1,6 +1,6 @@
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>Images with one class each.</summary>
 public abstract class LabelledImages(string name, int channels, ImageSize imageSize, string sha256)

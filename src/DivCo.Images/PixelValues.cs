@@ -2,7 +2,7 @@ using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>Conversion of pixel levels, 0 to 255, to image values in [-1, 1].</summary>
 internal static class PixelValues

@@ -3,7 +3,7 @@ using System.Numerics.Tensors;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>An image with the values that a file or a pack stores. All conversions give the same bits on every machine.</summary>
 /// <param name="Levels">The bytes of [channels, height, width].</param>

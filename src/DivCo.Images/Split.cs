@@ -1,4 +1,4 @@
-namespace DivCo.Tasks.Data;
+namespace DivCo.Images;
 
 /// <summary>The two parts of a data set.</summary>
 public enum Split

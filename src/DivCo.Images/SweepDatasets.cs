@@ -1,13 +1,12 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Cluster.Sweeps;
+namespace DivCo.Images;
 
 /// <summary>All datasets that the trials of a sweep may use.</summary>
-internal static class SweepDatasets
+public static class SweepDatasets
 {
     /// <summary>The maximum number of data set variants that are checked before a sweep begins.</summary>
     public const int MaxChecked = 10_000;

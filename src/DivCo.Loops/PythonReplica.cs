@@ -3,7 +3,6 @@ using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
-using DivCo.Engine.Inputs;
 using DivCo.Engine.Training;
 using DivCo.Formats;
 using DivCo.Platform;

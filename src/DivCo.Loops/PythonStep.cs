@@ -1,6 +1,6 @@
 using System.Text.Json;
 using DivCo.Children;
-using DivCo.Engine.Inputs;
+using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using Google.Protobuf;
 using Microsoft.Win32.SafeHandles;

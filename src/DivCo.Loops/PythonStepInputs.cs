@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using DivCo.Children;
 using DivCo.Engine.Checkpoints;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 

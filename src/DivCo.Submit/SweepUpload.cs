@@ -1,69 +1,100 @@
 using DivCo.Api.V1;
-using DivCo.Cli.Connection;
-using DivCo.Cli.Output;
-using DivCo.Cluster.Sweeps;
+using DivCo.Client;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Packs;
 using Grpc.Core;
 
-namespace DivCo.Cli.Commands;
+namespace DivCo.Submit;
 
-/// <summary>Sends the files of a sweep that a cluster doesn't have.</summary>
-internal static class SweepUpload
+/// <summary>Sends the files of a sweep that a cluster doesn't have: code, weights and images.</summary>
+internal sealed class SweepUpload(ClusterApi cluster, ClusterFiles files, CancellationToken cancel)
 {
-    /// <summary>Sends the code and the weights, and the images at absolute paths that only this machine has.</summary>
-    /// <param name="isNew">True to also report on the images that the cluster has already, if this machine sees them too.</param>
-    /// <returns>The given spec with the names under which the cluster has the files.</returns>
-    /// <exception cref="CommandException">A file can't be used, or the cluster refuses it.</exception>
-    public static async Task<SweepSpec> SendAsync(
-        ClusterConnection connection,
-        ResolvedSpec spec,
-        Terminal terminal,
-        CancellationToken cancel,
-        bool isNew = false
-    )
+    /// <summary>Returns the path of the bundle that a value of <see cref="UploadFields"/> names. Null if this machine has none.</summary>
+    public Func<string, string?> FindBundle { get; init; } = _ => null;
+
+    /// <summary>Called after each folder with its path, its size as packs, and the number of bytes that had to be sent.</summary>
+    public Action<string, long, long>? FolderSent { get; init; }
+
+    /// <summary>Returns the image folders at absolute paths that this machine has.</summary>
+    public static List<string> ListLocalFolders(SweepSpec given) =>
+        [.. DatasetFields.PathsIn(given).Select(one => one.Path).Distinct().Where(Path.IsPathRooted).Where(ImageFolder.Exists)];
+
+    /// <summary>Returns those of <see cref="ListLocalFolders"/> that the cluster doesn't see.</summary>
+    public async Task<List<string>> ListUnseenFoldersAsync(SweepSpec given)
     {
         // The address says nothing: a forwarded port looks like this machine.
-        List<string> own = [];
-        var paths = DatasetFields.PathsIn(spec.Given).Select(one => one.Path).Distinct();
-        var visible = paths.Where(Path.IsPathRooted).Where(DatasetCatalog.Exists).ToList();
-        foreach (var path in visible)
+        List<string> unseen = [];
+        foreach (var path in ListLocalFolders(given))
         {
             var probe = new FindProbeRequest { Path = path, Version = UploadedImages.VersionOf(path) };
-            own.AddRange((await connection.Cluster.FindProbeAsync(probe, connection.Deadline)).Found ? [] : [path]);
+            unseen.AddRange((await cluster.Cluster.FindProbeAsync(probe, cluster.Deadline)).Found ? [] : [path]);
         }
 
-        var needsCheck = own.Count > 0 || (isNew && visible.Count > 0);
-        if (needsCheck && await DataCheck.RunAsync(spec, terminal, cancel) is (not ExitCode.Ok and var code, _))
-        {
-            throw new CommandException(code);
-        }
+        return unseen;
+    }
 
-        var sent = await new Transfer(connection, terminal, cancel).UploadModulesAsync(spec.Given);
-        foreach (var path in own)
+    /// <summary>Sends the code, the weights and some image folders.</summary>
+    /// <returns>The given spec with the names under which the cluster has the files.</returns>
+    /// <exception cref="RpcException">A file can't be read, or the cluster refuses it.</exception>
+    /// <exception cref="DatasetException">The images can't be used.</exception>
+    public async Task<SweepSpec> SendAsync(ResolvedSpec spec, IEnumerable<string> folders)
+    {
+        var sent = await SendModulesAsync(spec.Given);
+        foreach (var path in folders)
         {
-            var name = await SendImagesAsync(new Transfer(connection, terminal, cancel), spec, path, terminal, cancel);
+            var name = await SendImagesAsync(spec, path);
             DatasetFields.Replace(sent, (_, other) => other == path ? name : other);
         }
 
         return sent;
     }
 
-    private static async Task<string> SendImagesAsync(
-        Transfer transfer,
-        ResolvedSpec spec,
-        string path,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    /// <summary>Sends the weights that a spec names, and the code that <see cref="FindBundle"/> finds.</summary>
+    /// <returns>A copy of the spec with the <see cref="UploadName"/> of each file of weights instead of its path.</returns>
+    /// <exception cref="RpcException">A file can't be read, or the cluster refuses it.</exception>
+    public async Task<SweepSpec> SendModulesAsync(SweepSpec spec)
+    {
+        Dictionary<string, string> sent = [];
+        var named = UploadFields.ValuesIn(spec).DistinctBy(one => one.Value).ToList();
+        var paths = named.Select(one => one.Value).Where(value => !UploadFields.IsUpload(value)).ToList();
+        foreach (var (field, value) in named)
+        {
+            try
+            {
+                if (FindBundle(value) is { } bundle)
+                {
+                    await using var file = File.OpenRead(bundle);
+                    var name = UploadName.Split(value).Name + UploadFields.BundleEnding;
+                    await files.UploadAsync(file, name, UploadFields.HashOf(value));
+                }
+                else if (!UploadFields.IsUpload(value))
+                {
+                    await using var file = File.OpenRead(value);
+                    var sha256 = await files.UploadAsync(file, Path.GetFileName(value));
+                    sent[value] = UploadName.Join(UploadFields.ChooseName(value, paths), sha256);
+                }
+            }
+            catch (Exception e)
+                when (e is IOException or UnauthorizedAccessException or RpcException { StatusCode: StatusCode.FailedPrecondition })
+            {
+                var reason = (e as RpcException)?.Status.Detail ?? e.Message;
+                throw new ClientException(StatusCode.InvalidArgument, $"{field}: {reason}");
+            }
+        }
+
+        return UploadFields.ReplaceValues(spec, value => sent.GetValueOrDefault(value, value));
+    }
+
+    private async Task<string> SendImagesAsync(ResolvedSpec spec, string path)
     {
         var requests = SweepDatasets.List(spec.Complete, dataRoot: null).Take(SweepDatasets.MaxChecked + 1).ToList();
         if (requests.Count is 0 or > SweepDatasets.MaxChecked)
         {
-            throw new CommandException(
-                ExitCode.Usage,
+            throw new ClientException(
+                StatusCode.InvalidArgument,
                 "parameters: images are prepared for each size before they are sent, so fields of dataset and model that change them need a short list of values, not a range"
             );
         }
@@ -72,32 +103,26 @@ internal static class SweepUpload
         var (list, packs) = await preparing.WaitAsync(cancel);
         var name = Path.GetFileName(Path.TrimEndingDirectorySeparator(path));
         var size = (long)list.Length;
+        var before = files.Bytes;
         foreach (var (number, (sha256, pack)) in packs.Index())
         {
             await using var file = File.OpenRead(pack);
             try
             {
-                await transfer.UploadAsync(
-                    file,
-                    $"{name}-{number + 1}-of-{packs.Count}{UploadedImages.PackEnding}",
-                    sha256
-                );
+                await files.UploadAsync(file, $"{name}-{number + 1}-of-{packs.Count}{UploadedImages.PackEnding}", sha256);
                 size += file.Length;
             }
             catch (RpcException damaged) when (damaged.StatusCode == StatusCode.DataLoss)
             {
-                throw new CommandException(
-                    ExitCode.Failed,
-                    damaged.Status.Detail,
-                    $"the file is {pack}; if it's in the cache, run divco cache --clear and try again"
+                throw new ClientException(
+                    StatusCode.DataLoss,
+                    $"{damaged.Status.Detail}; the file is {pack}; if it's in the cache, run divco cache --clear and try again"
                 );
             }
         }
 
-        var hash = await transfer.UploadAsync(new MemoryStream(list), name + UploadedImages.Ending);
-        terminal.WriteDetail(
-            $"the cluster has the images of {Display.FormatPath(path)}: {CountText.FormatBytes(size)}, of which {CountText.FormatBytes(transfer.Bytes)} had to be sent"
-        );
+        var hash = await files.UploadAsync(new MemoryStream(list), name + UploadedImages.Ending);
+        FolderSent?.Invoke(path, size, files.Bytes - before);
         return UploadName.Join(Path.TrimEndingDirectorySeparator(path), hash);
     }
 }

@@ -14,6 +14,7 @@ internal static class ProductAssemblies
         Assembly.Load("DivCo.Collectives"),
         Assembly.Load("DivCo.Losses"),
         Assembly.Load("DivCo.Sweeps"),
+        Assembly.Load("DivCo.Images"),
         Assembly.Load("DivCo.Engine"),
         Assembly.Load("DivCo.Children"),
         Assembly.Load("DivCo.Tasks"),
@@ -21,6 +22,7 @@ internal static class ProductAssemblies
         Assembly.Load("DivCo.Board"),
         Assembly.Load("DivCo.Cluster"),
         Assembly.Load("DivCo.Client"),
+        Assembly.Load("DivCo.Submit"),
         Assembly.Load("divco"),
     ];
 

@@ -16,13 +16,15 @@ public sealed partial class ProjectChainTests
         ["Client"] = ["Api", "Formats"],
         ["Platform"] = ["Formats"],
         ["Sweeps"] = ["Formats"],
+        ["Images"] = ["Sweeps"],
+        ["Submit"] = ["Client", "Images"],
         ["Board"] = ["Sweeps"],
         ["Engine"] = ["Collectives", "Platform", "Sweeps"],
         ["Children"] = ["Engine"],
-        ["Tasks"] = ["Children", "Losses"],
+        ["Tasks"] = ["Children", "Images", "Losses"],
         ["Loops"] = ["Children"],
         ["Cluster"] = ["Board", "Loops", "Tasks"],
-        ["Cli"] = ["Client", "Cluster"],
+        ["Cli"] = ["Cluster", "Submit"],
     };
 
     private static IEnumerable<string> Arrows =>

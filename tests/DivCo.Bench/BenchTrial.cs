@@ -4,6 +4,7 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Torch;

@@ -5,6 +5,8 @@ using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Tasks.Data;
 
 namespace DivCo.Bench;

@@ -1,6 +1,7 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Submit.Spec;
 
 namespace DivCo.Cli.Tests;
 

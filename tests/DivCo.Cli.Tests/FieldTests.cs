@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Spec;
 using DivCo.Cli.Tests.Spec;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using Json.Schema;
 

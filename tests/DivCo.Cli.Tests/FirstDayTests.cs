@@ -1,8 +1,8 @@
 using DivCo.Cli.Commands;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images;
+using DivCo.Images.Folders;
 
 namespace DivCo.Cli.Tests;
 

@@ -1,6 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Cli.Commands;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images.Folders;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;

@@ -1,8 +1,8 @@
 using System.CommandLine.Parsing;
 using DivCo.Cli.Spec;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Tests;
 

@@ -12,9 +12,10 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
-using DivCo.Tasks.Data.Packs;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Pictures;
 

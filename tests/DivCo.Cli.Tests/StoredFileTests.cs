@@ -1,12 +1,12 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
-using DivCo.Tasks.Data.Packs;
 using DivCo.Tasks.Evaluation.FeatureNets;
 using DivCo.Tasks.Sampling;
 

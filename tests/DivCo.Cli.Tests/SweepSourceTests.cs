@@ -5,8 +5,8 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Pictures;
 
 namespace DivCo.Cli.Tests;

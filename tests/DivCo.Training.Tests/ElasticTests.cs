@@ -1,6 +1,6 @@
 using DivCo.Collectives.Exchange;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Training.Tests.Gan.Paired;
 using DivCo.Training.Tests.Gan.Unpaired;
 

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using DivCo.Engine.Training;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
 
 namespace DivCo.Training.Tests;

@@ -4,6 +4,7 @@ using DivCo.Collectives.Exchange;
 using DivCo.Engine.Diagnosis;
 using DivCo.Engine.Training;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Search;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;

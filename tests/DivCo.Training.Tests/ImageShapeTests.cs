@@ -1,8 +1,8 @@
 using DivCo.Engine.Training;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Pictures;

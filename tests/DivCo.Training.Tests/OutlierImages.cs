@@ -1,6 +1,6 @@
 using DivCo.Engine.Inputs;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests;
 

@@ -1,8 +1,7 @@
 using System.CommandLine;
 using DivCo.Cli.Output;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
-using DivCo.Tasks.Data;
+using DivCo.Images;
 
 namespace DivCo.Cli.Commands;
 

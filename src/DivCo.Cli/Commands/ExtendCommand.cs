@@ -7,6 +7,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
@@ -109,7 +110,7 @@ internal static class ExtendCommand
         {
             if (asked is not null)
             {
-                request.Spec = await SweepUpload.SendAsync(server, asked, terminal, cancel);
+                request.Spec = await CheckedUpload.SendAsync(server, asked, terminal, cancel);
             }
 
             if (HasOtherLength(before.Spec, asked, request))

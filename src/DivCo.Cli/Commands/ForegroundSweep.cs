@@ -77,7 +77,7 @@ internal sealed class ForegroundSweep(
         }
         else
         {
-            await new Transfer(connection, terminal, cancel).UploadModulesAsync(chosen.Spec);
+            await new Transfer(connection, terminal, cancel).Sweeps.SendModulesAsync(chosen.Spec);
             await amendment.StartAsync(connection);
         }
 

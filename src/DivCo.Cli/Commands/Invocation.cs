@@ -5,11 +5,11 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Engine.Checkpoints;
-using DivCo.Engine.Inputs;
 using DivCo.Engine.Training;
+using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
 using Grpc.Core;
 

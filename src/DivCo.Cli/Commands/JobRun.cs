@@ -13,6 +13,7 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using Grpc.Core;
 

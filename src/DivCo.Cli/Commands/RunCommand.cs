@@ -9,7 +9,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images.Folders;
 
 namespace DivCo.Cli.Commands;
 

@@ -33,7 +33,7 @@ internal static class SweepCommands
         var chosen = await new SweepFinder(source, connection, terminal, cancel).ChooseAsync(file);
         var id = chosen.Id;
         await BestCheckpoint.MentionStartAsync(connection, id, chosen.Spec, terminal);
-        var uploaded = await SweepUpload.SendAsync(connection, chosen.Resolved, terminal, cancel, isNew: true);
+        var uploaded = await CheckedUpload.SendAsync(connection, chosen.Resolved, terminal, cancel, isNew: true);
         try
         {
             var sweep = await chosen.StartAsync(connection, uploaded, terminal, cancel);

@@ -1,9 +1,8 @@
 using DivCo.Children;
 using DivCo.Cli.Output;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 
 namespace DivCo.Cli.Connection;
 

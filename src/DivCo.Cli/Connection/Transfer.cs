@@ -3,9 +3,10 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
+using DivCo.Images.Packs;
 using DivCo.Loops;
+using DivCo.Submit;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Packs;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -15,51 +16,23 @@ namespace DivCo.Cli.Connection;
 internal sealed class Transfer : ClusterFiles
 {
     public Transfer(ClusterApi cluster, Terminal terminal, CancellationToken cancel)
-        : base(cluster, cancel) => Report = terminal.WriteNotice;
+        : base(cluster, cancel)
+    {
+        Report = terminal.WriteNotice;
+        Sweeps = new(cluster, this, cancel)
+        {
+            FindBundle = BundleStore.Find,
+            FolderSent = (path, size, sent) =>
+                terminal.WriteDetail(
+                    $"the cluster has the images of {Display.FormatPath(path)}: {CountText.FormatBytes(size)}, of which {CountText.FormatBytes(sent)} had to be sent"
+                ),
+        };
+    }
+
+    /// <summary>The uploads of sweeps, with the code that the <see cref="BundleStore"/> has.</summary>
+    public SweepUpload Sweeps { get; }
 
     protected override bool ChecksPacks => true;
-
-    /// <summary>Sends the weights that a spec names, and its code if the <see cref="BundleStore"/> has it.</summary>
-    /// <returns>A copy of the spec with the <see cref="UploadName"/> of each file of weights instead of its path.</returns>
-    /// <exception cref="CommandException">A file can't be read, or the server refuses it.</exception>
-    public async Task<SweepSpec> UploadModulesAsync(SweepSpec spec)
-    {
-        Dictionary<string, string> sent = [];
-        var named = UploadFields.ValuesIn(spec).DistinctBy(one => one.Value).ToList();
-        var paths = named.Select(one => one.Value).Where(value => !UploadFields.IsUpload(value)).ToList();
-        foreach (var (field, value) in named)
-        {
-            try
-            {
-                if (BundleStore.Find(value) is { } bundle)
-                {
-                    await using var file = File.OpenRead(bundle);
-                    var name = UploadName.Split(value).Name + UploadFields.BundleEnding;
-                    await UploadAsync(file, name, UploadFields.HashOf(value));
-                }
-                else if (!UploadFields.IsUpload(value))
-                {
-                    await using var file = File.OpenRead(value);
-                    var sha256 = await UploadAsync(file, Path.GetFileName(value));
-                    sent[value] = UploadName.Join(UploadFields.ChooseName(value, paths), sha256);
-                }
-            }
-            catch (Exception e)
-                when (e
-                        is IOException
-                            or UnauthorizedAccessException
-                            or RpcException { StatusCode: StatusCode.FailedPrecondition }
-                )
-            {
-                throw new CommandException(
-                    ExitCode.Usage,
-                    $"{field}: {(e as RpcException)?.Status.Detail ?? e.Message}"
-                );
-            }
-        }
-
-        return UploadFields.ReplaceValues(spec, value => sent.GetValueOrDefault(value, value));
-    }
 
     /// <summary>Sends the tensors of a recomputed step, and returns the value of <see cref="SubmitRequest.SourceManifest"/>.</summary>
     /// <param name="source">Null if the sweep needs none.</param>

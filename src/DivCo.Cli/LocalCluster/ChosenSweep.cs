@@ -98,7 +98,7 @@ internal sealed record ChosenSweep(string Id, ResolvedSpec Resolved, SweepCall? 
         {
             try
             {
-                var uploaded = await new Transfer(server, terminal, cancel).UploadModulesAsync(Spec);
+                var uploaded = await new Transfer(server, terminal, cancel).Sweeps.SendModulesAsync(Spec);
                 return await StartAsync(server, uploaded, terminal, cancel);
             }
             catch (RpcException slow) when (RpcFailure.IsUnreachable(slow) && !cancel.IsCancellationRequested)

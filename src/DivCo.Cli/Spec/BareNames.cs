@@ -1,5 +1,6 @@
 using DivCo.Cli.Connection;
 using DivCo.Formats;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;

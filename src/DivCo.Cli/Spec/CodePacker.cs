@@ -9,6 +9,7 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Formats;
 using DivCo.Platform;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;

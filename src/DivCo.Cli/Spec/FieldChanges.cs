@@ -1,6 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Formats;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
@@ -75,8 +76,8 @@ internal static class FieldChanges
         return keys switch
         {
             ["spec", "trial", _, ..] => FindPath(string.Join('.', keys[1..])),
-            [var first, ..] when SweepFile.EnvelopeKeys.Contains(first) => keys,
-            [var first, ..] when SweepFile.MetadataKeys.Contains(first) => ["metadata", .. keys],
+            [var first, ..] when SweepFileReader.EnvelopeKeys.Contains(first) => keys,
+            [var first, ..] when SweepFileReader.MetadataKeys.Contains(first) => ["metadata", .. keys],
             [Parameters, _, ..] => ["spec", Parameters, string.Join('.', keys[1..])],
             ["trial", _, ..] => ["spec", "trial", .. ParameterPath.Split(string.Join('.', keys[1..]))],
             [var first, ..] when SweepSpec.Descriptor.FindFieldByName(first) is not null => ["spec", .. keys],

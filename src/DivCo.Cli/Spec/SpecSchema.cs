@@ -4,6 +4,7 @@ using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using DivCo.Api.V1;
 using DivCo.Formats;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using Google.Protobuf.Reflection;
 
@@ -32,7 +33,7 @@ internal static class SpecSchema
     {
         var spec = BuildGroup(SweepSpec.Descriptor, "");
         var properties = spec["properties"]!.AsObject();
-        foreach (var elsewhere in SweepFile.MetadataKeys)
+        foreach (var elsewhere in SweepFileReader.MetadataKeys)
         {
             properties.Remove(elsewhere);
         }
@@ -40,8 +41,8 @@ internal static class SpecSchema
         var schema = BuildMapping(
             new()
             {
-                ["apiVersion"] = new JsonObject { ["const"] = SweepFile.ApiVersion },
-                ["kind"] = new JsonObject { ["const"] = SweepFile.Kind },
+                ["apiVersion"] = new JsonObject { ["const"] = SweepFileReader.ApiVersion },
+                ["kind"] = new JsonObject { ["const"] = SweepFileReader.Kind },
                 ["metadata"] = BuildMapping(
                     new()
                     {

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using DivCo.Formats;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
@@ -29,7 +30,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         new(
             "sweep",
             FieldChanges.ParseMapping(
-                $"{{apiVersion: {SweepFile.ApiVersion}, kind: {SweepFile.Kind}, name: sweep, spec: {{}}}}"
+                $"{{apiVersion: {SweepFileReader.ApiVersion}, kind: {SweepFileReader.Kind}, name: sweep, spec: {{}}}}"
             ),
             []
         );
@@ -45,8 +46,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
     public static SweepDraft Parse(string path, string text)
     {
         List<Finding> errors = [];
-        var tree = YamlReader.Read(text, errors);
-        return new(path, tree is null ? null : SpecReader.Normalize(tree), errors);
+        return new(path, SweepFileReader.ParseTree(text, errors), errors);
     }
 
     /// <summary>Returns a copy that suggests the trial of another sweep file.</summary>
@@ -138,7 +138,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         var bare = BareNames.Qualify(Given!, BareNames.ListArguments(Given!, PackedSteps));
         var merged = suggested.Merge(bare.Settings);
         var settings = merged.WithoutAll(value => value.IsNull() && value.Place.Kind != PlaceKind.File);
-        var misspelledRemovals = SweepFile.FindUnknownKeys(merged).Except(SweepFile.FindUnknownKeys(settings));
+        var misspelledRemovals = SweepFileReader.FindUnknownKeys(merged).Except(SweepFileReader.FindUnknownKeys(settings));
         List<Finding> errors = [.. Errors, .. misspelledRemovals];
         while (true)
         {

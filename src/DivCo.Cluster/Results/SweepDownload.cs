@@ -1,7 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 
 namespace DivCo.Cluster.Results;
 

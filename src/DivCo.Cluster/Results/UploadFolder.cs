@@ -1,11 +1,10 @@
 using System.Text.RegularExpressions;
 using DivCo.Api.V1;
 using DivCo.Engine.Checkpoints;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Folders;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 
 namespace DivCo.Cluster.Results;
 

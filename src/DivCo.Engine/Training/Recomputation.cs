@@ -2,6 +2,7 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Engine.Training;
 

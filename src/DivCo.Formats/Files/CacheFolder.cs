@@ -1,6 +1,4 @@
-using DivCo.Formats;
-
-namespace DivCo.Engine.Inputs;
+namespace DivCo.Formats;
 
 /// <summary>The folder for everything that divco can compute again from a user's images and code.</summary>
 public static class CacheFolder

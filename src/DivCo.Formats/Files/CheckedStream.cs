@@ -1,7 +1,7 @@
 using System.IO.Hashing;
 using System.Security.Cryptography;
 
-namespace DivCo.Engine.Inputs;
+namespace DivCo.Formats;
 
 /// <summary>The SHA-256 of a file, and a checksum for each of its blocks, from one pass over its bytes.</summary>
 internal sealed record BlockChecksums(string Sha256, long Length, IReadOnlyList<ulong> Blocks)

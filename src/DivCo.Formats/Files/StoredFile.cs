@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
-using DivCo.Formats;
 
-namespace DivCo.Engine.Inputs;
+namespace DivCo.Formats;
 
 /// <summary>
 /// Reader of the files that clients have sent: bundles, weights, packs and lists of packs. Each is named after its hash, and trials and reuse rely

@@ -1,4 +1,4 @@
-namespace DivCo.Engine.Inputs;
+namespace DivCo.Formats;
 
 /// <summary>Thrown if a file that a client has sent is missing or damaged. The message names the file and says how to repair it.</summary>
 /// <remarks>It's no <see cref="IOException"/>, because readers of archives would report that as an error of the user's file.</remarks>

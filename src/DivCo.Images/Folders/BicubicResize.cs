@@ -5,7 +5,7 @@ using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>
 /// Image resizing by cubic convolution (Keys 1981, a = -0.5). When an image shrinks, the kernel is widened to prevent aliasing. The image is resized

@@ -1,6 +1,6 @@
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>A search for images or pairs that two lists have in common. It only reads a whole file if its length and a sample of it occur in both.</summary>
 internal static class EqualFiles

@@ -1,4 +1,4 @@
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>The formats that users give by mistake, such as an iPhone's HEIC photo with the extension .jpg.</summary>
 internal static class FileSignature

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>
 /// Hashes that change if an image file is moved or written. Usually the file's <see cref="FileVersion"/> shows that. But sshfs, mounts of object

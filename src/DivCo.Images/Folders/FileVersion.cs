@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>
 /// One version of a file or folder, from statx(2). Every write gives another version, even if a program restores the length and the modification

@@ -1,7 +1,7 @@
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>
 /// The images that the patterns find in a data set's folder, grouped into classes, domains or pairs. <see cref="IgnoredFiles"/> counts all other files.

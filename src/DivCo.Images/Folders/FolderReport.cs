@@ -1,6 +1,6 @@
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>Report that shows users which images were found in their folder.</summary>
 /// <param name="Folders">Number of images in each folder, in the order of classes or domains.</param>

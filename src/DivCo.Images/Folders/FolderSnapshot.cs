@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>
 /// While a snapshot exists, each folder of images is listed once, and each of its files is checked for changes once. The checks of one command

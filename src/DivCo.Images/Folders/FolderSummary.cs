@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>A summary of a folder's images, grouped by the shape of their paths. It helps users to write patterns, and decides nothing.</summary>
 internal static partial class FolderSummary

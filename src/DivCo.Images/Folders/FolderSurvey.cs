@@ -1,6 +1,6 @@
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>The facts about a folder's images from which <c>divco init</c> chooses its settings.</summary>
 /// <param name="Images">Number of training images. A pair counts once. For two domains, only the smaller domain is counted.</param>

@@ -1,6 +1,6 @@
 using System.IO.Enumeration;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>A folder with the names of its files and subfolders. The names are read only once, when they are first needed.</summary>
 internal sealed class FolderTree(string path)

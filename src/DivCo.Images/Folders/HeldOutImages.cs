@@ -1,7 +1,7 @@
 using System.IO.Hashing;
 using System.Text;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>
 /// The split of <c>dataset.validation</c>. Each class or domain gives that share of its images, rounded down, so it always keeps one for training.

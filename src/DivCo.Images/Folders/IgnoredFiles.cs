@@ -1,6 +1,6 @@
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>Files or folders that neither training nor evaluation uses, and the reason.</summary>
 /// <param name="What">The word for what is counted: image, file or folder.</param>

@@ -6,7 +6,7 @@ using DivCo.Sweeps.Settings;
 using Sdcb.SimdCodecs.Png;
 using SkiaSharp;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>
 /// Decoder for PNG, JPEG and WebP. The same bytes always give the same pixels, because colour profiles are ignored. Transparent pixels are blended

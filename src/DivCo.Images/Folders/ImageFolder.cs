@@ -1,17 +1,21 @@
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>
 /// Reader for folders with a user's own images. <see cref="FolderLayout"/> decides which files are images and how they are grouped.
 /// </summary>
-internal static class ImageFolder
+public static class ImageFolder
 {
     public const string DatasetName = "image-folder";
 
+    /// <summary>Returns true if <c>dataset.path</c> can name this path: it's a folder or an upload.</summary>
+    public static bool Exists(string path) =>
+        Directory.Exists(path) || (Path.GetExtension(path) == UploadedImages.Ending && File.Exists(path));
+
     /// <summary>Finds the training or test images: the files of a folder, or an upload.</summary>
     /// <exception cref="DatasetException">The folder can't be used. The message says why and what to do.</exception>
-    public static IImageSource Find(DatasetRequest request)
+    internal static IImageSource Find(DatasetRequest request)
     {
         var root = RootOf(request);
         if (root.EndsWith(UploadedImages.Ending, StringComparison.Ordinal) && File.Exists(root))
@@ -49,7 +53,7 @@ internal static class ImageFolder
         var root = Path.TrimEndingDirectorySeparator(
             Path.GetFullPath(Path.Combine(request.DataRoot ?? "", request.Path))
         );
-        return DatasetCatalog.Exists(root)
+        return Exists(root)
             ? root
             : throw new DatasetException(
                 $"dataset.path: there is no folder {root} on {Environment.MachineName}; every server needs the folder, unless divco submit sends it: it does if the folder is next to the sweep file, or if the path is absolute."

@@ -2,7 +2,7 @@ using System.Drawing;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>Settings that turn the images of a folder into those from which training crops its windows.</summary>
 /// <param name="Formats">Format of each image of a sample: the input before the target.</param>

@@ -1,4 +1,4 @@
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>Limits for folders of images. The files aren't trusted, and a small file can decode to a huge image.</summary>
 /// <remarks><c>ImageReader</c> has those of a single file.</remarks>

@@ -4,7 +4,7 @@ using MetadataExtractor.Formats.Jpeg;
 using MetadataExtractor.Formats.Xmp;
 using SkiaSharp;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>The facts in an image file that Skia doesn't read in every format.</summary>
 internal static class ImageMetadata

@@ -2,12 +2,11 @@ using System.Buffers;
 using System.IO.Hashing;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>Reading, hashing and decoding of image files.</summary>
 internal static class ImageScan

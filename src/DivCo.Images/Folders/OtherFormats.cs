@@ -1,6 +1,6 @@
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>Advice for a folder that has data in other formats instead of images.</summary>
 internal static class OtherFormats

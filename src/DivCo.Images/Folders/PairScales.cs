@@ -1,7 +1,7 @@
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>The scales of pairs whose sizes differ by a whole factor, as for super-resolution. The smaller image has scale 1.</summary>
 internal sealed record PairScales(int A, int B)

@@ -1,6 +1,6 @@
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>The search for the images that a pattern matches. It only enters folders that it has listed, so no pattern leads out of the data set.</summary>
 internal static class PatternFiles

@@ -1,4 +1,4 @@
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>A file that can't be used, and the reason.</summary>
 /// <param name="Number">Position of its image or pair among all those of the split.</param>

@@ -1,6 +1,6 @@
 using SkiaSharp;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>An image as people see it, after it's rotated or mirrored as its orientation says.</summary>
 internal readonly struct Upright

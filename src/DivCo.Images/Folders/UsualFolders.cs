@@ -1,6 +1,6 @@
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>The default patterns of each task: the folders that docs/image-folders.md lists. Their names may be in upper or lower case.</summary>
 internal static class UsualFolders

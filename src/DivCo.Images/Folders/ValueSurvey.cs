@@ -2,7 +2,7 @@ using System.Text.Json.Serialization;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data.Folders;
+namespace DivCo.Images.Folders;
 
 /// <summary>The channels, labels and shapes that images have before training changes them. Warnings and the proposals of <c>divco init</c> come from it.</summary>
 /// <param name="Format">The format in which training reads the images.</param>

@@ -1,9 +1,8 @@
 using System.Text;
 using System.Text.Json;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>The link from a source to its pack. Its file has the SHA-256 of the JSON, and then the JSON.</summary>
 /// <param name="Pack">SHA-256 of the pack's index, which is also the pack's name.</param>

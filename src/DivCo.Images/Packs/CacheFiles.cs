@@ -1,7 +1,7 @@
 using DivCo.Formats;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images.Folders;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>The files of one source in the cache. Only the holder of the lock may change them.</summary>
 /// <param name="Root">The cache folder.</param>

@@ -1,8 +1,7 @@
 using System.Diagnostics;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>Images that are prepared once, into a pack in the cache. Later commands and processes map that pack.</summary>
 internal abstract class CachedSource(DatasetRequest request) : IImageSource

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>A SHA-256 hash as a value, with the same layout as in a file.</summary>
 internal readonly record struct Digest(ulong First, ulong Second, ulong Third, ulong Fourth)

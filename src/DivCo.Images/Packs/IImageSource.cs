@@ -1,4 +1,4 @@
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>Files with the images of one split of a data set. Creating a source finds the files, but doesn't read the images.</summary>
 internal interface IImageSource

@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.IO.MemoryMappedFiles;
 using System.Runtime.InteropServices;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>A pack, mapped into memory. All processes of a machine share its pages. Thread-safe.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "Trials share a pack. Finalizers unmap it after the last one.")]

@@ -1,8 +1,8 @@
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images.Folders;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>The meaning of a pack's samples.</summary>
 /// <param name="Names">Names of the classes or domains. Empty for pairs.</param>

@@ -5,9 +5,9 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using DivCo.Formats;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images.Folders;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>Everything in a pack after its pixels: a row for each sample, the description as JSON, and the footer.</summary>
 /// <param name="Sha256">Hash of rows and description. The rows have the hashes of the samples, so it identifies the whole pack.</param>

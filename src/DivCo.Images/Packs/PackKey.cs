@@ -2,7 +2,7 @@ using System.Text.Json;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>The settings that decide which pixels a trial gets from a data set, as a text. Running sweeps have it in their files, so don't change it.</summary>
 public static class PackKey

@@ -1,7 +1,7 @@
 using System.IO.Hashing;
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>The row of a sample in a pack's index, with the same layout as in the file. A sample is one image or a pair.</summary>
 /// <param name="Label">Position of the sample's class or domain in <see cref="PackDescription.Names"/>.</param>

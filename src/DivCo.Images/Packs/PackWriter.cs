@@ -1,7 +1,7 @@
-using DivCo.Engine.Inputs;
+using DivCo.Formats;
 using Microsoft.Win32.SafeHandles;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>
 /// Writer of a pack in the cache. If a write fails, it frees the disk space and collects only the index, which training needs in any case. Nothing

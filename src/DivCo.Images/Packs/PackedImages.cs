@@ -1,9 +1,9 @@
 using System.Buffers;
-using DivCo.Engine.Checkpoints;
-using DivCo.Engine.Inputs;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Formats;
+using DivCo.Images.Folders;
+using DivCo.Sweeps.Settings;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>The samples of a data set, as training reads them. A sample that the pack can't deliver intact comes from the source. Thread-safe.</summary>
 /// <param name="pack">Null if the cache couldn't take the pack.</param>

@@ -1,6 +1,6 @@
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images.Folders;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>The results of reading a source, other than its pack.</summary>
 /// <param name="Sha256">The data set's identity, <see cref="Dataset.Sha256"/>.</param>

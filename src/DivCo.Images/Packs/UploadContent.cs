@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using DivCo.Formats;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>Checks of whole files that clients send. A pack of images has its own kind of hash, and a list of packs refers to other files.</summary>
 public static class UploadContent

@@ -1,10 +1,9 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images.Folders;
 
-namespace DivCo.Tasks.Data.Packs;
+namespace DivCo.Images.Packs;
 
 /// <summary>
 /// The images of a folder on another machine: a JSON file that lists a pack for each way in which a sweep reads them. The packs lie beside it. They

@@ -1,9 +1,9 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
+using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>
 /// Paths of image folders in a sweep file. The paths may be relative to the sweep file, so divco resolves them before it sends them to servers.
@@ -65,7 +65,7 @@ internal static class DatasetPaths
     /// <summary>Returns whether an image folder exists on this machine.</summary>
     /// <param name="path">A path that <see cref="Resolve(SweepSpec, Func{string, string})"/> has resolved.</param>
     public static bool Exists(string path) =>
-        Path.IsPathRooted(path) ? DatasetCatalog.Exists(path) : FindInDataRoot(path) is not null;
+        Path.IsPathRooted(path) ? ImageFolder.Exists(path) : FindInDataRoot(path) is not null;
 
     private static string Resolve(string path, string folder)
     {
@@ -86,7 +86,7 @@ internal static class DatasetPaths
     private static string? Find(string path, string folder)
     {
         var beside = Path.GetFullPath(path, folder);
-        if (!Path.IsPathRooted(path) && DatasetCatalog.Exists(beside) && beside != FindInDataRoot(path))
+        if (!Path.IsPathRooted(path) && ImageFolder.Exists(beside) && beside != FindInDataRoot(path))
         {
             return beside;
         }
@@ -97,7 +97,7 @@ internal static class DatasetPaths
     /// <summary>Returns the full path of a folder in DIVCO_DATA. Null if the folder doesn't exist.</summary>
     private static string? FindInDataRoot(string path) =>
         Environment.GetEnvironmentVariable("DIVCO_DATA") is { Length: > 0 } root
-        && DatasetCatalog.Exists(Path.Combine(root, path))
+        && ImageFolder.Exists(Path.Combine(root, path))
             ? Path.GetFullPath(Path.Combine(root, path))
             : null;
 }

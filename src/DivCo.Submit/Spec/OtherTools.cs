@@ -1,4 +1,4 @@
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>The files of other tools that users take for sweep files. One error that names the tool helps more than one for each key.</summary>
 internal static class OtherTools

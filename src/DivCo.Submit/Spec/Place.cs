@@ -1,4 +1,4 @@
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>The place of a value. In a sweep file, lines and columns are counted from 1. Other values have 0 for both.</summary>
 internal readonly record struct Place(int Line, int Column, PlaceKind Kind = PlaceKind.File)

@@ -6,7 +6,7 @@ using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>
 /// Reader that fills protobuf messages from YAML. It takes the allowed keys from the message descriptors, so sweep files always match the
@@ -110,7 +110,7 @@ internal sealed class SpecReader(List<Finding> findings)
     private static List<string> ListKeys(IMessage message)
     {
         var fields = message.Descriptor.Fields.InDeclarationOrder().Select(field => field.Name);
-        return message is SweepSpec ? [.. fields.Except(SweepFile.MetadataKeys)] : [.. fields];
+        return message is SweepSpec ? [.. fields.Except(SweepFileReader.MetadataKeys)] : [.. fields];
     }
 
     /// <summary>Reads a name, a mapping of names to directions, or a list of those.</summary>

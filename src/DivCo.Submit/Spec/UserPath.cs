@@ -3,7 +3,7 @@ using System.Text.RegularExpressions;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>Paths that users write in files. No shell replaces <c>~</c> and variables in a file, so this class replaces them.</summary>
 internal static partial class UserPath

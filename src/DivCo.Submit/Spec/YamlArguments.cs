@@ -2,7 +2,7 @@ using System.Text.RegularExpressions;
 using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>Reader for the arguments of a step, fixed or searched. It reverses <see cref="ArgumentValue.Format"/>.</summary>
 internal static partial class YamlArguments

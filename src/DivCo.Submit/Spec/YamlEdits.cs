@@ -1,4 +1,4 @@
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>Functions that read and change a <see cref="YamlTree"/> by paths of keys. They return copies.</summary>
 internal static class YamlEdits

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>
 /// Detector of wrong indentation, the most frequent error in YAML files. The parser's own messages about such errors are hard to understand.

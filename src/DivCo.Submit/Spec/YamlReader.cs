@@ -2,7 +2,7 @@ using DivCo.Formats;
 using YamlDotNet.Core;
 using YamlDotNet.Core.Events;
 
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>
 /// Parser for a single YAML document of limited size, whose only custom tag is that of a tuple. Each use of an anchor counts toward the limit like a copy of its

@@ -4,7 +4,7 @@ using DivCo.Formats;
 using Google.Protobuf.Reflection;
 using Google.Protobuf.WellKnownTypes;
 
-namespace DivCo.Cli.Spec;
+namespace DivCo.Submit.Spec;
 
 /// <summary>
 /// Converter from YAML 1.2 scalars (core schema, decimal numbers only) to values of protobuf fields. It guesses nothing: <c>yes</c> isn't a

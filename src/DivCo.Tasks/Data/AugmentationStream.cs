@@ -1,4 +1,5 @@
 using DivCo.Engine.RandomNumbers;
+using DivCo.Images;
 
 namespace DivCo.Tasks.Data;
 

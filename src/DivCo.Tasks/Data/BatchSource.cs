@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using DivCo.Children;
 using DivCo.Engine.Inputs;
 using DivCo.Engine.RandomNumbers;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Tasks.Data;

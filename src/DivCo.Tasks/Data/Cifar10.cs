@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images;
+using DivCo.Images.Packs;
 
 namespace DivCo.Tasks.Data;
 

@@ -1,4 +1,5 @@
 using DivCo.Formats;
+using DivCo.Images;
 
 namespace DivCo.Tasks.Data;
 
@@ -7,9 +8,6 @@ namespace DivCo.Tasks.Data;
 /// <param name="Repeated">The held-out rows that are also trained on.</param>
 public sealed record DataSurvey(SplitSurvey Training, SplitSurvey? HeldOut, RowList Repeated)
 {
-    /// <summary>Fewer held-out images than this don't show how real images vary, so the default metric uses training images.</summary>
-    public const int LeastHeldOut = 10;
-
     private const int ShownRows = 3;
 
     /// <summary>A row is long if it has this size, and <see cref="TimesItsCrop"/> times that of its crop. Reading it then takes a millisecond or more.</summary>

@@ -1,9 +1,10 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Folders;
-using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Tasks.Data;
 
@@ -18,10 +19,6 @@ public static class DatasetCatalog
 
     /// <summary>Names that <see cref="Open(DatasetRequest)"/> accepts.</summary>
     public static IReadOnlyList<string> Names { get; } = KnownDataset.Names(_ => true);
-
-    /// <summary>Returns true if <c>dataset.path</c> can name this path: it's a folder or an upload.</summary>
-    public static bool Exists(string path) =>
-        Directory.Exists(path) || (Path.GetExtension(path) == UploadedImages.Ending && File.Exists(path));
 
     /// <summary>Opens the training or test images of a trial.</summary>
     /// <exception cref="DatasetException">

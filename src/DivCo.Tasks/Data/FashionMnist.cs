@@ -1,4 +1,5 @@
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images;
+using DivCo.Images.Packs;
 
 namespace DivCo.Tasks.Data;
 

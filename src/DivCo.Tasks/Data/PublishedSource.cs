@@ -1,6 +1,7 @@
 using System.IO.Compression;
-using DivCo.Tasks.Data.Folders;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 
 namespace DivCo.Tasks.Data;
 

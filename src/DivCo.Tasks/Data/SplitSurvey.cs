@@ -2,6 +2,7 @@ using System.Numerics;
 using System.Numerics.Tensors;
 using System.Runtime.InteropServices;
 using DivCo.Children;
+using DivCo.Images;
 
 namespace DivCo.Tasks.Data;
 

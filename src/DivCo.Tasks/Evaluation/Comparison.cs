@@ -1,3 +1,4 @@
+using DivCo.Images;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation.FeatureNets;
 using DivCo.Tasks.Sampling;

@@ -1,6 +1,7 @@
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Sweeps;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation.FeatureNets;
 using DivCo.Tasks.Evaluation.Metrics;
 using DivCo.Tasks.Sampling;
@@ -26,7 +27,7 @@ internal sealed class DistanceJudge(DataRows training, DataRows? heldOut, Cancel
     {
         var comparison = new Comparison(heldOut ?? training, sampler.IsRandom);
         var fewest = Enumerable.Range(0, comparison.Names.Count).Min(comparison.CountReal);
-        return fewest >= DataSurvey.LeastHeldOut ? comparison : new(training, sampler.IsRandom);
+        return fewest >= HeldOutShare.LeastImages ? comparison : new(training, sampler.IsRandom);
     }
 
     /// <summary>Makes and describes the samples.</summary>

@@ -1,3 +1,4 @@
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation.Metrics;

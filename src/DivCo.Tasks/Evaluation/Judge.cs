@@ -1,5 +1,5 @@
 using DivCo.Formats;
-using DivCo.Tasks.Data;
+using DivCo.Images;
 using DivCo.Tasks.Evaluation.Metrics;
 using DivCo.Tasks.Pictures;
 using DivCo.Tasks.Sampling;

@@ -1,9 +1,9 @@
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 using DivCo.Tasks.Pictures;
 
 namespace DivCo.Tasks.Evaluation;

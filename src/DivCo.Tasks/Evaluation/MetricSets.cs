@@ -1,4 +1,5 @@
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation.Metrics;

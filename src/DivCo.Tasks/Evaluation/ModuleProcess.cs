@@ -1,5 +1,5 @@
 using DivCo.Children;
-using DivCo.Engine.Inputs;
+using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using Microsoft.Win32.SafeHandles;
 

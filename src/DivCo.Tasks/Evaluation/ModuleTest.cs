@@ -1,5 +1,6 @@
 using DivCo.Children;
-using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation.FeatureNets;

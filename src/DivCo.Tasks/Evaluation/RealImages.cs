@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using DivCo.Engine.RandomNumbers;
+using DivCo.Images;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation.Metrics;
 

@@ -1,4 +1,4 @@
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 
 namespace DivCo.Tasks.Evaluation;
 

@@ -1,6 +1,6 @@
 using DivCo.Api.V1;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 
 namespace DivCo.Tasks.Evaluation;
 

@@ -1,8 +1,8 @@
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
 using DivCo.Engine.Training;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
 using DivCo.Tasks.Torch;
 

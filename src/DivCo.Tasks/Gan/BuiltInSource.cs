@@ -2,8 +2,8 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
 using DivCo.Engine.Training;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Torch;
 
 namespace DivCo.Tasks.Gan;

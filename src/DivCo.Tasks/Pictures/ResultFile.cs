@@ -1,4 +1,4 @@
-using DivCo.Tasks.Data;
+using DivCo.Images;
 using Sdcb.SimdCodecs.Png;
 
 namespace DivCo.Tasks.Pictures;

@@ -1,7 +1,7 @@
 using System.Numerics;
 using DivCo.Engine.Pictures;
 using DivCo.Formats;
-using DivCo.Tasks.Data;
+using DivCo.Images;
 using SkiaSharp;
 
 namespace DivCo.Tasks.Pictures;

@@ -1,5 +1,5 @@
 using DivCo.Engine.Pictures;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images.Folders;
 
 namespace DivCo.Tasks.Pictures;
 

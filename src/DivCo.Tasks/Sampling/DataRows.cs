@@ -1,5 +1,5 @@
 using DivCo.Engine.Inputs;
-using DivCo.Tasks.Data;
+using DivCo.Images;
 
 namespace DivCo.Tasks.Sampling;
 

@@ -155,7 +155,7 @@ public sealed class AwkwardTextTests
         var photos = Directory.CreateDirectory(Path.Combine(folder.Path, "my photos")).FullName;
         Assert.EndsWith(
             $"divco init '{photos}'",
-            Assert.Throws<CommandException>(() => SweepFile.Read(photos)).Message
+            Assert.Throws<ClientException>(() => SweepFile.Read(photos)).Message
         );
     }
 

@@ -1,6 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
+using DivCo.Submit.Spec;
 
 namespace DivCo.Cli.Tests.Spec;
 

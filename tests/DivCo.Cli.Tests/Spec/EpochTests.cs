@@ -2,6 +2,7 @@ using DivCo.Api.V1;
 using DivCo.Cli.Commands;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Sweeps;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 

@@ -3,6 +3,7 @@ using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 

@@ -1,8 +1,8 @@
 using DivCo.Api.V1;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Sweeps;

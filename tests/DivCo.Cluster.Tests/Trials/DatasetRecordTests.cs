@@ -3,9 +3,10 @@ using System.Text;
 using System.Text.RegularExpressions;
 using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
+using DivCo.Images;
+using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Packs;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Trials;

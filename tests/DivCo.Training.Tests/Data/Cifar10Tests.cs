@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using DivCo.Images;
 using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data;

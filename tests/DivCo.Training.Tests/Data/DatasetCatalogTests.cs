@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data;

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.IO.Compression;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 

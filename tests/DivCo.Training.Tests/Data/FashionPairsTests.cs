@@ -1,3 +1,4 @@
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 

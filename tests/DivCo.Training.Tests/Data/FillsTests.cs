@@ -1,3 +1,4 @@
+using DivCo.Images;
 using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data;

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
+using DivCo.Images;
 using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data;

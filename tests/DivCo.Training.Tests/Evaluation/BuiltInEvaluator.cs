@@ -1,5 +1,5 @@
+using DivCo.Images;
 using DivCo.Platform;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Torch;

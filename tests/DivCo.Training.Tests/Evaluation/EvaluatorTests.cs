@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;

@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;

@@ -1,6 +1,6 @@
 using DivCo.Engine.Inputs;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Diagnosis;

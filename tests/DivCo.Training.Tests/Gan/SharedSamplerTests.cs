@@ -1,4 +1,4 @@
-using DivCo.Tasks.Data;
+using DivCo.Images;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Sampling;
 using DivCo.Training.Tests.Gan.Paired;

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using DivCo.Api.V1;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using Google.Protobuf.WellKnownTypes;

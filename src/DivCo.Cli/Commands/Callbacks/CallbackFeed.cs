@@ -5,7 +5,6 @@ using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;

@@ -1,8 +1,8 @@
 using System.Text.Json.Nodes;
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
-using DivCo.Cli.Spec;
 using DivCo.Formats;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
 

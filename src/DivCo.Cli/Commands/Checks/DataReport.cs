@@ -2,9 +2,10 @@ using System.Text.Json.Nodes;
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 using DivCo.Tasks.Evaluation;
 using DivCo.Tasks.Pictures;
 
@@ -107,14 +108,14 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         validationImages switch
         {
             0 when holdsOut =>
-                $"there is no validation set, because a tenth of the images is fewer than {DataSurvey.LeastHeldOut}. "
+                $"there is no validation set, because a tenth of the images is fewer than {HeldOutShare.LeastImages}. "
                     + "So the metrics and the pictures use training images, and can't show overfitting",
             0 =>
                 "there is no validation set, so the metrics and the pictures use training images, and can't show overfitting; "
                     + "to set a tenth of the images aside, use dataset.validation: 0.1",
-            < DataSurvey.LeastHeldOut =>
+            < HeldOutShare.LeastImages =>
                 $"the validation set has only {CountText.Format(validationImages, "image")}, so {MetricNames.ImageDistance} uses training images; "
-                    + $"it needs {DataSurvey.LeastHeldOut}",
+                    + $"it needs {HeldOutShare.LeastImages}",
             _ => null,
         };
 

@@ -1,6 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using Google.Protobuf.WellKnownTypes;

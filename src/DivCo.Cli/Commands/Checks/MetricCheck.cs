@@ -3,8 +3,8 @@ using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Cli.Commands;

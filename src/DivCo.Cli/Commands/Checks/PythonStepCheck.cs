@@ -7,6 +7,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Hardware;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Loops;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;

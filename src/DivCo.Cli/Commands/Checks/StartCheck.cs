@@ -5,6 +5,7 @@ using DivCo.Cli.Spec;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;

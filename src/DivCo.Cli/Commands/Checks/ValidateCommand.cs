@@ -4,8 +4,9 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
+using DivCo.Images.Folders;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Folders;
 using DivCo.Tasks.Gan;
 
 namespace DivCo.Cli.Commands;

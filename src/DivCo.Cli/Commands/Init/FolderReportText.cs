@@ -1,7 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Tasks.Pictures;
 
 namespace DivCo.Cli.Commands;

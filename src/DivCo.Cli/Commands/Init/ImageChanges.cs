@@ -1,7 +1,7 @@
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,8 +1,8 @@
 using DivCo.Cli.Output;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Commands;
 

@@ -5,9 +5,10 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Cli.Commands;
 
@@ -115,7 +116,7 @@ internal static class InitCommand
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"can't create a valid sweep file for this folder: {error.ToMessage(file, MessageKind.Error)}"
+                $"can't create a valid sweep file for this folder: {sweep.ToMessage(error, MessageKind.Error)}"
             );
         }
 
@@ -181,7 +182,7 @@ internal static class InitCommand
 
         // Don't use a relative path that also exists in DIVCO_DATA. Servers look there first, and would use the wrong images.
         var data = Environment.GetEnvironmentVariable("DIVCO_DATA");
-        var isHidden = !string.IsNullOrEmpty(data) && DatasetCatalog.Exists(Path.Combine(data, path));
+        var isHidden = !string.IsNullOrEmpty(data) && ImageFolder.Exists(Path.Combine(data, path));
         return isBelow && !isHidden ? path : folder;
     }
 }

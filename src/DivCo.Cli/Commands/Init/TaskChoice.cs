@@ -1,6 +1,6 @@
 using DivCo.Cli.Output;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images;
+using DivCo.Images.Folders;
 
 namespace DivCo.Cli.Commands;
 

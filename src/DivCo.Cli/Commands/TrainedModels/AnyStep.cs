@@ -9,11 +9,10 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
-using DivCo.Engine.Inputs;
 using DivCo.Engine.Training;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.Commands;
 

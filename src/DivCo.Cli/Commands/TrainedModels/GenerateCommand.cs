@@ -2,9 +2,9 @@ using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Pictures;
 

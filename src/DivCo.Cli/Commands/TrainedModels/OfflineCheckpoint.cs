@@ -8,6 +8,9 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
@@ -240,7 +243,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         if (
             given is null
             && UploadName.Split(config.Dataset.Path ?? "") is (var origin, not null)
-            && !DatasetCatalog.Exists(path!)
+            && !ImageFolder.Exists(path!)
         )
         {
             path = origin; // the upload is on the cluster, but this may be the machine that sent it

@@ -1,9 +1,8 @@
 using DivCo.Cli.Output;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
 using DivCo.Tasks.Sampling;
 

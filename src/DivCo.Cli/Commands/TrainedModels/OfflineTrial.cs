@@ -9,6 +9,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;

@@ -1,7 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Engine.Checkpoints;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 
 namespace DivCo.Cli.Commands;

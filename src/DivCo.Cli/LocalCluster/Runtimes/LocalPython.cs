@@ -4,10 +4,10 @@ using DivCo.Children;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
 using DivCo.Engine.Training;
+using DivCo.Images;
 using DivCo.Loops;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.LocalCluster;
 

@@ -1,8 +1,8 @@
 using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Engine.Training;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 
 namespace DivCo.Cli.LocalCluster;
 

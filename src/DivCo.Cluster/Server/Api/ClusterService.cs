@@ -4,7 +4,7 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

@@ -2,12 +2,10 @@ using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
-using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

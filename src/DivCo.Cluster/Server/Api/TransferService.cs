@@ -3,10 +3,9 @@ using DivCo.Children;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
-using DivCo.Engine.Inputs;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

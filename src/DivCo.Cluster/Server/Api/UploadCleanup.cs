@@ -1,5 +1,5 @@
 using DivCo.Cluster.Results;
-using DivCo.Engine.Inputs;
+using DivCo.Formats;
 
 namespace DivCo.Cluster.Server;
 

@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using DivCo.Cluster.Storage;
 using DivCo.Formats;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images.Folders;
 
 namespace DivCo.Cluster.Server;
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using DivCo.Formats;
-using DivCo.Tasks.Data;
+using DivCo.Images;
 
 namespace DivCo.Cluster.Trials;
 

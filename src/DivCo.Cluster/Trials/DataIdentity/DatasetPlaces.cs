@@ -2,9 +2,11 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using DivCo.Api.V1;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Cluster.Trials;
 
@@ -33,7 +35,7 @@ internal sealed class DatasetPlaces(SweepFolder sweepFolder)
             var old = replaced.Find(place => UploadName.Split(place.Given).Name == UploadName.Split(path).Name)
                 ?? replaced.Find(place =>
                     spec.Trial.Dataset?.Path == path
-                    || (LastName(place.Name) == LastName(path) && !DatasetCatalog.Exists(place.Given))
+                    || (LastName(place.Name) == LastName(path) && !ImageFolder.Exists(place.Given))
                 );
             if (old is not null)
             {
@@ -99,7 +101,7 @@ internal sealed class DatasetPlaces(SweepFolder sweepFolder)
         ];
         return
         [
-            .. paths.Where(path => DatasetCatalog.Exists(Path.Combine(dataRoot ?? "", path))).DefaultIfEmpty(paths[0]),
+            .. paths.Where(path => ImageFolder.Exists(Path.Combine(dataRoot ?? "", path))).DefaultIfEmpty(paths[0]),
         ];
     }
 

@@ -1,9 +1,10 @@
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Cluster.Trials;
 

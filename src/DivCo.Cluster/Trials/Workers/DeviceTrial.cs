@@ -4,12 +4,11 @@ using DivCo.Cluster.Options;
 using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Engine.Checkpoints;
-using DivCo.Engine.Inputs;
 using DivCo.Engine.Training;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Cluster.Trials;

@@ -1,8 +1,8 @@
 using DivCo.Api.V1;
 using DivCo.Cluster.Options;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Cluster.Trials;

@@ -1,6 +1,4 @@
-using DivCo.Sweeps.Settings;
-
-namespace DivCo.Engine.Checkpoints;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>Settings with which the images of a folder were prepared. The hash of the data set doesn't depend on them.</summary>
 /// <param name="LoadSize">Height after resizing, before a window of the model's size is cropped. For patches, their height.</param>

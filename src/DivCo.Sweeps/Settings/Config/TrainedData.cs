@@ -1,4 +1,4 @@
-namespace DivCo.Engine.Checkpoints;
+namespace DivCo.Sweeps.Settings;
 
 /// <summary>The facts about a trial's training images that its checkpoints store.</summary>
 /// <param name="Name">Name of the data set, as in a spec's <c>dataset.name</c>.</param>

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using DivCo.Engine.RandomNumbers;
 using DivCo.Formats;
+using DivCo.Images;
 
 namespace DivCo.Tasks.Data;
 

@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using DivCo.Engine.RandomNumbers;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Tasks.Data;

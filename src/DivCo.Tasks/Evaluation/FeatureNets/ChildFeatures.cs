@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
 using DivCo.Children;
-using DivCo.Engine.Inputs;
+using DivCo.Formats;
+using DivCo.Images.Packs;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Packs;
 using DivCo.Tasks.Sampling;
 
 namespace DivCo.Tasks.Evaluation.FeatureNets;

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
-using DivCo.Tasks.Data;
+using DivCo.Images;
 
 namespace DivCo.Tasks.Evaluation.FeatureNets;
 

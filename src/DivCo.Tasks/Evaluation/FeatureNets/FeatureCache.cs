@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using DivCo.Formats;
-using DivCo.Tasks.Data;
+using DivCo.Images;
 
 namespace DivCo.Tasks.Evaluation.FeatureNets;
 

@@ -1,10 +1,10 @@
 using System.Runtime.InteropServices;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 using DivCo.Tasks.Pictures;
 
 namespace DivCo.Tasks.Gan;

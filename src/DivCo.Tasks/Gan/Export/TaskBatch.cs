@@ -1,4 +1,5 @@
 using DivCo.Children;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan.Paired;

@@ -1,6 +1,6 @@
 using DivCo.Engine.Checkpoints;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Torch;
 
 namespace DivCo.Tasks.Gan;

@@ -1,7 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Engine.Training;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data.Packs;
+using DivCo.Images.Packs;
 using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Tasks.Gan;

@@ -1,7 +1,7 @@
 using DivCo.Collectives.Shards;
 using DivCo.Engine.RandomNumbers;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Sampling;
 using DivCo.Tasks.Torch;
 using static TorchSharp.torch;

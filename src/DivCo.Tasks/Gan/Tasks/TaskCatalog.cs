@@ -1,5 +1,5 @@
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan.Alternating;
 using DivCo.Tasks.Gan.Paired;
 using DivCo.Tasks.Gan.Unpaired;

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using DivCo.Images;
 using DivCo.Tasks.Data;
 using SkiaSharp;
 

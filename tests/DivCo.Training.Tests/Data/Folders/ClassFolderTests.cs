@@ -1,4 +1,5 @@
 using System.Text;
+using DivCo.Images;
 using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data.Folders;

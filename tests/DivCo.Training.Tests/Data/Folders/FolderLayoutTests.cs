@@ -1,6 +1,7 @@
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Training.Tests.Data.Folders;
 

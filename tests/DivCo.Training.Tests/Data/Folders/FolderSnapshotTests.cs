@@ -1,5 +1,5 @@
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images;
+using DivCo.Images.Folders;
 
 namespace DivCo.Training.Tests.Data.Folders;
 

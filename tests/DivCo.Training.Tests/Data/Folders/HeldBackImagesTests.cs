@@ -1,4 +1,5 @@
-using DivCo.Engine.Checkpoints;
+using DivCo.Images;
+using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data.Folders;

@@ -1,5 +1,6 @@
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 
 namespace DivCo.Training.Tests.Data.Folders;
 

@@ -1,8 +1,9 @@
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
-using DivCo.Tasks.Data.Packs;
 using DivCo.Tasks.Pictures;
 using DivCo.Training.Tests.Gan.Paired;
 using Sdcb.SimdCodecs.Png;

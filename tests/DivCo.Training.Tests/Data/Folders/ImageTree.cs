@@ -1,4 +1,4 @@
-using DivCo.Tasks.Data;
+using DivCo.Images;
 using SkiaSharp;
 
 namespace DivCo.Training.Tests.Data.Folders;

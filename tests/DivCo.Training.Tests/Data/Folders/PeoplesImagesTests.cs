@@ -1,8 +1,9 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
 using DivCo.Tasks.Pictures;
 using SkiaSharp;
 

@@ -1,6 +1,7 @@
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
-using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Training.Tests.Data.Folders;
 

@@ -1,6 +1,6 @@
 using DivCo.Formats;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Training.Tests.Data.Folders;
 
 namespace DivCo.Training.Tests.Data.Packs;

@@ -2,9 +2,10 @@ using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using DivCo.Images;
+using DivCo.Images.Folders;
+using DivCo.Images.Packs;
 using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
-using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Training.Tests.Data.Packs;
 

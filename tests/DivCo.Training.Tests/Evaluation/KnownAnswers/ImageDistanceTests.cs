@@ -1,4 +1,5 @@
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;

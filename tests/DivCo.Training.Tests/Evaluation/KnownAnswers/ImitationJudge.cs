@@ -1,4 +1,4 @@
-using DivCo.Tasks.Data;
+using DivCo.Images;
 using DivCo.Tasks.Evaluation;
 using DivCo.Tasks.Torch;
 

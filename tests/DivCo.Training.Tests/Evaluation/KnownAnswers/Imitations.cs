@@ -1,5 +1,5 @@
 using DivCo.Engine.RandomNumbers;
-using DivCo.Tasks.Data;
+using DivCo.Images;
 using DivCo.Tasks.Evaluation;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;

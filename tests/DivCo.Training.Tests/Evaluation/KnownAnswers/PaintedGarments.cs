@@ -1,4 +1,5 @@
 using DivCo.Engine.RandomNumbers;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;

@@ -1,4 +1,4 @@
-using DivCo.Tasks.Data;
+using DivCo.Images;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 

@@ -1,7 +1,7 @@
 using DivCo.Engine.RandomNumbers;
 using DivCo.Formats;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Data.Folders;
+using DivCo.Images;
+using DivCo.Images.Folders;
 
 namespace DivCo.Training.Tests.Evaluation.KnownAnswers;
 

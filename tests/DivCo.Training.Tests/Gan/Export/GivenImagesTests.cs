@@ -1,7 +1,7 @@
 using DivCo.Engine.Checkpoints;
+using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Gan.Paired;
 using DivCo.Tasks.Gan.Unpaired;

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;

@@ -1,6 +1,6 @@
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Gan.Alternating;
 using DivCo.Tasks.Gan.Unpaired;

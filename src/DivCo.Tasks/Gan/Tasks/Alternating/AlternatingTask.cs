@@ -1,4 +1,5 @@
 using DivCo.Engine.Inputs;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Torch;

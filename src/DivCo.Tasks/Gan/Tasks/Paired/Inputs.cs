@@ -1,6 +1,7 @@
 using DivCo.Engine.Inputs;
 using DivCo.Engine.RandomNumbers;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Torch;

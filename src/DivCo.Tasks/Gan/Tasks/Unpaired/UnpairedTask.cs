@@ -1,5 +1,5 @@
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 

@@ -1,7 +1,7 @@
 using DivCo.Engine.Inputs;
 using DivCo.Engine.RandomNumbers;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
 using TorchSharp;
 using static TorchSharp.torch;

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using DivCo.Engine.Training;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Torch;
 using static TorchSharp.torch;

@@ -1,4 +1,5 @@
 using DivCo.Engine.Training;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Training.Tests.Data;

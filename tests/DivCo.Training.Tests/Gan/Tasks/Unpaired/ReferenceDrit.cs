@@ -1,5 +1,6 @@
 using DivCo.Engine.Inputs;
 using DivCo.Engine.RandomNumbers;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;

@@ -1,5 +1,5 @@
 using DivCo.Formats;
-using DivCo.Tasks.Data;
+using DivCo.Images;
 
 namespace DivCo.Training.Tests.Gan.Unpaired;
 
