@@ -60,6 +60,7 @@ internal static class CommandTree
                 Arguments.AllowedHosts,
                 Arguments.ServerPath,
                 Arguments.Verbose,
+                Arguments.Networks,
             }.WithAction(invoke, RunCommand.RunAsync),
             new ServerCommand(
                 "serve",
@@ -70,6 +71,7 @@ internal static class CommandTree
                 ServeCommand.NoRestart,
                 ServeCommand.PrintConfig,
                 Arguments.ServerPath,
+                Arguments.Networks,
             }.WithAction(invoke, ServeCommand.RunAsync),
             new Subcommand(
                 "board",
@@ -97,6 +99,7 @@ internal static class CommandTree
                 Arguments.Inexact,
                 Arguments.TrustCode,
                 Arguments.Verbose,
+                Arguments.Networks,
             }.WithAction(invoke, SweepCommands.SubmitAsync),
             new Subcommand(
                 "watch",
@@ -147,6 +150,7 @@ internal static class CommandTree
                 Arguments.Results,
                 Arguments.TrustCode,
                 Arguments.Verbose,
+                Arguments.Networks,
             }.WithAction(invoke, SweepCommands.ResumeAsync),
             new Subcommand(
                 "delete",
@@ -183,6 +187,7 @@ internal static class CommandTree
                 Arguments.Results,
                 Arguments.TrustCode,
                 Arguments.Verbose,
+                Arguments.Networks,
             }.WithAction(invoke, ExtendCommand.RunAsync),
             new Subcommand(
                 "why",
@@ -238,11 +243,12 @@ internal static class CommandTree
                 Arguments.Dataset,
                 Arguments.OutputDirectory,
                 Arguments.Results,
+                Arguments.Networks,
             }.WithAction(invoke, GenerateCommand.RunAsync),
             new Subcommand(
                 "export",
                 Computes.Always,
-                "Export the networks of a checkpoint for PyTorch and model hubs. To convert a built-in task to ONNX, run 'python -m divco.onnx' on the folder."
+                "Export the networks of a checkpoint for PyTorch and model hubs, or your own ones for TorchSharp. To convert a built-in task to ONNX, run 'python -m divco.onnx' on the folder."
             )
             {
                 Arguments.Checkpoint,
@@ -252,6 +258,7 @@ internal static class CommandTree
                 Arguments.Dataset,
                 Arguments.OutputDirectory,
                 Arguments.Results,
+                Arguments.Networks,
             }.WithAction(invoke, ExportCommand.RunAsync),
             new Subcommand(
                 "evaluate",
@@ -271,6 +278,7 @@ internal static class CommandTree
                 Arguments.OneDevice,
                 Arguments.Dataset,
                 Arguments.Results,
+                Arguments.Networks,
             }.WithAction(invoke, EvaluateCommand.RunAsync),
             new Subcommand(
                 "devices",
@@ -305,6 +313,7 @@ internal static class CommandTree
                 VerifyArguments.Results,
                 Arguments.TrustCode,
                 Arguments.ServerPath,
+                Arguments.Networks,
             }.WithAction(invoke, VerifyCommand.RunAsync),
             new Subcommand(
                 "certs",
@@ -368,6 +377,7 @@ internal static class CommandTree
                 Arguments.TrustCode,
                 Arguments.OneDevice,
                 Arguments.Results,
+                Arguments.Networks,
             }.WithAction(invoke, ValidateCommand.RunAsync),
             new Subcommand("batch", Computes.Never, "Write the examples of a step for Python's Trial.batch.")
             {

@@ -171,6 +171,14 @@ public sealed class ClusterClient : IDisposable
     public Task<Download> DownloadAsync(string id, string to, CancellationToken cancellationToken = default) =>
         CallAsync(api => DownloadAllAsync(api, id, to, cancellationToken), cancellationToken);
 
+    /// <summary>Downloads what <c>divco export</c> writes for a checkpoint: its generator's weights, <c>model.json</c> and a model card.</summary>
+    /// <param name="id">Id of a trial, or of a sweep for its best trial. Add <c>@best</c>, <c>@last</c> or <c>@STEP</c> for a checkpoint that it has kept.</param>
+    /// <param name="to">The new folder, which appears when all its files are complete.</param>
+    /// <exception cref="RpcException">The folder exists already, or the checkpoint doesn't exist or is that of a loop in Python.</exception>
+    /// <exception cref="IOException">The folder can't be written.</exception>
+    public Task<Download> ExportAsync(string id, string to, CancellationToken cancellationToken = default) =>
+        CallAsync(api => ExportCheckpointAsync(api, id, to, cancellationToken), cancellationToken);
+
     /// <summary>Closes the connection. Sweeps keep running.</summary>
     public void Dispose() => _channel.Dispose();
 
@@ -184,6 +192,16 @@ public sealed class ClusterClient : IDisposable
         return download.LeftOut.FirstOrDefault(one => one.Lost) is { } lost
             ? throw new ClientException(StatusCode.DataLoss, $"the download in {download.Path} is incomplete: {lost}")
             : download;
+    }
+
+    private static async Task<Download> ExportCheckpointAsync(ClusterApi api, string id, string to, CancellationToken cancel)
+    {
+        var address = CheckpointAddress.Parse(id)
+            ?? throw new ClientException(
+                StatusCode.InvalidArgument,
+                $"'{id}' is not a checkpoint; expected SWEEP or SWEEP/INDEX, optionally with @STEP, @best or @last"
+            );
+        return await new ClusterFiles(api, cancel).ExportAsync(await ChooseCheckpointAsync(api, address), to);
     }
 
     private static async Task<Checkpoint> ChooseCheckpointAsync(ClusterApi api, CheckpointAddress address)

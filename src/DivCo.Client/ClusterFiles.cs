@@ -79,16 +79,27 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
     /// <inheritdoc cref="DownloadAsync(string, string, string)"/>
     public async Task<Download> DownloadAsync(Checkpoint checkpoint, string to)
     {
-        if (
-            !TrialId.TryParse(checkpoint.TrialId, out var trial)
-            || !CheckpointName.TryParse(checkpoint.Name, out _, out _)
-        )
-        {
-            throw Refuse($"{checkpoint.TrialId} {checkpoint.Name}", "a trial");
-        }
+        var request = Locate(checkpoint);
+        return await DownloadAsync(request.SweepId, request.Folder, to) with { Step = checkpoint.Step };
+    }
 
-        var folder = new SweepFolder("").GetTrial(trial.Index).GetCheckpoint(checkpoint.Name);
-        return await DownloadAsync(trial.Sweep, WithSlashes(folder), to) with { Step = checkpoint.Step };
+    /// <summary>Downloads the export of a checkpoint. The folder <paramref name="to"/> appears when all files are complete.</summary>
+    public async Task<Download> ExportAsync(Checkpoint checkpoint, string to)
+    {
+        var full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(to));
+        var target = ChooseTarget(Path.GetDirectoryName(full)!, full);
+        var parts = Directory.CreateDirectory(Path.Combine(Path.GetDirectoryName(full)!, $".export-{Guid.NewGuid():N}")).FullName;
+        try
+        {
+            await RetryAsync(() => ReceiveExportAsync(Locate(checkpoint), parts));
+            Directory.Move(parts, target);
+            return new(target, Directory.GetFiles(target).Length, LeftOut: []) { Step = checkpoint.Step };
+        }
+        catch
+        {
+            Deletion.Delete(new WorkingFolder(parts));
+            throw;
+        }
     }
 
     /// <summary>Downloads results into a new folder below <paramref name="to"/>, which appears when all files are complete.</summary>
@@ -182,6 +193,18 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
             : target;
     }
 
+    /// <summary>Returns the request that names a checkpoint's folder.</summary>
+    private static FileRequest Locate(Checkpoint checkpoint)
+    {
+        if (!TrialId.TryParse(checkpoint.TrialId, out var trial) || !CheckpointName.TryParse(checkpoint.Name, out _, out _))
+        {
+            throw Refuse($"{checkpoint.TrialId} {checkpoint.Name}", "a trial");
+        }
+
+        var folder = new SweepFolder("").GetTrial(trial.Index).GetCheckpoint(checkpoint.Name);
+        return new() { SweepId = trial.Sweep, Folder = WithSlashes(folder) };
+    }
+
     private static bool IsUpload(string path) =>
         path.Split('/') is [ResultsLayout.UploadsName, var name] && UploadName.IsFileName(name);
 
@@ -232,37 +255,43 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
             }
             else if (isResult || !IsIntact(Path.Combine(results, header.File), header.Sha256))
             {
-                await using var part = FileTransfer.OpenPart(
-                    Path.Combine(parts, HashName(header.File)),
-                    isPrivate: isUpload || isReads
-                );
-                try
-                {
-                    var count = Count("receiving", header, part);
-                    await FileTransfer.Receive(
-                        header,
-                        part,
-                        call.ResponseStream,
-                        call.RequestStream,
-                        ComputeHash,
-                        count,
-                        cancel
-                    );
-                    received.Paths.Add(header.File);
-                }
-                catch (InvalidDataException e)
-                {
-                    throw new ClientException(
-                        StatusCode.FailedPrecondition,
-                        $"{header.File} {e.Message}; download it again"
-                    );
-                }
+                var part = Path.Combine(parts, HashName(header.File));
+                await ReceiveFileAsync(call, header, part, isPrivate: isUpload || isReads);
+                received.Paths.Add(header.File);
             }
 
             await FileTransfer.Write(call.RequestStream, new() { Offset = header.Size }, call.ResponseStream, cancel);
         }
 
         return received;
+    }
+
+    private async Task ReceiveExportAsync(FileRequest first, string folder)
+    {
+        using var call = connection.Transfers.Export(cancellationToken: cancel);
+        await FileTransfer.Write(call.RequestStream, first, call.ResponseStream, cancel);
+        while (await call.ResponseStream.MoveNext(cancel).WaitAsync(TimeSpan.FromHours(1), cancel))
+        {
+            var header = call.ResponseStream.Current;
+            var name = FolderBounds.IsName(header.File) ? header.File : throw Refuse(header.File, "an export");
+            await ReceiveFileAsync(call, header, FolderBounds.Resolve(folder, name), isPrivate: false);
+            await FileTransfer.Write(call.RequestStream, new() { Offset = header.Size }, call.ResponseStream, cancel);
+        }
+    }
+
+    /// <summary>Receives the rest of a file, and checks its hash.</summary>
+    private async Task ReceiveFileAsync(AsyncDuplexStreamingCall<FileRequest, FileChunk> call, FileChunk header, string path, bool isPrivate)
+    {
+        await using var part = FileTransfer.OpenPart(path, isPrivate);
+        try
+        {
+            var count = Count("receiving", header, part);
+            await FileTransfer.Receive(header, part, call.ResponseStream, call.RequestStream, ComputeHash, count, cancel);
+        }
+        catch (InvalidDataException e)
+        {
+            throw new ClientException(StatusCode.FailedPrecondition, $"{header.File} {e.Message}; download it again");
+        }
     }
 
     private bool IsIntact(string path, string sha256)

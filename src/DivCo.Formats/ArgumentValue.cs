@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Numerics;
+using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Google.Protobuf.WellKnownTypes;
 
@@ -112,6 +113,22 @@ public static partial class ArgumentValue
             ? list.Values.SelectMany((item, index) => ListLeaves($"{path}.{index}", item))
             : [(path, value)];
     }
+
+    /// <summary>Converts a value to plain JSON, in which a tuple is an array.</summary>
+    public static JsonNode? ToJson(Value value) =>
+        value switch
+        {
+            { HasStringValue: true } => value.StringValue,
+            { HasBoolValue: true } => value.BoolValue,
+            { HasNullValue: true } => null,
+            _ when (Unwrap(value, Tuple) ?? value).ListValue is { } list => new JsonArray([.. list.Values.Select(ToJson)]),
+            _ when ListEntries(value) is { } entries => new JsonObject(
+                entries.Select(entry => KeyValuePair.Create(ToJson(entry.Key)!.ToString(), ToJson(entry.Value)))
+            ),
+            _ when ToNumber(value) is { } number => number,
+            _ when long.TryParse(Format(value), CultureInfo.InvariantCulture, out var large) => large,
+            _ => Format(value),
+        };
 
     /// <summary>Returns a value as one line of YAML, which a sweep file or <c>--set</c> reads as the same value.</summary>
     public static string Format(Value value) =>

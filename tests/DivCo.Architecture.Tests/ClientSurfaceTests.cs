@@ -23,6 +23,7 @@ public sealed class ClientSurfaceTests
         Assert.Equal(
             [
                 "DownloadAsync",
+                "ExportAsync",
                 "FollowAsync",
                 "GetSweepAsync",
                 "GetTrialAsync",

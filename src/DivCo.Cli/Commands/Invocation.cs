@@ -11,6 +11,7 @@ using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Evaluation;
+using DivCo.Tasks.Gan;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -54,6 +55,8 @@ internal sealed class Invocation(Terminal terminal)
                 throw new CommandException(ExitCode.Usage, [.. errors]);
             }
 
+            UseNetworks(arguments.GetValue(Arguments.Networks));
+
             // A server shows the progress in the status of its trials.
             using var reading = arguments.CommandResult.Command is ServerCommand ? null : terminal.ShowReading(cancel);
             return await action(arguments, terminal, cancel);
@@ -78,6 +81,18 @@ internal sealed class Invocation(Terminal terminal)
         {
             WriteErrors(failure, terminal);
             return ExitCode.Failed;
+        }
+    }
+
+    /// <summary>Gives this process, and those that it starts, the folder of <c>--networks</c>.</summary>
+    private static void UseNetworks(string? folder)
+    {
+        if (folder is not null)
+        {
+            var path = Directory.Exists(folder)
+                ? Path.GetFullPath(folder)
+                : throw new CommandException(ExitCode.Usage, $"{Arguments.Networks.Name} {folder}: expected the folder that has the .dll of your project");
+            Environment.SetEnvironmentVariable(NetworkFolder.Variable, path);
         }
     }
 

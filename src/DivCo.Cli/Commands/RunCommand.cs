@@ -94,7 +94,7 @@ internal sealed class RunCommand(
             ForkServer.Prepare(Instructions);
         }
 
-        return Locate(draft.Resolve().RequireFolders(), sweep);
+        return OwnNetworkCheck.Resolve(Locate(draft.Resolve().RequireFolders(), sweep));
     }
 
     /// <param name="findEarlier">Returns the sweep that the call might continue.</param>

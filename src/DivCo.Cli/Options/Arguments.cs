@@ -102,6 +102,11 @@ internal static class Arguments
         Description =
             "Run a sweep whose code, arguments, stored files or state aren't yours, such as a downloaded one; divco remembers that you trust them",
     };
+    public static readonly Option<string?> Networks = new("--networks")
+    {
+        Description = "Folder with the assembly of your own TorchSharp networks, whose code then runs in divco (default: DIVCO_NETWORKS)",
+        HelpName = "folder",
+    };
     public static readonly Option<bool> Confirm = new("--confirm")
     {
         Description = "After the search, test with new seeds whether the winner beats the baseline or the runner-up",

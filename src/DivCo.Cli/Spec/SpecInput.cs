@@ -51,14 +51,17 @@ internal static class SpecInput
         Arguments.NamesServer(arguments) && !arguments.GetValue(Arguments.Server)!.IsLoopback;
 
     /// <summary>
-    /// Reports image folders that this machine doesn't have, unless a cluster trains the sweep. <c>run</c> always trains on this machine, and
-    /// <c>submit</c> on a cluster. The other commands expect a cluster if the user chose a server on another machine.
+    /// Returns true if a cluster trains the sweep. <c>run</c> always trains on this machine, and <c>submit</c> on a cluster. The other commands expect
+    /// a cluster if the user chose a server on another machine.
     /// </summary>
+    public static bool IsForCluster(ParseResult arguments) =>
+        arguments.CommandResult.Command.Name is var command && (command == "submit" || (command != "run" && NamesOtherMachine(arguments)));
+
+    /// <summary>Reports image folders that this machine doesn't have, unless a cluster trains the sweep.</summary>
     public static SweepFile RequireFolders(SweepFile file, ParseResult arguments)
     {
         var command = arguments.CommandResult.Command.Name;
-        var isForCluster = command == "submit" || (command != "run" && NamesOtherMachine(arguments));
         var advice = command == "validate" ? "; if only a cluster has them, add --server with its address" : "";
-        return isForCluster ? file : file.RequireFolders(advice);
+        return IsForCluster(arguments) ? file : file.RequireFolders(advice);
     }
 }

@@ -58,6 +58,9 @@ public sealed record CheckpointFacts(
     /// <inheritdoc cref="CheckpointManifest.SeededStart"/>
     public SeededStart? SeededStart { get; init; }
 
+    /// <inheritdoc cref="CheckpointManifest.StateDict"/>
+    public IReadOnlyList<StateDictEntry>? StateDict { get; init; }
+
     /// <inheritdoc cref="CheckpointManifest.Approximation"/>
     public string? Approximation { get; init; }
 

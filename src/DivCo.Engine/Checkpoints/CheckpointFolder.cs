@@ -472,6 +472,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             Validation = facts.Validation,
             EarlierPicture = facts.EarlierPicture,
             SeededStart = facts.SeededStart,
+            StateDict = facts.StateDict,
             Approximation = facts.Approximation,
             Proofs = facts.Proofs,
         };

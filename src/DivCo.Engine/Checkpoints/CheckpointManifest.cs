@@ -92,6 +92,18 @@ public sealed record CheckpointManifest(
             Dataset = config.Dataset with { Reader = new(ReaderVersion) },
         };
 
+    /// <summary>Returns a trial's settings with the cropping and the formats that its images had, even if their folder is gone.</summary>
+    public TrainingConfig KeepPreparation(TrainingConfig config) =>
+        config with
+        {
+            Dataset = config.Dataset with
+            {
+                Crop = Crop ?? config.Dataset.Crop,
+                Format = Format ?? config.Dataset.Format,
+                InputFormat = InputFormat ?? config.Dataset.InputFormat,
+            },
+        };
+
     /// <summary>The training data's <see cref="TrainedData.PixelsSha256"/>. Null if unknown.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? PixelsSha256 { get; init; }
@@ -127,6 +139,10 @@ public sealed record CheckpointManifest(
     /// <summary>Absent unless the setup of a loop has seeded PyTorch itself.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public SeededStart? SeededStart { get; init; }
+
+    /// <summary>The entries of the user's own TorchSharp networks, so that an export needs none of their code. Absent without such networks.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<StateDictEntry>? StateDict { get; init; }
 
     /// <summary>Why this recomputed state isn't the one that the trial had at its step. Absent if it is.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]

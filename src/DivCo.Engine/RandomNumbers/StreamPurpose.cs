@@ -22,4 +22,6 @@ public enum StreamPurpose : byte
     OtherDomain = 41,
     RealVariation = 50,
     GeneratedVariation = 51,
+    ModuleWeights = 60,
+    ModuleNoise = 61,
 }

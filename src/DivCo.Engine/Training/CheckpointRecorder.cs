@@ -57,6 +57,7 @@ internal sealed class CheckpointRecorder : IDisposable
             Validation = history.Validation,
             EarlierPicture = run.Replica.IsValidated ? run.FindEarlierPicture(run.Replica.Step) : null,
             SeededStart = run.Replica.SeededStart,
+            StateDict = run.Replica.StateDict,
             Proofs = run.Replica.Proofs is [_, ..] proofs ? proofs : null,
             PixelsSha256 = run.Replica.Data?.PixelsSha256,
             Trust = run.Replica.Config.Step?.Trust,

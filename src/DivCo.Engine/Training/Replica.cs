@@ -93,6 +93,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>Null unless the setup of a loop has seeded PyTorch itself.</summary>
     public virtual SeededStart? SeededStart => null;
 
+    /// <inheritdoc cref="CheckpointManifest.StateDict"/>
+    public virtual IReadOnlyList<StateDictEntry>? StateDict => null;
+
     /// <summary>The versions of the libraries that a loop has imported. Empty for a built-in task, whose hardware class names its libraries.</summary>
     protected IReadOnlyDictionary<string, string> Libraries { get; set; } = new Dictionary<string, string>();
 

@@ -205,9 +205,16 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         [
             .. from file in many.Files
             let partner = partners.GetValueOrDefault(KeyOf(file.Match))
-            where partner is not null
+            where partner is not null && (partner != file.Path || request.Reader.PairsFilesWithThemselves)
             select hasSeveralTargets ? new ImageFile(partner, file.Path) : new ImageFile(file.Path, partner),
         ];
+        if (pairs.Count == 0 && inputs.Paths.Intersect(targets.Paths).FirstOrDefault() is { } both)
+        {
+            throw new DatasetException(
+                $"{targets.Field}: {root.NameOf(both)} matches both {inputs.Pattern.Text} and {targets.Pattern.Text}, but no file is its own target; make the patterns more specific."
+            );
+        }
+
         if (pairs.Count == 0)
         {
             throw new DatasetException(

@@ -45,6 +45,14 @@ public sealed class BuiltInReplica : Replica
 
     public override string HardwareClass => Device.HardwareClass;
 
+    /// <summary>The least memory of a worker. It includes the weights of the user's own networks.</summary>
+    public TrialMemory Memory =>
+        StateDict is null
+            ? TrialMemory.Estimate(Config)
+            : TrialMemory.Estimate(Config, [_state.Task.Generating[0].Layout.Parameters, _state.Task.Updates[0].Trained[0].Layout.Parameters]);
+
+    public override IReadOnlyList<StateDictEntry>? StateDict => _state.Task.StateDict;
+
     public override long Updates => _state.Updates;
 
     /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>

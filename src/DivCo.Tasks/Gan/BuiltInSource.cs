@@ -100,6 +100,7 @@ public sealed class BuiltInSource
     private int? FindClassAxis(TensorShape tensor) =>
         tensor.Name switch
         {
+            _ when Manifest.StateDict?.Any(entry => entry.Name == tensor.Name) == true => null,
             "generator.layer1.weight" => 0,
             "discriminator.layer1.weight" when Config.Model.Architecture == NetworkArchitecture.Dcgan => 1,
             "discriminator.classes.weight" => 0,

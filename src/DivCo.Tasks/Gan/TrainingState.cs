@@ -19,6 +19,9 @@ internal sealed class TrainingState : IDisposable
 
     private readonly Dictionary<FlatTensors, Adam> _optimizers = [];
 
+    /// <summary>The names of the parameters that are <see cref="TensorSpec.IsUnused"/>.</summary>
+    private readonly HashSet<string> _unused;
+
     private readonly RunningAverage _average;
     private readonly UpdateJournal _journal;
     private readonly StepBackup _backup;
@@ -37,6 +40,7 @@ internal sealed class TrainingState : IDisposable
     public TrainingState(GanTask task)
     {
         Task = task;
+        _unused = [.. task.State.SelectMany(tensors => tensors.Layout.Tensors).Where(one => one.IsUnused).Select(one => one.Name)];
         foreach (var tensors in task.Updates.SelectMany(update => update.Trained).Distinct())
         {
             _optimizers.Add(tensors, new Adam(GetOptimizer(tensors), tensors));
@@ -113,7 +117,8 @@ internal sealed class TrainingState : IDisposable
                 [.. group.Tensors.Select(tensors => change.Gradients[tensors])],
                 change.Rates[firstRate + position],
                 change.Verdict,
-                group.Parts.Contains
+                group.Parts.Contains,
+                group.Settings.WeightDecay
             );
         }
 
@@ -174,7 +179,7 @@ internal sealed class TrainingState : IDisposable
     /// <summary>Overwrites the state with that at the start of a trial.</summary>
     public void Reset(ulong seed)
     {
-        InitialWeights.Draw(Task.State, seed);
+        Task.DrawWeights(seed);
         foreach (var weights in Task.Generating)
         {
             _average.Find(weights)?.CopyFrom(weights);
@@ -298,9 +303,9 @@ internal sealed class TrainingState : IDisposable
             .. from tensors in update.Trained
             let network = _timeline.Place(Task.GetNetwork(tensors), GetOptimizer(tensors))
             from part in Split(tensors)
-            group (Tensors: tensors, Part: part) by network.StartAt(
-                _timeline.Starts.GetValueOrDefault(part.First)
-            ) into alike
+            let settings = network.StartAt(_timeline.Starts.GetValueOrDefault(part.First))
+            let decay = _unused.Contains(part.First) ? 0 : settings.WeightDecay
+            group (Tensors: tensors, Part: part) by settings with { WeightDecay = decay } into alike
             select new Group(
                 alike.Key,
                 [.. alike.Select(one => one.Tensors).Distinct()],
@@ -308,10 +313,10 @@ internal sealed class TrainingState : IDisposable
             ),
         ];
 
-    /// <summary>Splits trained tensors into the parts that have one schedule and one count.</summary>
+    /// <summary>Splits trained tensors into the parts that have one schedule, one count and one weight decay.</summary>
     private List<BufferPart> Split(FlatTensors tensors) =>
         BufferPart.Split(tensors.Layout, name =>
-            (_timeline.Starts.GetValueOrDefault(name), _countOffsets.GetValueOrDefault(name))
+            (_timeline.Starts.GetValueOrDefault(name), _countOffsets.GetValueOrDefault(name), _unused.Contains(name))
         );
 
     /// <summary>Returns Adam's count of each weight.</summary>

@@ -23,10 +23,12 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
     public long CpuBytes(int workers = 1) => (workers * StateBytes) + Math.Max(StateBytes, StepBytes);
 
     /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
-    public static TrialMemory Estimate(TrainingConfig config)
+    public static TrialMemory Estimate(TrainingConfig config) => Estimate(config, CountWeights(config));
+
+    /// <param name="weights">The number of weights of each trained network, the generator first.</param>
+    internal static TrialMemory Estimate(TrainingConfig config, long[] weights)
     {
         var model = config.Model;
-        var weights = CountWeights(config);
         var averaged = config.GetOptimizer(TrainedNetworks.Generator).EmaDecay > 0 ? weights[0] : 0;
         var contrasts = config.Terms.Any(term => term.Name == Objectives.Contrastive.Name && term.Weight > 0);
         var secondCode = config.ExtraCode ? SecondCode.Judged : SecondCode.None;
@@ -35,7 +37,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
 
         // For each pixel, the generators keep more values than this for the backward pass.
         var hidden = config.Task == TaskKinds.ClassConditional ? model.Width / 2 : model.Width * 2;
-        var values = (long)images * model.ImageSize.Pixels * (model.Channels + hidden);
+        var values = (long)images * model.ImageSize.Pixels * (model.Channels + (model.Generator is null ? hidden : 0));
         var activations = values * (config.Precision is Precision.Bf16 ? 2 : sizeof(float));
         return new(
             ((3 * weights.Sum()) + averaged) * sizeof(float),
@@ -81,7 +83,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
 
     private static string Format(long bytes) => FormattableString.Invariant($"{bytes / (double)(1 << 30):0.0#} GiB");
 
-    /// <summary>Returns the number of weights of each trained network, the generator first. Assumes one class.</summary>
+    /// <summary>Returns the number of weights of each trained network, the generator first. Assumes one class, and none for the user's own networks.</summary>
     private static long[] CountWeights(TrainingConfig config)
     {
         var model = config.Model;
@@ -89,8 +91,8 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         {
             GanScheme.Alternating =>
             [
-                AlternatingNetworks.CreateGenerator(model, 1).Parameters,
-                AlternatingNetworks.CreateDiscriminator(model, 1).Parameters,
+                model.Generator is null ? AlternatingNetworks.CreateGenerator(model, 1).Parameters : new([]),
+                model.Discriminator is null ? AlternatingNetworks.CreateDiscriminator(model, 1).Parameters : new([]),
             ],
             GanScheme.BicycleGan =>
             [

@@ -96,18 +96,17 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
             ? config.Dataset.InputFormat ?? new(config.Model.InputChannels)
             : config.Dataset.Format ?? new(config.Model.Channels);
 
+    /// <summary>Returns how <see cref="Read"/> crops and resizes an image.</summary>
+    internal static ImageForm GetForm(PixelFormat format, TrainingConfig config, bool isScaled) =>
+        new([format], isScaled && !config.Dataset.HasPatches ? config.Model.ImageSize : default(ImageSize?), config.Dataset.Crop ?? true);
+
     /// <summary>Reads an image as training does.</summary>
     /// <param name="isScaled">True to bring it to the model's size. If the model was trained on patches, that's the middle patch.</param>
     /// <exception cref="InvalidDataException">The file isn't a usable image. The message says why.</exception>
     internal static Pixels Read(InputImage input, PixelFormat format, TrainingConfig config, bool isScaled)
     {
         var size = config.Model.ImageSize;
-        var dataset = config.Dataset;
-        var form = new ImageForm(
-            [format],
-            isScaled && !dataset.HasPatches ? size : default(ImageSize?),
-            dataset.Crop ?? true
-        );
+        var form = GetForm(format, config, isScaled);
         var image = ImageDecoder.Decode(ImageScan.ReadBytes(input.Path), format, ImageReader.Latest);
         if (input.Half is { } half)
         {

@@ -49,13 +49,15 @@ internal sealed class Adam : IDisposable
     /// <param name="rate">The learning rate, as a scalar on the device.</param>
     /// <param name="verdict">If the update is skipped, neither the parameters nor the moments nor the counts change.</param>
     /// <param name="includes">Chooses the parts that get this rate. Null for all.</param>
+    /// <param name="weightDecay">Null for that of the optimizers' settings.</param>
     /// <exception cref="ExternalException">libtorch can't compute the update.</exception>
     public static void Step(
         IReadOnlyList<Adam> optimizers,
         Tensor[] gradients,
         Tensor rate,
         UpdateVerdict verdict,
-        Func<BufferPart, bool>? includes = null
+        Func<BufferPart, bool>? includes = null,
+        double? weightDecay = null
     )
     {
         using var _ = no_grad();
@@ -94,7 +96,7 @@ internal sealed class Adam : IDisposable
                 LibTorch.Argument(rate),
                 LibTorch.Number(config.Beta1),
                 LibTorch.Number(config.Beta2),
-                LibTorch.Number(config.WeightDecay),
+                LibTorch.Number(weightDecay ?? config.WeightDecay),
                 LibTorch.Number(config.Epsilon),
                 0, // amsgrad
                 0, // maximize

@@ -9,4 +9,8 @@ namespace DivCo.Tasks.Torch;
 /// In training, the call writes here what the next update adds to the buffers: the statistics of the batch, or a difference.
 /// <see cref="TensorSpec.Update"/> determines which of the two. Null in evaluation, or if the network has no buffers.
 /// </param>
-internal readonly record struct CallBuffers(FlatTensors? Kept, FlatTensors? Result);
+internal readonly record struct CallBuffers(FlatTensors? Kept, FlatTensors? Result)
+{
+    /// <summary>The seed of the noise that a user's module draws in this call. Null in evaluation.</summary>
+    public ulong? TrainingSeed { get; init; }
+}

@@ -43,6 +43,14 @@ internal sealed class FlatTensors : IDisposable
     /// <summary>The same tensors in the same storage, as leaves for which gradients are computed.</summary>
     public IReadOnlyDictionary<string, Tensor> Leaves => _leaves;
 
+    /// <summary>Makes a module's parameter one of the <see cref="Leaves"/>. From now on, it uses the buffer's memory.</summary>
+    public void Adopt(string name, Tensor parameter)
+    {
+        LibTorch.SetData(parameter, _views[name]);
+        _leaves[name].Dispose();
+        _leaves[name] = parameter;
+    }
+
     /// <summary>Copies elements of the buffer to the host.</summary>
     /// <param name="offset">Index of the first element.</param>
     public void Read(int offset, Span<float> destination)

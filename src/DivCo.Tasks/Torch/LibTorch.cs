@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using DivCo.Platform;
 using TorchSharp;
@@ -123,6 +124,20 @@ internal static unsafe class LibTorch
 
     /// <summary>Converts a floating-point number to an argument for <see cref="Call"/>.</summary>
     public static ulong Number(double value) => BitConverter.DoubleToUInt64Bits(value);
+
+    /// <summary>
+    /// Lets a tensor use the memory of another one, on any device, like <c>tensor.data = data</c> in PyTorch. It stays the same tensor for autograd,
+    /// and for all who hold it.
+    /// </summary>
+    public static void SetData(Tensor tensor, Tensor data) =>
+        Call("aten::set_data\0"u8, "\0"u8, Argument(tensor), Argument(data));
+
+    /// <summary>Lets each of two objects stand for the other's tensor. An autograd graph keeps the tensor that it has saved.</summary>
+    public static void Swap(Tensor one, Tensor other) =>
+        (GetHandle(one), GetHandle(other)) = (GetHandle(other), GetHandle(one));
+
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "handle")]
+    private static extern ref nint GetHandle(Tensor tensor);
 
     /// <summary>Copies a tensor to another one of the same shape, on any device, without waiting for the copy to finish.</summary>
     public static void Copy(Tensor from, Tensor to) =>

@@ -6,6 +6,9 @@ internal sealed record TensorSpec(string Name, long[] Shape, InitialValue Initia
     /// <summary>The way in which updates change a tensor that isn't a parameter. Ignored for parameters.</summary>
     public StateUpdate Update { get; init; }
 
+    /// <summary>True for a parameter that the loss doesn't reach. As in PyTorch, weight decay leaves it alone.</summary>
+    public bool IsUnused { get; init; }
+
     public int Length => checked((int)Elements);
 
     /// <summary>Number of elements. Unlike <see cref="Length"/>, it doesn't throw if the tensor is too large to create.</summary>

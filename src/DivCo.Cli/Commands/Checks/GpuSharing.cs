@@ -29,7 +29,7 @@ internal sealed record SharingRoom(int Trials, int Gpus, long FreeGpuBytes, int 
     public int CountDevices(long gpuBytes, long hostBytes)
     {
         var onGpu = Math.Min(MostOnGpu, FreeGpuBytes / (Margin * gpuBytes));
-        long[] limits = [Trials, Gpus * onGpu, Cores / CoresOfTrial, HostBytes / (Margin * hostBytes)];
+        long[] limits = [Trials, Gpus * onGpu, Cores / CoresOfTrial, HostBytes / Math.Max(1, Margin * hostBytes)];
         return (int)Math.Clamp(limits.Min(), Gpus, DeviceChoice.MaxDevices);
     }
 }

@@ -130,6 +130,7 @@ internal sealed record SweepSource(
     {
         var draft = Proposal is null ? Given : Given.Suggest(Proposal.Write(Proposal.Folder));
         var file = SpecInput.RequireFolders(draft.Resolve(), CommandLine);
+        file = OwnNetworkCheck.Resolve(file, SpecInput.IsForCluster(CommandLine));
         var filled = draft.IsStored || file.Errors.Count > 0 ? file.Spec : HoldOut.Fill(file.Spec, Continued);
         return ReferenceEquals(filled, file.Spec)
             ? file

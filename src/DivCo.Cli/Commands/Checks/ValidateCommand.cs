@@ -35,7 +35,7 @@ internal static class ValidateCommand
         var tested = await check.RunAsync(written);
         tested = tested.With(tested.Refusals, []);
         var (estimated, memory) =
-            TrainingWay.Of(written.Spec) == TrainingWay.Python ? (tested, null) : EstimateMemory(tested);
+            TrainingWay.Of(written.Spec) == TrainingWay.Python ? (tested, null) : EstimateMemory(OwnNetworkCheck.Probe(tested));
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
         if (!terminal.Json)
         {
@@ -114,9 +114,9 @@ internal static class ValidateCommand
         {
             return (file, file.Errors.Count == 0 ? TrialMemory.EstimateLargest(file.Resolved) : null);
         }
-        catch (TrainingConfigException e) when (e.Message.Split(": ", 2) is [var field, var reason])
+        catch (TrainingConfigException e)
         {
-            return (file.With([new Violation(field, reason.TrimEnd('.'))], []), null);
+            return (file.With([e.ToViolation()], []), null);
         }
     }
 

@@ -181,7 +181,8 @@ internal sealed class SweepFinder(
             }
         }
 
-        var spec = resolved.Complete;
+        // Without a folder of networks, only the cluster knows its build. It refuses to continue with another one.
+        var spec = OwnNetworkFields.KeepAssembly(resolved.Complete, old);
         return SettingChanges.List(old, spec, path => CallObserver.IsPlace(spec, path));
     }
 

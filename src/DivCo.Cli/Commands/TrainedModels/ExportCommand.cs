@@ -6,7 +6,7 @@ using DivCo.Tasks.Gan;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary><c>divco export</c>: writes a checkpoint's networks in formats that PyTorch users can load.</summary>
+/// <summary><c>divco export</c>: writes a checkpoint's networks in formats that users of PyTorch or TorchSharp can load.</summary>
 internal static class ExportCommand
 {
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel) =>
@@ -24,15 +24,9 @@ internal static class ExportCommand
         var own = checkpoint.Config.Step is null
             ? null
             : PythonStepExport.Write(checkpoint.Folder, checkpoint.Manifest, folder);
-
-        // In another version's manifest, names and formats may mean something else.
-        var known = checkpoint.Manifest.IsOfOtherVersion ? null : checkpoint.Manifest;
-        var files = own?.Files
-            ?? PyTorchExport.Write(checkpoint.Config, checkpoint.LoadWeights(), folder, known?.ClassNames);
-        if (known is not null)
-        {
-            files = [.. files, .. PyTorchExport.WriteValues(known, folder)];
-        }
+        var files = own is null
+            ? ModelExport.Write(checkpoint.Config, checkpoint.Folder, checkpoint.Manifest, folder)
+            : [.. own.Files, .. ModelExport.WriteValues(checkpoint.Manifest, folder)];
 
         string?[] notices = [checkpoint.VersionWarning, own?.Warning];
         notices.OfType<string>().ToList().ForEach(terminal.WriteNotice);

@@ -185,15 +185,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
             // A checkpoint has no code. See LocateCode.
             var config = TrainingConfig.Parse(trial, locate: _ => "");
-
-            // Read and write images as in training, even if the image folder is gone.
-            var dataset = config.Dataset with
-            {
-                Crop = manifest.Crop ?? config.Dataset.Crop,
-                Format = manifest.Format ?? config.Dataset.Format,
-                InputFormat = manifest.InputFormat ?? config.Dataset.InputFormat,
-            };
-            return new OfflineCheckpoint(folder, manifest, config with { Dataset = dataset })
+            return new OfflineCheckpoint(folder, manifest, manifest.KeepPreparation(config))
             {
                 Trial = trial,
                 VersionWarning = unknown is null

@@ -6,6 +6,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Gan;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -24,6 +25,21 @@ internal sealed class SweepAdmission(
 
     /// <summary>The same for the data of a sweep that has succeeded. No trial will compare them, so this check must finish.</summary>
     private static readonly TimeSpan _comparisonTimeout = TimeSpan.FromSeconds(100);
+
+    /// <summary>Returns a spec with the hash of the assembly that has its own networks. One with errors stays as it is, for <see cref="Check"/>.</summary>
+    /// <exception cref="RpcException">This server lacks a class or the spec's build, or a class doesn't fit.</exception>
+    public static async Task<ResolvedSpec> AddAssembly(ResolvedSpec spec)
+    {
+        try
+        {
+            var isDue = OwnNetworkFields.AreSet(spec.Complete) && SweepSpecRules.Check(spec).Count == 0;
+            return isDue ? await Task.Run(() => NetworkCheck.Resolve(spec)) : spec;
+        }
+        catch (TrainingConfigException e)
+        {
+            throw ApiErrors.InvalidSpec([e.ToViolation()]);
+        }
+    }
 
     /// <summary>Checks the settings, the permission to run code, the caller's right to read the images, the uploads and the data, in this order.</summary>
     /// <param name="id">Id of the sweep, whose results may exist even if the sweep is new to this cluster.</param>
@@ -168,13 +184,13 @@ internal sealed class SweepAdmission(
     }
 
     /// <summary>
-    /// Calls <see cref="CheckData"/> on a server that has the data. A gateway only has uploads, so it asks a worker for other data sets. If no
+    /// Calls <see cref="CheckData"/> on a server that has the data. A gateway only has uploads, so it asks a worker for other data sets, and to try networks. If no
     /// worker answers, the trials report errors when they start.
     /// </summary>
     private async Task<string?> CheckDataWhereItIs(string id, SweepSpec spec, bool mustFinish)
     {
         var isSent = DatasetFields.PathsIn(spec) is [_, ..] paths && paths.All(one => DatasetFields.IsUpload(one.Path));
-        if (options.Role != ServerRole.Gateway || isSent)
+        if (options.Role != ServerRole.Gateway || (isSent && !OwnNetworkFields.AreSet(spec)))
         {
             return await CheckData(id, spec, mustFinish, options, time);
         }
@@ -196,7 +212,7 @@ internal sealed class SweepAdmission(
     }
 
     /// <summary>
-    /// Returns the error of a missing, damaged or changed data set. Null if there is none, or if checking a large image folder takes too long. The
+    /// Returns the error of a missing, damaged or changed data set, or of a user's own network. Null if there is none, or if checking a large image folder takes too long. The
     /// trials then report its errors when they start.
     /// </summary>
     /// <param name="mustFinish">True to return an error if the check takes too long.</param>
@@ -225,13 +241,15 @@ internal sealed class SweepAdmission(
                         {
                             record.Check(request, moved.GetValueOrDefault(request.Path ?? ""));
                         }
+
+                        ProbeNetworks(spec, folder, options);
                     },
                     ended
                 )
                 .WaitAsync(limit, time);
             return null;
         }
-        catch (DatasetException e)
+        catch (Exception e) when (e is DatasetException or TrainingConfigException)
         {
             return e.Message;
         }
@@ -244,6 +262,20 @@ internal sealed class SweepAdmission(
         finally
         {
             await timeout.CancelAsync();
+        }
+    }
+
+    private static void ProbeNetworks(SweepSpec spec, SweepFolder folder, ServerOptions options)
+    {
+        if (OwnNetworkFields.AreSet(spec) && options is { WithoutLibtorch: null, Simulation: null })
+        {
+            NetworkCheck.Probe(ResolvedSpec.Of(spec), options.DataRoot, Locate);
+        }
+
+        TrainingConfig Locate(TrainingConfig config)
+        {
+            var path = new DatasetPlaces(folder).Locate(DatasetRequest.For(config, Split.Train, options.DataRoot), sha256: null);
+            return config with { Dataset = config.Dataset with { Path = path } };
         }
     }
 }

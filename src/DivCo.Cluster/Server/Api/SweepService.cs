@@ -47,7 +47,7 @@ internal sealed class SweepService(
             throw ApiErrors.InvalidSpec(tooLarge);
         }
 
-        var resolved = Resolve(await ChooseSplit(request), request.Id);
+        var resolved = await SweepAdmission.AddAssembly(Resolve(await ChooseSplit(request), request.Id));
         if (request.Id != "" && !SweepId.IsValid(request.Id))
         {
             throw ApiErrors.InvalidSpec([
@@ -324,7 +324,7 @@ internal sealed class SweepService(
         SweepSpec? spec = null;
         if (request.Spec is not null)
         {
-            (resolved, _) = await _sources.AddOrigin(sweep.Id, resolved);
+            (resolved, _) = await _sources.AddOrigin(sweep.Id, await SweepAdmission.AddAssembly(resolved));
             spec = resolved.Complete;
         }
 

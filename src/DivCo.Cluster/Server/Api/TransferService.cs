@@ -3,9 +3,10 @@ using DivCo.Children;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
+using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
-using DivCo.Sweeps.Settings;
 using DivCo.Images.Packs;
+using DivCo.Sweeps.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -81,13 +82,8 @@ internal sealed class TransferService(
     )
     {
         var cancel = context.CancellationToken;
-        var first = await FileTransfer.Next(requestStream, _firstTimeout, cancel);
+        var first = await ReadFirstRequest(requestStream, cancel);
         var id = first.SweepId;
-        var isValid = SweepId.IsValid(id) && (first.Folder == "" || SweepFolder.IsResult(first.Folder));
-        if (!isValid || !await grains.GetGrain<ICoordinatorGrain>(id).FlushFiles())
-        {
-            throw ApiErrors.NotFound(Violation.Shorten(Path.Join(id, first.Folder)));
-        }
 
         // Submitters can train on the uploaded images anyway, but viewers must not get them.
         var mayReadUploads = AccessGate.CallerOf(context.GetHttpContext()).Role > AccessRole.Viewer;
@@ -132,6 +128,51 @@ internal sealed class TransferService(
                 }
             }
         }
+    }
+
+    public override async Task Export(
+        IAsyncStreamReader<FileRequest> requestStream,
+        IServerStreamWriter<FileChunk> responseStream,
+        ServerCallContext context
+    )
+    {
+        var cancel = context.CancellationToken;
+        var first = await ReadFirstRequest(requestStream, cancel);
+        var sweep = options.GetSweepFolder(first.SweepId);
+        var checkpoint = first.Folder == "" ? sweep.Root : sweep.Resolve(first.Folder);
+        var scratch = Directory.CreateTempSubdirectory("divco-export-").FullName;
+        try
+        {
+            foreach (var name in await CheckpointExport.WriteAsync(checkpoint, scratch, cancel))
+            {
+                await using var file = File.OpenRead(Path.Combine(scratch, name));
+                var header = new FileChunk
+                {
+                    File = name,
+                    Size = (ulong)file.Length,
+                    Sha256 = UploadContent.ComputeHash(file, name),
+                };
+                await FileTransfer.Send(header, file, responseStream, requestStream, _ => { }, cancel);
+            }
+        }
+        catch (CheckpointException e)
+        {
+            throw ApiErrors.Refused(e.Message);
+        }
+        finally
+        {
+            Deletion.Delete(new WorkingFolder(scratch));
+        }
+    }
+
+    /// <summary>Reads the request that names a sweep and a folder in it, and waits until the sweep has written its files.</summary>
+    private async Task<FileRequest> ReadFirstRequest(IAsyncStreamReader<FileRequest> requests, CancellationToken cancel)
+    {
+        var first = await FileTransfer.Next(requests, _firstTimeout, cancel);
+        var isValid = SweepId.IsValid(first.SweepId) && (first.Folder == "" || SweepFolder.IsResult(first.Folder));
+        return isValid && await grains.GetGrain<ICoordinatorGrain>(first.SweepId).FlushFiles()
+            ? first
+            : throw ApiErrors.NotFound(Violation.Shorten(Path.Join(first.SweepId, first.Folder)));
     }
 
     private static async Task<IEnumerable<string>> ListKept(ICoordinatorGrain coordinator, int trial) =>

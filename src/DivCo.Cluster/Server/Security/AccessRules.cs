@@ -24,6 +24,7 @@ internal static class AccessRules
         ["/divco.v1.SweepService/DeleteTrials"] = AccessRole.Submitter,
         ["/divco.v1.TransferService/Upload"] = AccessRole.Submitter,
         ["/divco.v1.TransferService/Download"] = AccessRole.Viewer,
+        ["/divco.v1.TransferService/Export"] = AccessRole.Viewer,
         ["/divco.v1.CheckpointService/List"] = AccessRole.Viewer,
         ["/divco.v1.CheckpointService/ListSamples"] = AccessRole.Viewer,
         ["/divco.v1.CheckpointService/DownloadSample"] = AccessRole.Viewer,

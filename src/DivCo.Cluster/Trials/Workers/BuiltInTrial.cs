@@ -76,6 +76,11 @@ internal sealed class BuiltInTrial(
 
     protected override BuiltInReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
+        if (NetworkFolder.FindLack(config.Model) is { } lack)
+        {
+            throw ChildException.Missing(lack);
+        }
+
         var id = TrialId.Parse(Ticket.TrialId);
         var dataset = _images.Open(trial, config, cancel);
         CheckModules(config, dataset, cancel);
@@ -99,7 +104,7 @@ internal sealed class BuiltInTrial(
 
     protected override long EstimateHostBytes(BuiltInReplica replica)
     {
-        var memory = TrialMemory.Estimate(replica.Config);
+        var memory = replica.Memory;
         return Owner.Gpu is null ? memory.CpuBytes() : memory.StateBytes;
     }
 

@@ -20,6 +20,9 @@ public sealed record ImageReader(int Version)
     /// <summary>False to apply only the orientations that Skia finds.</summary>
     public bool ReadsAllOrientations => Version > 0;
 
+    /// <summary>True if a file that matches the patterns of both sides is paired with itself too.</summary>
+    public bool PairsFilesWithThemselves => Version == 0;
+
     /// <summary>Returns false for a file that is an image, but not for this version.</summary>
     public bool Reads(string path) => Version > 0 || !path.EndsWith(".jfif", StringComparison.OrdinalIgnoreCase);
 

@@ -50,6 +50,36 @@ public sealed record ModelConfig
     )]
     public NetworkArchitecture Architecture { get; init; }
 
+    /// <summary>The class of the user's own generator. Null for the built-in one.</summary>
+    [Setting(
+        OwnNetworkFields.Generator,
+        "Your own generator: a TorchSharp module in the folder of --networks. See docs/networks.md.",
+        RuleFrom = nameof(ClassRule),
+        DefaultText = "that of model.architecture",
+        When = nameof(FieldConditions.ChoiceOfNetworks)
+    )]
+    public string? Generator { get; init; }
+
+    /// <summary>The class of the user's own discriminator. Null for the built-in one.</summary>
+    [Setting(
+        OwnNetworkFields.Discriminator,
+        "Your own discriminator: a TorchSharp module in the folder of --networks.",
+        RuleFrom = nameof(ClassRule),
+        DefaultText = "that of model.architecture",
+        When = nameof(FieldConditions.ChoiceOfNetworks)
+    )]
+    public string? Discriminator { get; init; }
+
+    /// <summary>Null without own networks, and before their sweep is submitted.</summary>
+    [Setting(
+        OwnNetworkFields.Assembly,
+        "Name and hash of the assembly with your own networks. Only servers with this very build train the trial.",
+        RuleFrom = nameof(AssemblyRule),
+        DefaultText = "the one in the folder of --networks, when the sweep begins",
+        When = nameof(FieldConditions.OwnNetwork)
+    )]
+    public string? Assembly { get; init; }
+
     [Setting(
         "model.width",
         "Channels of the first layers, which all other layers scale with.",
@@ -58,6 +88,7 @@ public sealed record ModelConfig
         Default = 128,
         Paired = 64,
         Unpaired = 64,
+        When = nameof(FieldConditions.BuiltInNetwork),
         OtherNames = ["ngf", "ndf", "base_channels", "hidden_size", "hidden_dim", "num_filters", "base_width"]
     )]
     public required int Width { get; init; }
@@ -86,7 +117,7 @@ public sealed record ModelConfig
         "model.norm",
         "Normalisation between the layers of the networks.",
         Default = "batch",
-        When = nameof(FieldConditions.Classes),
+        When = nameof(FieldConditions.BuiltInNetworkOfClasses),
         OtherNames = ["normalization", "norm_layer"]
     )]
     public required Norm Norm { get; init; }
@@ -95,7 +126,7 @@ public sealed record ModelConfig
         "model.spectral_norm",
         "Divide the discriminator's weights by their largest singular value.",
         WhenAbsent = false,
-        When = nameof(FieldConditions.Classes)
+        When = nameof(FieldConditions.BuiltInDiscriminatorOfClasses)
     )]
     public bool SpectralNorm { get; init; }
 
@@ -107,7 +138,19 @@ public sealed record ModelConfig
         ImageSize.Pixels <= 256 * 256 ? rows : Math.Clamp(16 * 256 * 256 / ImageSize.Pixels, 1, rows);
 
     internal static FieldDefault ArchitectureDefault =>
-        new("dcgan; paired: bicycle_gan") { OfTrial = trial => BuiltInGan.FindDefault(trial.Task)?.Architecture };
+        new("dcgan; paired: bicycle_gan, or modulated_unet with your own networks")
+        {
+            OfTrial = trial => BuiltInGan.FindDefault(trial)?.Architecture,
+        };
+
+    internal static FieldRule ClassRule =>
+        new FieldRule.Text(
+            @"^[A-Za-z_][A-Za-z0-9_.]{0,199}$",
+            "the name of a class, with or without its namespace, such as Garments.UNet"
+        );
+
+    internal static FieldRule AssemblyRule =>
+        new FieldRule.Text("^[A-Za-z0-9_. -]{1,200}@sha256:[0-9a-f]{64}$", "left out: divco sets it");
 
     internal static FieldDefault ChannelsDefault =>
         new("3 for cifar-10 and image-folder, else 1") { OfSweep = KnownDataset.Channels };

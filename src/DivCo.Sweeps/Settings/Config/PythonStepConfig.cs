@@ -28,11 +28,11 @@ public sealed record PythonStepConfig(string File)
     )]
     [Setting(
         "arguments.NAME",
-        "Argument of your function main, or of your LightningModule's class.",
+        "Argument of your function main, of your LightningModule's class, or of the constructors of your TorchSharp networks.",
         Type = typeof(Value),
         RuleFrom = nameof(ArgumentRule),
         DefaultText = "the module's own",
-        When = nameof(FieldConditions.OwnStep)
+        When = nameof(FieldConditions.OwnCode)
     )]
     [Setting(
         "exact",

@@ -1,3 +1,5 @@
+using DivCo.Formats;
+
 namespace DivCo.Sweeps.Settings;
 
 /// <summary>
@@ -7,4 +9,8 @@ public sealed class TrainingConfigException(string message, Exception? inner = n
 {
     /// <summary>True if this build can't show that it continues another build's checkpoint exactly. The trial then waits for a decision.</summary>
     public bool IsFailedUpgrade { get; init; }
+
+    /// <summary>Splits the message into its field and the rest.</summary>
+    public Violation ToViolation() =>
+        Message.Split(": ", 2) is [var field, var reason] ? new(field, reason.TrimEnd('.')) : new("trial", Message);
 }

@@ -59,7 +59,12 @@ public sealed record BuiltInGan(TaskFacts Task, string? Architecture, GanScheme 
     /// Returns the row for the defaults and rules of a trial that may be incomplete or wrong. Without a row of its own, that's its task's default, so
     /// that a wrong pair causes only one error. Null if the task isn't built in.
     /// </summary>
-    public static BuiltInGan? FindNearest(TrialSpec trial) => Find(trial) ?? FindDefault(trial.Task);
+    public static BuiltInGan? FindNearest(TrialSpec trial) => Find(trial) ?? FindDefault(trial);
+
+    /// <summary>Returns the default of a trial's task. Own networks are trained in turns. Null if the task isn't built in.</summary>
+    public static BuiltInGan? FindDefault(TrialSpec trial) =>
+        ListFor(trial.Task).Find(row => row.Scheme == GanScheme.Alternating && OwnNetworkFields.AreSet(trial))
+        ?? FindDefault(trial.Task);
 
     /// <summary>Null if the task isn't built in.</summary>
     public static BuiltInGan? FindDefault(string task) => All.FirstOrDefault(row => row.Task.Name == task);

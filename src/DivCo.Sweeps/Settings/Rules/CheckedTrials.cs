@@ -20,6 +20,8 @@ public static class CheckedTrials
         "model.image_size",
         "model.input_channels",
         "model.latent_dim",
+        OwnNetworkFields.Generator,
+        OwnNetworkFields.Discriminator,
         PythonStepFields.Path,
     ];
 
@@ -28,9 +30,10 @@ public static class CheckedTrials
     {
         var sweep = spec.Complete;
         var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => ListValues(drawn.Key, drawn.Value)[0]);
+        string[] deciding = OwnNetworkFields.AreSet(sweep) ? [.. _deciding, "arguments.NAME", "shards.negatives"] : _deciding;
         var others =
             from path in ParameterPath.In(sweep)
-            where sweep.Parameters.ContainsKey(path) && _deciding.Contains(ParameterPath.Declared(path))
+            where sweep.Parameters.ContainsKey(path) && deciding.Contains(ParameterPath.Declared(path))
             from value in ListValues(path, sweep.Parameters[path]).Skip(1)
             select new Dictionary<string, Value>(first) { [path] = value };
         return others.Prepend(first).Select(choice => SweepDefaults.Resolve(sweep, choice));

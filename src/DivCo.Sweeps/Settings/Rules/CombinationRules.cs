@@ -17,7 +17,6 @@ internal static class CombinationRules
         {
             CheckBatchParts(spec, space),
             CheckDivisor(space, "shards.negatives", "negatives"),
-            CheckContrastEvery(space),
             CheckShardSize(space),
             CheckWorkers(spec, space),
             CheckGrid(spec),
@@ -127,23 +126,6 @@ internal static class CombinationRules
                 space.FieldOf(divisorPath),
                 $"{divisor} does not divide {dividendPath} {dividend}; "
                     + $"for {dividend} use one of {string.Join(", ", divisors)}"
-            )
-        ).FirstOrDefault();
-
-    /// <summary>
-    /// Checks that each shard gets a query with negatives in every step. Otherwise shards that hold only negatives would have nothing to
-    /// compute.
-    /// </summary>
-    private static Violation? CheckContrastEvery(FieldValues space) =>
-        (
-            from trial in space.Corners
-            let conditions = trial.BatchSize / Math.Max(1, trial.Shards.Data)
-            where trial.Shards.Negatives > 1 && trial.ContrastEvery > conditions
-            orderby conditions
-            select new Violation(
-                space.FieldOf("contrast_every"),
-                $"{trial.ContrastEvery} is more than the {conditions} conditions of a shard; with shards.negatives above 1, "
-                    + $"use at most {Math.Max(1, conditions)}, which changes the loss, or shards.negatives: 1"
             )
         ).FirstOrDefault();
 

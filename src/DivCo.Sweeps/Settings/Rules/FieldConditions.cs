@@ -23,6 +23,24 @@ internal static class FieldConditions
         "belongs to your own module; remove it, or name your module in trial.module"
     );
 
+    public static readonly FieldCondition OwnNetwork = new(
+        "with model.generator or model.discriminator",
+        OwnNetworkFields.AreSet,
+        "belongs to your own networks; remove it, or name one in model.generator or model.discriminator"
+    );
+
+    public static readonly FieldCondition OwnCode = new(
+        "with your own module or networks",
+        trial => trial.HasModule || OwnNetworkFields.AreSet(trial),
+        "belongs to your own module or networks; remove it, or name them in trial.module, or in model.generator and model.discriminator"
+    );
+
+    public static readonly FieldCondition BuiltInNetwork = new(
+        "with a built-in network",
+        trial => trial.Model is not { HasGenerator: true, HasDiscriminator: true },
+        "belongs to the built-in networks; remove it, and set the parameters of your constructors below trial.arguments"
+    );
+
     public static readonly FieldCondition Latents = new(
         "with model.latent_dim above 0",
         trial => trial.Model is not { HasLatentDim: true, LatentDim: 0 },
@@ -90,6 +108,18 @@ internal static class FieldConditions
         "with task: class_conditional",
         trial => trial.Task == TaskKinds.ClassConditional,
         "belongs to task: class_conditional; remove it"
+    );
+
+    public static readonly FieldCondition BuiltInNetworkOfClasses = new(
+        "with task: class_conditional and a built-in network",
+        trial => trial is { Task: TaskKinds.ClassConditional, Model: not { HasGenerator: true, HasDiscriminator: true } },
+        "belongs to task: class_conditional and its built-in networks; remove it"
+    );
+
+    public static readonly FieldCondition BuiltInDiscriminatorOfClasses = new(
+        "with task: class_conditional and the built-in discriminator",
+        trial => trial is { Task: TaskKinds.ClassConditional, Model: not { HasDiscriminator: true } },
+        "belongs to task: class_conditional and its built-in discriminator; remove it"
     );
 
     public static readonly FieldCondition TrainedInTurns = new(

@@ -48,7 +48,7 @@ internal static class TaskRules
 
     private static string? FindMisfit(TrialSpec trial, ImageSize size)
     {
-        if (BuiltInGan.FindNearest(trial) is not { } gan)
+        if (BuiltInGan.FindNearest(trial) is not { } gan || trial.Model is { HasGenerator: true, HasDiscriminator: true })
         {
             return null;
         }

@@ -83,6 +83,7 @@ internal sealed class BuiltInWay : TrainingWay
             .. CheckData(space),
             .. OptimizerFields.Check(space),
             .. TaskRules.Check(space),
+            .. OwnNetworkFields.Check(complete, space),
         ];
 
     internal override IEnumerable<Violation> Warn(SweepSpec complete)
@@ -92,6 +93,15 @@ internal sealed class BuiltInWay : TrainingWay
             yield return new(
                 ClusterFields.Python,
                 "is only used with trial.module; own metrics of a built-in task run in the Python of each server; remove it"
+            );
+        }
+
+        var space = new FieldValues(complete);
+        if (space.Corners.Any(IgnoresInputs))
+        {
+            yield return new(
+                space.FieldOf("lambda_l1"),
+                "with 0, nothing ties a result to its input, because the discriminator of modulated_unet doesn't see inputs; use a weight above 0"
             );
         }
 
@@ -120,6 +130,10 @@ internal sealed class BuiltInWay : TrainingWay
             defaultValue: 1
         );
     }
+
+    private static bool IgnoresInputs(TrialSpec trial) =>
+        trial is { Task: TaskKinds.Paired, LambdaL1: 0, Model.HasDiscriminator: false }
+        && FieldConditions.IsTrainedInTurns(trial);
 
     private static IEnumerable<Violation> CheckData(FieldValues space)
     {

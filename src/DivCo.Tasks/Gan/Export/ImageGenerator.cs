@@ -16,6 +16,8 @@ namespace DivCo.Tasks.Gan;
 /// <param name="seed">Seed of the latents. With the trial's own seed, the first sixteen random latents are those of its sample pictures.</param>
 public sealed class ImageGenerator(TrainedModel model, ulong seed)
 {
+    private readonly Lazy<(int Least, int Multiple)> _inputSides = new(() => TaskCatalog.FindInputSides(model.Task.Config));
+
     /// <summary>Number of conditions. They are numbered from 0.</summary>
     public int Conditions => model.Task.Conditions;
 
@@ -168,7 +170,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     /// <summary>Returns the next height or width that the generator takes.</summary>
     private int Pad(int side)
     {
-        var (least, multiple) = model.Task.InputSides!.Value;
+        var (least, multiple) = _inputSides.Value;
         return Math.Max(least, (side + multiple - 1) / multiple * multiple);
     }
 

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using System.Text.RegularExpressions;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
@@ -13,12 +12,6 @@ namespace DivCo.Tasks.Gan;
 /// </summary>
 public static partial class PyTorchExport
 {
-    private static readonly JsonSerializerOptions _json = new()
-    {
-        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
-        WriteIndented = true,
-    };
-
     /// <summary>Writes the files to an existing folder.</summary>
     /// <param name="classNames">Names of the classes, in order. Null if they are unknown or the task has none.</param>
     /// <exception cref="CheckpointException">The checkpoint has no generator, or belongs to another task.</exception>
@@ -41,24 +34,11 @@ public static partial class PyTorchExport
             Safetensors.Write(file, tensors);
         }
 
-        var facts = new ExportedModel(
-            config.Task,
-            snapshot.Step,
-            config.Model.Norm.ToString().ToLowerInvariant(),
-            [config.Model.ImageSize.Height, config.Model.ImageSize.Width],
-            config.Model.Channels,
-            config.Task == TaskKinds.ClassConditional ? null : config.Model.InputChannels,
-            config.Model.LatentDim,
-            ClassesOf(config, snapshot),
-            classNames
-        );
-        File.WriteAllText(Path.Combine(folder, Added("model.json")), JsonSerializer.Serialize(facts, _json) + "\n");
-        File.WriteAllText(
-            Path.Combine(folder, Added("config.json")),
-            JsonSerializer.Serialize(new { ModelType = "divco", Architectures = (string[])[config.Task] }, _json) + "\n"
-        );
+        var facts = ExportedModel.Create(config, snapshot.Step, ClassesOf(config, snapshot), classNames);
+        ModelExport.WriteJson(folder, Added(ExportedModel.File), facts);
+        ModelExport.WriteJson(folder, Added("config.json"), new { ModelType = "divco", Architectures = (string[])[config.Task] });
         File.WriteAllText(Path.Combine(folder, Added("generator.py")), module);
-        File.WriteAllText(Path.Combine(folder, Added("README.md")), ModelCard.Create(facts));
+        File.WriteAllText(Path.Combine(folder, Added(ModelCard.File)), ModelCard.Create(facts));
         return written;
 
         string Added(string name)
@@ -66,23 +46,6 @@ public static partial class PyTorchExport
             written.Add(name);
             return name;
         }
-    }
-
-    /// <summary>Writes the labels of a model's images, if they are label maps.</summary>
-    /// <returns>Names of the files written.</returns>
-    public static IReadOnlyList<string> WriteValues(CheckpointManifest manifest, string folder)
-    {
-        const string Name = "values.json";
-        var format = manifest.Format is { Labels: not null } ? manifest.Format : null;
-        var inputFormat = manifest.InputFormat is { Labels: not null } ? manifest.InputFormat : null;
-        if ((format ?? inputFormat) is null)
-        {
-            return [];
-        }
-
-        var values = new { format, inputFormat };
-        File.WriteAllText(Path.Combine(folder, Name), JsonSerializer.Serialize(values, _json) + "\n");
-        return [Name];
     }
 
     /// <summary>Checks that each tensor's name starts with that of a network, which becomes the name of a file.</summary>
@@ -145,115 +108,5 @@ public static partial class PyTorchExport
             ?? throw new InvalidOperationException($"{name} has no Python module");
         using var reader = new StreamReader(resource);
         return reader.ReadToEnd();
-    }
-}
-
-/// <summary>The content of an export's <c>model.json</c>: the facts that a program needs to use the model.</summary>
-/// <param name="Step">Number of steps for which the model was trained.</param>
-/// <param name="ImageSize">Height and width of the images in the training.</param>
-/// <param name="InputChannels">Channels of the input image. Null if conditions are classes.</param>
-/// <param name="Classes">Number of classes. Null if conditions are images.</param>
-internal sealed record ExportedModel(
-    string Task,
-    int Step,
-    string Norm,
-    IReadOnlyList<int> ImageSize,
-    int Channels,
-    int? InputChannels,
-    int LatentDim,
-    int? Classes,
-    IReadOnlyList<string>? ClassNames
-);
-
-/// <summary>Writes the README.md of an export: metadata for model hubs, and example code that runs as is.</summary>
-internal static class ModelCard
-{
-    public static string Create(ExportedModel model) =>
-        $"""
-            ---
-            library_name: pytorch
-            pipeline_tag: {(model.Classes is null ? "image-to-image" : "other")}
-            tags: [gan, image-generation, divco{(model.Classes is null ? "" : ", class-conditional")}]
-            ---
-
-            # {Title(model)}
-
-            Trained for {CountText.Format(
-                model.Step,
-                "step"
-            )} with DivCo.Cluster (task `{model.Task}`). Generates images {model.ImageSize[0]} high and {model.ImageSize[1]} wide, with {CountText.Format(
-                model.Channels,
-                "channel"
-            )} and values in [-1, 1].
-            {Latents(model)}{Classes(model)}
-
-            ## PyTorch
-
-            `generator.py` needs only PyTorch and safetensors (`pip install 'safetensors[torch]'`):
-
-            ```python
-            import torch, generator
-
-            model = generator.load(".")
-            {PyTorch(model)}
-            ```
-
-            ## ONNX
-
-            `python -m divco.onnx .` writes `{Onnx(model)}`, with DivCo.Cluster's Python package. That file runs without PyTorch:
-
-            ```python
-            import numpy, onnxruntime
-
-            session = onnxruntime.InferenceSession("{Onnx(model)}")
-            {OnnxRuntime(model)}
-            ```
-
-            Each `*.safetensors` file holds the `state_dict` of one network, in float32. `model.json` has all sizes.
-
-            """;
-
-    private static string Latents(ExportedModel model) =>
-        model.LatentDim > 0
-            ? "Draw latents from N(0, 1): different latents give different images for the same condition."
-            : "The model has no latents, so it always generates the same image for a condition.";
-
-    private static string Title(ExportedModel model) =>
-        model.Task switch
-        {
-            "paired" => "Image-to-image generator",
-            "unpaired" => "Unpaired image translation",
-            _ => "Class-conditional image generator",
-        };
-
-    private static string Onnx(ExportedModel model) => model.Task == "unpaired" ? "a_to_b.onnx" : "generator.onnx";
-
-    private static string Classes(ExportedModel model) =>
-        model.ClassNames is { Count: > 0 } names
-            ? $"\n\nClasses, numbered from 0: {string.Join(", ", names.Select(MarkdownText.Escape))}."
-            : "";
-
-    private static string PyTorch(ExportedModel model) =>
-        model.Classes is not null
-            ? $"""
-                labels = torch.arange(4) % {model.Classes}    # one for each image
-                with torch.no_grad():
-                    images = model(torch.randn(4, {model.LatentDim}), labels)
-                """
-            : $"""
-                inputs = torch.zeros(4, {model.InputChannels}, {model.ImageSize[0]}, {model.ImageSize[1]})    # your images, in [-1, 1]
-                with torch.no_grad():
-                    images = model(inputs, {(model.LatentDim > 0 ? "torch.randn" : "torch.empty")}(4, {model.LatentDim}){(
-                    model.Task == "unpaired" ? ", to=\"b\"" : ""
-                )})
-                """;
-
-    private static string OnnxRuntime(ExportedModel model)
-    {
-        var latents =
-            model.LatentDim > 0 ? $"\"latents\": numpy.random.randn(4, {model.LatentDim}).astype(\"float32\"), " : "";
-        return model.Classes is not null
-            ? $$"""images = session.run(None, {{{latents}}"labels": numpy.arange(4) % {{model.Classes}}})[0]"""
-            : $$"""images = session.run(None, {{{latents}}"image": numpy.zeros((4, {{model.InputChannels}}, {{model.ImageSize[0]}}, {{model.ImageSize[1]}}), "float32")})[0]""";
     }
 }

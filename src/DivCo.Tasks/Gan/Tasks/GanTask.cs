@@ -1,4 +1,5 @@
 using DivCo.Collectives.Shards;
+using DivCo.Engine.Checkpoints;
 using DivCo.Engine.RandomNumbers;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
@@ -84,8 +85,11 @@ internal abstract class GanTask : IDisposable
 
     public int LatentDim => Config.Model.LatentDim;
 
-    /// <summary>The heights and widths of inputs that suit the generator. Null if it takes no image.</summary>
-    public virtual (int Least, int Multiple)? InputSides => null;
+    /// <inheritdoc cref="CheckpointManifest.StateDict"/>
+    public virtual IReadOnlyList<StateDictEntry>? StateDict => null;
+
+    /// <summary>Gives all tensors of <see cref="State"/> their initial values.</summary>
+    public virtual void DrawWeights(ulong seed) => InitialWeights.Draw(State, seed);
 
     /// <summary>Adds tensors to <see cref="State"/>, with all elements zero. Only for the constructors of a task and its networks.</summary>
     public FlatTensors Allocate(TensorLayout layout)
@@ -235,7 +239,7 @@ internal abstract class GanTask : IDisposable
     /// continues.
     /// </param>
     /// <param name="latents">[latents, latent dim], in host memory.</param>
-    /// <param name="input">An image that replaces the condition's own, [1, input channels, H, W]. See <see cref="InputSides"/> for its size.</param>
+    /// <param name="input">An image that replaces the condition's own, [1, input channels, H, W]. See <see cref="TaskCatalog.FindInputSides"/> for its size.</param>
     /// <returns>[latents, C, H, W] in [-1, 1].</returns>
     public Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents, Tensor? input = null)
     {

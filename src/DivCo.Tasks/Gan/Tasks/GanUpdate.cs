@@ -33,10 +33,10 @@ internal abstract class GanUpdate
     public int StatisticsLength => SumNames.Count * NamedSum.Length;
 
     /// <summary>
-    /// Returns true if the shard takes part in the update. Without the contrastive term, only one shard of each slice takes part: the
-    /// shard with the queries. The other shards hold only negatives.
+    /// Returns true if the shard takes part in the update of this step. The shard with a slice's queries always does. The others hold only negatives,
+    /// so they rest without the contrastive term, and in the steps in which it compares no conditions.
     /// </summary>
-    public bool Includes(ShardGrid grid, int shard) => HasSliceTerm || grid.NegativeOf(shard) == 0;
+    public bool Includes(ShardGrid grid, int shard) => grid.NegativeOf(shard) == 0 || RowsLength(shard) > 0;
 
     /// <summary>Returns the number of elements in <see cref="ShardOutput.Rows"/> in this step. 0 if the loss doesn't compare feature vectors.</summary>
     public virtual int RowsLength(int shard) => 0;

@@ -14,7 +14,7 @@ internal static class TaskCatalog
     public static GanTask Create(TrainingConfig config, Dataset dataset, ComputeDevice device)
     {
         var task = CreateBlank(config, dataset, device);
-        InitialWeights.Draw(task.State, config.Seed);
+        task.DrawWeights(config.Seed);
         return task;
     }
 
@@ -36,6 +36,17 @@ internal static class TaskCatalog
                 ? dataset.As<T>(config.Task)
                 : throw DatasetKinds.Mismatch(dataset, config.Task);
     }
+
+    /// <summary>Returns the least height and width of an input that suits the generator, and the number that must divide both.</summary>
+    /// <param name="config">A trial whose conditions are images.</param>
+    public static (int Least, int Multiple) FindInputSides(TrainingConfig config) =>
+        BuiltInGan.Of(config).Scheme switch
+        {
+            GanScheme.Alternating when config.Model.Generator is not null => ModuleGenerator.FindInputSides(config.Model),
+            GanScheme.Alternating => new ModulatedUNet(config.Model).InputSides,
+            GanScheme.BicycleGan or GanScheme.Pix2Pix => new UNet(config.Model).InputSides,
+            GanScheme.Drit => UnpairedTask.InputSides,
+        };
 
     private static void CheckImages(ModelConfig model, Dataset dataset)
     {

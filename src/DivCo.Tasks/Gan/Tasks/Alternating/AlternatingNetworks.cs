@@ -5,17 +5,24 @@ using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan.Alternating;
 
-/// <summary>A network that generates images from latents and conditions.</summary>
-internal interface IGenerator
+/// <summary>A generator or a discriminator. It computes with the tensors that each call gets.</summary>
+internal interface INetwork
 {
     TensorLayout Parameters { get; }
 
     /// <summary>Layout of the state that the network keeps in addition to its parameters, such as running statistics.</summary>
     TensorLayout Statistics { get; }
 
-    /// <inheritdoc cref="GanTask.InputSides"/>
-    (int Least, int Multiple)? InputSides => null;
+    /// <summary>True if a row's result depends on the other rows of its call, as with batch norm.</summary>
+    bool MixesRows => false;
 
+    /// <summary>Adds the network's parameters to the state of its task.</summary>
+    FlatTensors AllocateParameters(GanTask task) => task.Allocate(Parameters);
+}
+
+/// <summary>A network that generates images from latents and conditions.</summary>
+internal interface IGenerator : INetwork
+{
     /// <param name="latents">[rows, latent dim].</param>
     /// <param name="conditions">One-hot labels [samples, classes], or images [samples, C, H, W].</param>
     /// <param name="order">Order of the latents. Null if there is one for each sample, or several such groups one after the other.</param>
@@ -30,13 +37,8 @@ internal interface IGenerator
 }
 
 /// <summary>A discriminator that gets each image with its condition.</summary>
-internal interface IDiscriminator
+internal interface IDiscriminator : INetwork
 {
-    TensorLayout Parameters { get; }
-
-    /// <summary>Layout of the state that the network keeps in addition to its parameters, such as running statistics.</summary>
-    TensorLayout Statistics { get; }
-
     /// <summary>Shape of <see cref="DiscriminatorOutput.Trunk"/> for one image, [C, H, W].</summary>
     long[] TrunkShape { get; }
 
@@ -69,15 +71,14 @@ internal sealed class AlternatingNetworks
     {
         var model = task.Config.Model;
         var classes = (int)task.Dataset.ConditionShape[0];
-        Generator = CreateGenerator(model, classes);
-        Discriminator = CreateDiscriminator(model, classes);
+        Generator = model.Generator is null ? CreateGenerator(model, classes) : task.Own(new ModuleGenerator(task));
+        Discriminator = model.Discriminator is null ? CreateDiscriminator(model, classes) : task.Own(new ModuleDiscriminator(task));
         Heads = new FeatureHeads(model, Discriminator.TrunkShape, task.Config.EncoderHead);
-        GeneratorParameters = task.Allocate(Generator.Parameters);
+        GeneratorParameters = Generator.AllocateParameters(task);
         GeneratorStatistics = task.AllocateIfAny(Generator.Statistics);
-        DiscriminatorParameters = task.Allocate(Discriminator.Parameters);
+        DiscriminatorParameters = Discriminator.AllocateParameters(task);
         DiscriminatorStatistics = task.AllocateIfAny(Discriminator.Statistics);
         FrozenHead = task.AllocateIfAny(Heads.Frozen);
-        MixesRows = model.Norm == Norm.Batch && task.Config.Paired is null;
         LatentHead = task.AllocateIfAny(task.Terms.EstimatesLatents ? Heads.LatentHeadParameters : null);
     }
 
@@ -101,10 +102,13 @@ internal sealed class AlternatingNetworks
     /// <summary>Weights of the layer that estimates latents from the discriminator's last feature maps. Null if no loss term needs it.</summary>
     public FlatTensors? LatentHead { get; }
 
-    /// <summary>True if the networks have batch norm, so that a row's result depends on the other rows of its call.</summary>
-    public bool MixesRows { get; }
+    /// <summary>True if one of the networks <see cref="INetwork.MixesRows"/>.</summary>
+    public bool MixesRows => Generator.MixesRows || Discriminator.MixesRows;
 
-    /// <summary>Creates the generator. Networks for pairs ignore the number of classes.</summary>
+    /// <summary>The networks that are the user's own.</summary>
+    public IEnumerable<ModuleNetwork> Modules => new INetwork[] { Generator, Discriminator }.OfType<ModuleNetwork>();
+
+    /// <summary>Creates the built-in generator. Networks for pairs ignore the number of classes.</summary>
     public static IGenerator CreateGenerator(ModelConfig model, int classes) =>
         model.Architecture switch
         {
@@ -115,7 +119,7 @@ internal sealed class AlternatingNetworks
             ),
         };
 
-    /// <summary>Creates the discriminator. Networks for pairs ignore the number of classes.</summary>
+    /// <summary>Creates the built-in discriminator. Networks for pairs ignore the number of classes.</summary>
     public static IDiscriminator CreateDiscriminator(ModelConfig model, int classes) =>
         model.Architecture switch
         {

@@ -1,3 +1,4 @@
+using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Inputs;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
@@ -46,7 +47,17 @@ internal sealed class AlternatingTask : GanTask
         ];
     }
 
-    public override (int Least, int Multiple)? InputSides => _networks.Generator.InputSides;
+    public override IReadOnlyList<StateDictEntry>? StateDict =>
+        _networks.Modules.Any() ? [.. _networks.Modules.SelectMany(module => module.StateDict)] : null;
+
+    public override void DrawWeights(ulong seed)
+    {
+        base.DrawWeights(seed);
+        foreach (var module in _networks.Modules)
+        {
+            module.DrawWeights(seed);
+        }
+    }
 
     /// <summary>
     /// Returns work that generates the shard's images. The work can run early, because the discriminator's update doesn't change the generator.

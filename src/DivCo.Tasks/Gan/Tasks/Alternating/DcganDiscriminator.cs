@@ -44,6 +44,8 @@ internal sealed class DcganDiscriminator : IDiscriminator
 
     public TensorLayout Statistics { get; }
 
+    public bool MixesRows => _model.Norm == Norm.Batch;
+
     public long[] TrunkShape => _model.ImageSize.Halve(_channels.Length - 1).Shape(_channels[^1]);
 
     private bool Projects => _model.Architecture == NetworkArchitecture.Projection;

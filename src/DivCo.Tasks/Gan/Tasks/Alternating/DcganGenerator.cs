@@ -44,6 +44,8 @@ internal sealed class DcganGenerator : IGenerator
 
     public TensorLayout Statistics { get; }
 
+    public bool MixesRows => _model.Norm == Norm.Batch;
+
     private bool Resizes => _model.Architecture == NetworkArchitecture.Projection;
 
     private IEnumerable<int> Layers => Enumerable.Range(1, _channels.Length - 1);

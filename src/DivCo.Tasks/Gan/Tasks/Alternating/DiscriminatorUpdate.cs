@@ -38,8 +38,8 @@ internal sealed class DiscriminatorUpdate(
         var ofReals = tensors.DrawAugmentation(real: true);
         var fakes = ofFakes.Apply(tensors.Rows.DiscriminatorRows(images));
         var reals = config.R1 > 0 ? tensors.Reals.detach().requires_grad_() : tensors.Reals;
-        var realCall = tensors.NewCall();
-        var fakeCall = tensors.NewCall();
+        var realCall = tensors.NewCall(NetworkCall.JudgeReals);
+        var fakeCall = tensors.NewCall(NetworkCall.JudgeFakes);
         var real = Discriminate(realCall, ofReals.Apply(reals), ofReals.ApplyToConditions(tensors.Conditions));
         var fake = Discriminate(fakeCall, fakes, Judged(ofFakes.ApplyToConditions(tensors.Conditions)));
         List<NamedSum> sums =

@@ -35,6 +35,10 @@ internal sealed class FeatureHeads(ModelConfig model, long[] trunk, EncoderHead 
             (int)(Frozen.Tensors.Count == 0 ? trunk.Aggregate(1L, (product, size) => product * size) : model.FeatureDim)
         );
 
+    /// <summary>Returns true for the name of a tensor of these heads.</summary>
+    public static bool Owns(string tensor) =>
+        tensor.StartsWith($"{Projection}.", StringComparison.Ordinal) || tensor.StartsWith($"{LatentHead}.", StringComparison.Ordinal);
+
     /// <summary>Returns the features that the contrastive term compares.</summary>
     /// <param name="frozen">The projection's weights, in the layout of <see cref="Frozen"/>.</param>
     /// <param name="trunk">[rows, C, H, W].</param>

@@ -63,7 +63,7 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         var augmentation = tensors.DrawAugmentation(real: false);
         return networks.Discriminator.Forward(
             networks.DiscriminatorParameters.Constants,
-            tensors.NewCall(),
+            tensors.NewCall(NetworkCall.JudgeForGenerator),
             augmentation.Apply(images, rows),
             rows.Expand(augmentation.ApplyToConditions(tensors.Conditions))
         );

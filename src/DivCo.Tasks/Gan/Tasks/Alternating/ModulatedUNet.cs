@@ -35,7 +35,7 @@ internal sealed class ModulatedUNet : IGenerator
     public TensorLayout Statistics { get; } = new([]);
 
     /// <summary>An odd side gives a level another border, so inputs should have odd sides only at the levels where the training had some.</summary>
-    public (int Least, int Multiple)? InputSides =>
+    public (int Least, int Multiple) InputSides =>
         (
             1 << _depth,
             1 << BitOperations.TrailingZeroCount(_model.ImageSize.Height | _model.ImageSize.Width | (1 << _depth))

@@ -1,7 +1,17 @@
+using DivCo.Engine.RandomNumbers;
 using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan.Alternating;
+
+/// <summary>The calls of networks for one batch. Never change a value, because trials with dropout would get other weights.</summary>
+internal enum NetworkCall
+{
+    Generate = 0,
+    JudgeReals = 1,
+    JudgeFakes = 2,
+    JudgeForGenerator = 3,
+}
 
 /// <summary>
 /// The inputs of one shard in one step (conditions, real images, latents), and the images generated from them. The discriminator's update and the
@@ -57,8 +67,20 @@ internal sealed class ShardTensors : IDisposable
     public ShardAugmentation DrawAugmentation(bool real) => _task.DrawAugmentation(_shard, real, _batch);
 
     /// <summary>Creates the statistics buffers for a call of the discriminator.</summary>
-    public CallBuffers NewCall() =>
-        new(_networks.DiscriminatorStatistics, NewBatchStatistics(_networks.Discriminator.Statistics));
+    public CallBuffers NewCall(NetworkCall call) =>
+        new(_networks.DiscriminatorStatistics, NewBatchStatistics(_networks.Discriminator.Statistics))
+        {
+            TrainingSeed = DrawSeed(call),
+        };
+
+    /// <summary>Returns a seed that depends on the step, the shard and the call, but not on the worker.</summary>
+    private ulong DrawSeed(NetworkCall call) =>
+        new PhiloxSequence(_task.Config.Seed, StreamPurpose.ModuleNoise).Bits(
+            (uint)_task.Time(_task.Inputs.Step, _batch),
+            (uint)_shard,
+            (uint)call,
+            element: 0
+        );
 
     /// <summary>
     /// Creates the buffer for a network call's batch statistics. The buffer is disposed with this object. Null if the network has no such statistics.
@@ -88,7 +110,7 @@ internal sealed class ShardTensors : IDisposable
         _images = generator
             .Forward(
                 _networks.GeneratorParameters.Leaves,
-                new CallBuffers(_networks.GeneratorStatistics, GeneratorStatistics),
+                new CallBuffers(_networks.GeneratorStatistics, GeneratorStatistics) { TrainingSeed = DrawSeed(NetworkCall.Generate) },
                 Latents,
                 Conditions,
                 Rows

@@ -31,8 +31,6 @@ internal sealed class PairedTask : GanTask
         Updates = [new PairedUpdate(this, _networks, _batch)];
     }
 
-    public override (int Least, int Multiple)? InputSides => _networks.Generator.InputSides;
-
     public override Tensor? EncodeStyle(int condition, Tensor image) =>
         _networks.Encoder?.Forward(_networks.EncoderParameters!.Constants, image).Mean;
 

@@ -64,7 +64,8 @@ internal sealed class UnpairedTask : GanTask
     }
 
     /// <summary>A content is a quarter as large as its image, and needs at least two pixels in each direction.</summary>
-    public override (int Least, int Multiple)? InputSides => (8, 4);
+    /// <inheritdoc cref="TaskCatalog.FindInputSides" path="/summary"/>
+    public static (int Least, int Multiple) InputSides => (8, 4);
 
     public override Tensor? EncodeStyle(int condition, Tensor image) =>
         _networks.AttributeEncoderParameters is { } encoder

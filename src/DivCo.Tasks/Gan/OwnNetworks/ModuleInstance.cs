@@ -1,0 +1,163 @@
+using DivCo.Engine.Checkpoints;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Torch;
+using static TorchSharp.torch;
+
+namespace DivCo.Tasks.Gan;
+
+/// <summary>A user's network with all that its constructor needs.</summary>
+/// <param name="Condition">Shape of one condition: [classes], or [C, H, W].</param>
+internal sealed record ModuleRecipe(NetworkClass Class, TrainingConfig Config, long[] Condition)
+{
+    public bool HasClasses => Condition.Length == 1;
+
+    public ConstructorArguments Arguments => new(Class, Config, HasClasses ? Condition[0] : null);
+}
+
+/// <summary>One object of a user's module class. Its tensors have the names that they have in a checkpoint. One thread at a time may use it.</summary>
+internal sealed class ModuleInstance : IDisposable
+{
+    private readonly ModuleRecipe _recipe;
+    private readonly ComputeDevice _device;
+    private readonly nn.Module _module;
+
+    /// <param name="seed">Decides the values that the constructor draws.</param>
+    /// <exception cref="TrainingConfigException">The constructor lacks an argument, or has thrown.</exception>
+    public ModuleInstance(ModuleRecipe recipe, ulong seed, ComputeDevice device)
+    {
+        _recipe = recipe;
+        _device = device;
+        var arguments = recipe.Arguments.Create(device.Device);
+
+        // The module may keep any tensor that it creates, even in a static field, so none may belong to the caller's scope.
+        using (var scope = NewDisposeScope())
+        {
+            _module = SeededNoise.Run(seed, device, () => Class.Run(device, () => "in its constructor", () => Class.Create(arguments)));
+            scope.Detach(scope.DisposablesView);
+        }
+
+        // Layers that share a tensor may have their own objects for it.
+        var parameters = _module.named_parameters().Select(one => (one.name, tensor: (Tensor)one.parameter));
+        var all = parameters.Concat(_module.named_buffers()).DistinctBy(one => Identify(one.Item2));
+        Tensors = all.ToDictionary(one => Qualify(one.Item1), one => one.Item2);
+        var buffers = _module.named_buffers().Select(one => Qualify(one.name));
+        Buffers = buffers.Where(Tensors.ContainsKey).ToDictionary(name => name, name => Tensors[name]);
+        Parameters = Tensors.Where(one => !Buffers.ContainsKey(one.Key)).ToDictionary();
+    }
+
+    /// <summary>The <see cref="Parameters"/> and the <see cref="Buffers"/>.</summary>
+    public IReadOnlyDictionary<string, Tensor> Tensors { get; }
+
+    public IReadOnlyDictionary<string, Tensor> Parameters { get; }
+
+    public IReadOnlyDictionary<string, Tensor> Buffers { get; }
+
+    /// <summary>True if one of its layers is TorchSharp's batch norm.</summary>
+    public bool HasBatchNorm => _module.modules().Any(layer => layer is TorchSharp.Modules.BatchNorm);
+
+    private NetworkClass Class => _recipe.Class;
+
+    /// <summary>Returns the entries that TorchSharp's <c>load</c> expects. A shared tensor has one for each of its owners.</summary>
+    public List<StateDictEntry> DescribeStateDict()
+    {
+        var names = Tensors.ToDictionary(one => Identify(one.Value), one => one.Key);
+        return
+        [
+            .. from entry in _module.state_dict()
+            let name = Qualify(entry.Key)
+            let stored = names[Identify(entry.Value)]
+            select new StateDictEntry(name, $"{entry.Value.dtype}", stored == name ? null : stored),
+        ];
+    }
+
+    /// <summary>Switches to evaluation mode for good.</summary>
+    public void Evaluate() => _module.eval();
+
+    /// <summary>Lets some parameters use the memory of other tensors.</summary>
+    public void Bind(IReadOnlyDictionary<string, Tensor> values)
+    {
+        foreach (var (name, value) in values)
+        {
+            LibTorch.SetData(Parameters[name], value);
+        }
+    }
+
+    /// <summary>Gives the module new buffers with these values. The old ones stay as they are, because the graph of an earlier call may need them.</summary>
+    public void ReplaceBuffers(IReadOnlyDictionary<string, Tensor>? values)
+    {
+        foreach (var (name, buffer) in Buffers)
+        {
+            using var copy = values![name].to_type(buffer.dtype, copy: true);
+            LibTorch.Swap(buffer, copy);
+        }
+    }
+
+    /// <summary>Calls the module, and checks the shapes of its results.</summary>
+    /// <param name="values">The latents of a generator, or the images of a discriminator.</param>
+    /// <param name="conditions">One for each row: one-hot labels, which the module gets as numbers, or images.</param>
+    /// <returns>A generator's images, or a discriminator's logits and features.</returns>
+    /// <exception cref="TrainingConfigException">The module has thrown, or a result has another shape.</exception>
+    public Tensor[] Call(Tensor values, Tensor conditions)
+    {
+        using var scope = NewDisposeScope();
+
+        // The module may change its inputs in place, or dispose them.
+        var first = values.contiguous().clone();
+        var second = _recipe.HasClasses ? conditions.argmax(1) : conditions.contiguous().clone();
+        var results = Class.Run(_device, () => $"for {DescribeInputs(values, conditions)}", () =>
+            _module switch
+            {
+                nn.Module<Tensor, Tensor, Tensor> generator => (Tensor?[])[generator.call(first, second)],
+                _ => ToArray(((nn.Module<Tensor, Tensor, (Tensor, Tensor)>)_module).call(first, second)),
+            }
+        );
+        return FindMisfit(results, conditions) is { } expected
+            ? throw Class.Refuse($"returns {string.Join(" and ", results.Select(Format))} for {DescribeInputs(values, conditions)}; expected {expected}")
+            : Array.ConvertAll(results, result => result!.contiguous().MoveToOuterDisposeScope());
+
+        static Tensor?[] ToArray((Tensor Logits, Tensor Features) pair) => [pair.Logits, pair.Features];
+    }
+
+    public void Dispose()
+    {
+        // The module's own Dispose may miss some, which would keep a GPU's memory.
+        _module.Dispose();
+        foreach (var tensor in Tensors.Values)
+        {
+            tensor.Dispose();
+        }
+    }
+
+    /// <summary>Returns a key that is the same for all objects of a tensor.</summary>
+    private static (nint Address, long Length) Identify(Tensor tensor) =>
+        (tensor.NumberOfElements > 0 ? LibTorch.Pointer(tensor) : tensor.Handle, tensor.NumberOfElements);
+
+    private static string Format(Tensor? tensor) =>
+        tensor is { IsInvalid: false } ? $"{tensor.dtype} [{string.Join(", ", tensor.shape)}]" : "a null or disposed tensor";
+
+    private string Qualify(string name) => $"{Class.Role.Name}.{name}";
+
+    private string DescribeInputs(Tensor values, Tensor conditions)
+    {
+        var kind = Class.Role == NetworkRole.Generator ? "latents" : "images";
+        var given = _recipe.HasClasses ? $"labels Int64 [{conditions.shape[0]}]" : $"inputs {Format(conditions)}";
+        return $"{kind} {Format(values)} and {given}";
+    }
+
+    /// <summary>Returns what the results should have been. Null if they fit.</summary>
+    private string? FindMisfit(Tensor?[] results, Tensor conditions)
+    {
+        var rows = conditions.shape[0];
+        var areNumbers = Array.TrueForAll(results, result => result is { IsInvalid: false } && result.is_floating_point());
+        if (Class.Role == NetworkRole.Generator)
+        {
+            var model = _recipe.Config.Model;
+            long[] shape = _recipe.HasClasses ? [rows, .. model.ImageSize.Shape(model.Channels)] : [rows, model.Channels, .. conditions.shape[2..]];
+            return areNumbers && results[0]!.shape.SequenceEqual(shape) ? null : $"images Float32 [{string.Join(", ", shape)}]";
+        }
+
+        // With one row, squeeze() leaves no dimension for it.
+        var haveRows = areNumbers && Array.TrueForAll(results, result => rows == 1 || result!.shape.FirstOrDefault() == rows);
+        return haveRows ? null : $"logits and features, both Float32 [{rows}, ...]";
+    }
+}

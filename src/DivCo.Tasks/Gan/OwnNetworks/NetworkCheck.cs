@@ -1,0 +1,70 @@
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
+
+namespace DivCo.Tasks.Gan;
+
+/// <summary>The checks of a sweep's own networks before any trial starts.</summary>
+public static class NetworkCheck
+{
+    /// <summary>Finds a sweep's classes, and checks their signatures and arguments. Runs none of their code, and needs no libtorch.</summary>
+    /// <param name="spec">A spec without other errors.</param>
+    /// <returns>The spec with <c>model.assembly</c>. The same spec if it has no own networks.</returns>
+    /// <exception cref="TrainingConfigException">This process lacks a class or the spec's build, or a class doesn't fit.</exception>
+    public static ResolvedSpec Resolve(ResolvedSpec spec)
+    {
+        if (OwnNetworkFields.ListClasses(spec.Complete) is not [_, ..] names)
+        {
+            return spec;
+        }
+
+        var assembly = NetworkFolder.Open(spec.Complete.Trial.Model is { HasAssembly: true } model ? model.Assembly : null, names);
+        var classes = names.ConvertAll(one => new NetworkClass(assembly, NetworkRole.All.Single(role => role.Path == one.Path), one.Name));
+        RequireReached(spec.Complete, classes);
+        var resolved = ResolvedSpec.Of(OwnNetworkFields.WithAssembly(spec.Given, assembly.Build));
+        foreach (var config in ListConfigs(resolved))
+        {
+            // The number of classes isn't known before the images are read, but it has no effect on this check.
+            long? count = config.Task == TaskKinds.ClassConditional ? 1 : null;
+            NetworkClass.List(config.Model).ToList().ForEach(one => new ConstructorArguments(one, config, count).Create(device: null));
+        }
+
+        return resolved;
+    }
+
+    /// <summary>Runs a <see cref="ModuleProbe"/> on the networks of the <see cref="CheckedTrials"/>. Does nothing if this process lacks their build.</summary>
+    /// <param name="spec">A result of <see cref="Resolve"/>.</param>
+    /// <param name="locate">Returns a trial with the path at which its images are.</param>
+    /// <exception cref="TrainingConfigException">A network can't be trained.</exception>
+    /// <exception cref="Images.DatasetException">The classes of the data set can't be read.</exception>
+    public static void Probe(ResolvedSpec spec, string? dataRoot, Func<TrainingConfig, TrainingConfig> locate)
+    {
+        foreach (var config in ListConfigs(spec).Where(config => NetworkFolder.FindLack(config.Model) is null))
+        {
+            foreach (var network in NetworkClass.List(config.Model))
+            {
+                ModuleProbe.Run(new(network, config, DatasetCatalog.GetConditionShape(locate(config), dataRoot)));
+            }
+        }
+    }
+
+    private static IEnumerable<TrainingConfig> ListConfigs(ResolvedSpec spec) =>
+        CheckedTrials.Select(spec).Select(trial => TrainingConfig.Parse(trial, path => path));
+
+    private static void RequireReached(SweepSpec spec, List<NetworkClass> classes)
+    {
+        var parameters = classes.SelectMany(one => one.Constructor.GetParameters()).Select(one => one.Name!).Distinct().ToList();
+        foreach (var path in ParameterPath.In(spec).Where(ArgumentValue.IsAt))
+        {
+            var name = ParameterPath.NameIn(path)!;
+            if (!classes.Exists(network => ConstructorArguments.Reaches(network, name)))
+            {
+                throw new TrainingConfigException(
+                    $"{new FieldValues(spec).FieldOf(path)}: no constructor of your networks has this parameter; they have {CountText.List(parameters, most: 20)}. "
+                        + "For only one network, write generator.NAME or discriminator.NAME."
+                );
+            }
+        }
+    }
+}
