@@ -205,6 +205,14 @@ class TestOneShard:
 
         assert run_trial(main, 19, kills=[7])[0] == run_script(main, 19)
 
+    @pytest.mark.parametrize("wrap", [lambda loader: loader, Wrapper])
+    def test_a_validation_may_read_the_training_loader_with_persistent_workers(self, wrap):
+        def main():
+            loader = DataLoader(range(4), 2, shuffle=True, num_workers=1, persistent_workers=True)
+            return create_main(lambda: wrap(loader), create_validation=lambda: loader)()
+
+        assert run_trial(main, 7, kills=[3])[0] == run_script(main, 7)
+
     @pytest.mark.parametrize("workers", [{}, {"num_workers": 2}])
     def test_a_dataset_gets_each_epoch_once_also_inside_wrappers(self, workers):
         main = create_main(lambda: DataLoader(Subset(ConcatDataset([Curriculum()]), range(4)), 2, **workers))

@@ -235,6 +235,20 @@ class TestLikeTrainerFit:
         assert list(other["curves"]) == ["loss_training_step"]  # the server would average any other one
         assert_equal(run_shards(2, resume)[0], last)
 
+    @pytest.mark.slow
+    def test_each_rank_returns_to_the_seed_of_seed_everything(self, modules):
+        class Seeded(modules.Gan):
+            def __init__(self):
+                modules.L.seed_everything(3)
+                super().__init__()
+
+            def setup(self, stage):
+                pass
+
+        found, _ = run_shards(2, lambda seat: describe_trial(open_trial(Seeded, seat=seat).train(EPOCHS * BATCHES[2])))
+        expected, _ = run_with_gloo(2, lambda: describe(*modules.fit(Seeded, None, {}, max_epochs=EPOCHS)))
+        assert_equal(found["weights"], expected["weights"])
+
     def test_steps_become_max_steps_and_may_end_within_an_epoch(self, modules):
         class FourBatches(modules.Points):
             def train_dataloader(self):

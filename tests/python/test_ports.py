@@ -5,6 +5,7 @@ import functools
 import itertools
 import pathlib
 import textwrap
+import warnings
 
 import divco
 import pytest
@@ -282,6 +283,18 @@ class TestBlocks:
 
         with torch.autocast("cpu"):
             assert main().train_step(torch.ones(4)).dtype == torch.bfloat16
+
+
+def test_a_seed_outside_main_gets_a_warning_unless_the_call_has_one(monkeypatch):
+    monkeypatch.setattr("divco._client.run.pack_step", lambda *_: 1 / 0)
+    torch.manual_seed(7)
+    with warnings.catch_warnings(record=True) as warned:
+        for settings in ({}, {"seed": 7}, {"parameters": {"seed": [1, 2]}}):
+            with pytest.raises(ZeroDivisionError):
+                divco.run(lambda: None, steps=1, **settings)
+    [warning] = warned
+    assert_mentions(warning.message, "seed=7", "inside main")
+    assert warning.filename == __file__
 
 
 def fit(steps):

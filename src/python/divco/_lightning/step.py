@@ -87,6 +87,8 @@ class LightningStep(nn.Module):
         if not self.trainer.fit_loop._data_source.is_defined():
             raise self._refuse_missing_data()
         verify_loops(self._lightning, self.trainer)
+        if self.trainer.world_size > 1:
+            self._lightning.strategies.ddp.reset_seed()  # each rank of Lightning repeats seed_everything here
         self._prepare_data()
         self._lightning.trainer.call._call_setup_hook(self.trainer)
         self._open_training_loader()

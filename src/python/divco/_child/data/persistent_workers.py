@@ -4,6 +4,7 @@ This is for the loaders that the user's own code iterates over. Their workers en
 get the same seeds, and go on with the generators of the old ones, and with what a stream has changed in itself there.
 """
 
+import contextlib
 import copy
 import dataclasses
 import itertools
@@ -29,6 +30,7 @@ from divco.data import Data
 
 _NODES = "+nodes"
 _TENSORS = "+tensors"
+_SEEDS_PER_STEP = 1024
 
 _stream: DataObjects | None = None
 """Only in a worker of a stream."""
@@ -55,6 +57,17 @@ def collect(loaders: Sequence[DataLoader[Any]]) -> tuple[Kept | None, ...]:
 def end(loaders: Iterable[DataLoader[Any]]) -> None:
     for loader in loaders:
         loader._iterator = None
+
+
+@contextlib.contextmanager
+def lending(loaders: Iterable[DataLoader[Any]], step: int) -> Iterator[None]:
+    """Gives a block workers of its own for loaders whose workers belong to the training. That draws no seed."""
+    seed = (torch.initial_seed() + step * _SEEDS_PER_STEP) % 2**63
+    with contextlib.ExitStack() as stack:
+        for loader in loaders:
+            stack.callback(setattr, loader, "_iterator", loader._iterator)
+            prepare([loader], [Kept(seed, [{}] * loader.num_workers)])
+        yield
 
 
 def find_generators() -> Generators:

@@ -98,6 +98,7 @@ class Validation:
         self._prepare_workers()
         with (
             self._patch_sampler_epochs(epoch),
+            persistent_workers.lending(persistent_workers.select(self._feed.source.list_loaders()), step),
             self._step.split.settling("validate"),
             torch.enable_grad(),
             _restoring_modes(module),

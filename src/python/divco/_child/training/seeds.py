@@ -53,6 +53,9 @@ class SetupSeeds:
     def watching(self) -> Iterator[None]:
         """Seeds the global generators, and surrounds the setup."""
         seed_globals(self._seed)
+        os.environ.pop(
+            "PL_GLOBAL_SEED", None
+        )  # Lightning would return to the seed of a caller that only some workers have
         with contextlib.ExitStack() as stack:
             for owner, name, paths in _SEEDING_FUNCTIONS:
                 stack.enter_context(mock.patch.object(owner, name, self._note_calls(getattr(owner, name), paths)))
