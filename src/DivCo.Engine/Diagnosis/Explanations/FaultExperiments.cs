@@ -16,7 +16,7 @@ public abstract class FaultExperiments(int failedStep, string update, TrainingCo
     private const int OtherSteps = 2;
 
     /// <summary>Rows are only blamed if they fail with so many other sets of random numbers. Dropout may spoil a short row every second time.</summary>
-    private const int Redraws = 6;
+    private const int Redraws = 10;
 
     private readonly List<int> _badPositions = [];
     private bool _hasClearedRow;
