@@ -59,6 +59,7 @@ class Feed:
         self._first = Position(order=order, workers=(None,) * workers)
         self._first_generators = generators.read()
         self._progress = Progress(self._first, self._first_generators)
+        self._is_drawing = False
         self._cursor: Cursor | None = None
         self._cursor_position: Position | None = None
         self._next: _Move | None = None
@@ -88,9 +89,19 @@ class Feed:
 
     @contextlib.contextmanager
     def drawing(self) -> Iterator[None]:
-        """Surrounds the user's code. Whatever other code draws in between doesn't reach the training."""
+        """Surrounds the user's code. Whatever other code draws in between doesn't reach the training.
+
+        That takes as long as a tiny step, so one block may surround those of many steps.
+        """
+        if self._is_drawing:
+            yield
+            return
         self.generators.write(self._progress.generators)
-        yield
+        self._is_drawing = True
+        try:
+            yield
+        finally:
+            self._is_drawing = False
         self._progress = dataclasses.replace(self._progress, generators=self.generators.read())
 
     def locate(self, step: int) -> Position:

@@ -25,17 +25,19 @@ class Iteration:
     Args:
         order: The states to draw from in place of the process's own, so that all shards get the same values.
         own: The numbers of this shard's values, as far as the pass has them.
+        is_private: True if the iterator is known to share no generator after its first call, so it needs no journal.
 
     Attributes:
         calls: The number of calls of the iterator so far, also that which has found its end.
     """
 
-    def __init__(self, generators: Generators, order: States | None, own: range):
+    def __init__(self, generators: Generators, order: States | None, own: range, is_private: bool = False):
         self.order = order
         self.own = own
         self.calls = 0
         self.journal: list[Note] = []
         self._generators = generators
+        self._is_private = is_private
         self._iterator: Iterator[Any] = iter(())
         self._left: States = {}
         """Each generator as this pass has left it."""
@@ -97,6 +99,9 @@ class Iteration:
 
     @contextlib.contextmanager
     def _noting(self) -> Iterator[None]:
+        if self._is_private:
+            yield
+            return
         before = self._generators.read()
         yield
         for path, state in self._generators.read().items():

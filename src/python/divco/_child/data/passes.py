@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 import torch
+from torch.utils.data import BatchSampler, DistributedSampler, RandomSampler, SequentialSampler
 
 from divco._child.data import epochs, persistent_workers
 from divco._child.data.examples import Reader, Task, Workers, is_lost_worker
@@ -71,7 +72,7 @@ class Passes:
         """Starts the epoch of a position with the present generators. `own` is that of `Iteration`."""
         self._epoch = position.epoch
         persistent_workers.prepare(self._persistent, position.kept or self._source.started)
-        self.iteration = Iteration(self._generators, position.order, own)
+        self.iteration = Iteration(self._generators, position.order, own, _is_private(self._source.sampler))
         self.iteration.start(self._create_iterator)
         return self.iteration
 
@@ -195,6 +196,14 @@ class IndexedPasses(Passes):
 def create_passes(source: Source, generators: Generators, shard: int = 0) -> Passes:
     """`shard` is 0 unless the shards take turns. It then gives their DataLoader workers different seeds."""
     return (IndexedPasses if source.is_indexed else Passes)(source, generators, shard)
+
+
+def _is_private(batches: object) -> bool:
+    """Returns True for PyTorch's usual samplers, which draw from a generator that only their iterator has."""
+    sampler = batches.sampler if type(batches) is BatchSampler else batches
+    if type(sampler) is RandomSampler:
+        return sampler.generator is None
+    return type(sampler) in (DistributedSampler, SequentialSampler)
 
 
 def _copy_each(batches: Iterator[Any]) -> Iterator[Any]:

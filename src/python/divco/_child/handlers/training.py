@@ -5,7 +5,7 @@ from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
 from divco._child.stepping.runner import Runner
 from divco._child.training.exchange.direct_route import Route
-from divco._child.training.results import download_records
+from divco._child.training.results import Record, download_records
 from divco._core import messages
 
 
@@ -26,8 +26,16 @@ class Trainer(messages.TrainingRole):
 
     def train(self, *, step: int, end: int, span_file: int) -> messages.TrainedSteps:
         self._has_unchecked_steps = True
+        feed = self.training.feed
+        waited = feed.wait_seconds
+        with feed.drawing():
+            records = self._run_span(step, end, span_file)
+        self._device.check()
+        seconds = feed.wait_seconds - waited
+        return {"records": [record.describe() for record in download_records(records)], "data_seconds": seconds}
+
+    def _run_span(self, step: int, end: int, span_file: int) -> list[Record]:
         records = []
-        waited = self.training.feed.wait_seconds
         for current in range(step, end):
             self.training.optimizers.check_rates(current)
             breakpoints.note_step(current)
@@ -43,9 +51,7 @@ class Trainer(messages.TrainingRole):
             if spans.must_end(span_file):
                 break
             spans.note_step(span_file, self.collectives.shard, current + 1)
-        self._device.check()
-        seconds = self.training.feed.wait_seconds - waited
-        return {"records": [record.describe() for record in download_records(records)], "data_seconds": seconds}
+        return records
 
     def check_steps(self) -> None:
         """Raises StepError if the steps have made a lasting change that no checkpoint holds.
