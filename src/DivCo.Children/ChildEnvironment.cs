@@ -95,6 +95,11 @@ public static class ChildEnvironment
             variables[name] = value;
         }
 
+        foreach (var (name, value) in AllocatorSettings.FindMissing())
+        {
+            variables[name] = value;
+        }
+
         variables["PYTHONHASHSEED"] = "0"; // the order of a set
         variables["TORCH_CUDA_EXPANDABLE_SEGMENTS_IPC"] = "0"; // otherwise, NCCL's Unix socket could hand out tensors
         return start;

@@ -13,6 +13,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>The GPUs of all shards in their order, if the child sees them as under torchrun. Null if it only sees its own.</summary>
     public IReadOnlyList<Guid>? ShardGpus { get; init; }
 
+    /// <summary>True if a child without a <see cref="Gpu"/> still sees those of this process, as the user's own Python would.</summary>
+    public bool SeesAllGpus { get; init; }
+
     public string Python { get; init; } = ChildEnvironment.Python;
 
     /// <summary>Null if the child uses the temporary folder of this process.</summary>

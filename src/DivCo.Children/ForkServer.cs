@@ -78,18 +78,21 @@ public sealed class ForkServer
         using var patience = new CancellationTokenSource(_exitDeadline / 2);
         var host = new ChildHost(HardwareClass: "") { Gpu = gpu, Kill = patience.Token };
         var answer = new byte[1];
-        return FindKeeper(host)?.Ask("find", host, [], socket => socket.Receive(answer)) > 0 && answer[0] == 'y';
+        return FindKeeper(host)?.Ask("find", host, trial: "", [], socket => socket.Receive(answer)) > 0
+            && answer[0] == 'y';
     }
 
     /// <summary>Leaves the files of a child here for two minutes. If that fails, the child ends when the caller closes them.</summary>
-    public static void Keep(ChildHost host, IReadOnlyList<SafeHandle> files)
+    /// <param name="trial">A short name of the only trial that gets them. Empty for the next trial on the device.</param>
+    public static void Keep(ChildHost host, string trial, IReadOnlyList<SafeHandle> files)
     {
         var server = GetOrStart(host);
-        server._mayKeepChild = server.Ask("keep", host, files, _ => true);
+        server._mayKeepChild = server.Ask("keep", host, trial, files, _ => true);
     }
 
     /// <summary>Returns the files of <see cref="Keep"/>, which the caller must close. Empty unless that child has the host's GPU, or both have none.</summary>
-    public static int[] Take(ChildHost host) => FindKeeper(host)?.Ask("take", host, [], ChildSocket.ReceiveFiles) ?? [];
+    public static int[] Take(ChildHost host, string trial) =>
+        FindKeeper(host)?.Ask("take", host, trial, [], ChildSocket.ReceiveFiles) ?? [];
 
     /// <summary>Returns a new child. Waits for the imports first.</summary>
     /// <exception cref="ChildException">There is no such Python, it has ended, or <see cref="ChildHost.Kill"/> was cancelled.</exception>
@@ -177,13 +180,17 @@ public sealed class ForkServer
     }
 
     /// <summary>Sends a request about the kept child, and reads the answer. Returns the default if none comes.</summary>
-    private T? Ask<T>(string verb, ChildHost host, IReadOnlyList<SafeHandle> files, Func<Socket, T> read)
+    private T? Ask<T>(string verb, ChildHost host, string trial, IReadOnlyList<SafeHandle> files, Func<Socket, T> read)
     {
         try
         {
             using var deadline = new CancellationTokenSource(_answerDeadline);
             using var socket = Connect(host, deadline.Token);
-            ChildSocket.SendFiles(socket, Encoding.ASCII.GetBytes($"{verb} {host.Device}{host.Gpu}"), [.. files]);
+            ChildSocket.SendFiles(
+                socket,
+                Encoding.ASCII.GetBytes($"{verb} {host.Device}{host.Gpu} {trial}"),
+                [.. files]
+            );
             return socket.Poll(_answerDeadline, SelectMode.SelectRead) ? read(socket) : default;
         }
         catch (Exception e) when (e is IOException or SocketException or TimeoutException or OperationCanceledException)

@@ -40,9 +40,13 @@ public sealed partial class ForkedProcess : IDisposable
         {
             Dictionary<string, string> variables = new()
             {
-                ["CUDA_VISIBLE_DEVICES"] = host.VisibleGpus,
                 ["DIVCO_OWN_GPU"] = host.GpuNumber.ToString(CultureInfo.InvariantCulture),
             };
+            if (!host.SeesAllGpus)
+            {
+                variables["CUDA_VISIBLE_DEVICES"] = host.VisibleGpus;
+            }
+
             if (host.Scratch is { } scratch)
             {
                 variables["TMPDIR"] = scratch.Path;

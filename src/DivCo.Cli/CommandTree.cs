@@ -41,7 +41,8 @@ internal static class CommandTree
             new Subcommand(
                 "run",
                 Computes.Always,
-                "Train a sweep on this machine or in a Slurm job, without a cluster."
+                "Train a sweep on this machine or in a Slurm job, without a cluster.",
+                SweepSource.NamesLoop
             )
             {
                 Arguments.Source,
@@ -358,7 +359,8 @@ internal static class CommandTree
             new Subcommand(
                 "validate",
                 Computes.Always,
-                "Check a sweep file, its images, its module and its metrics, and report all errors at once."
+                "Check a sweep file, its images, its module and its metrics, and report all errors at once.",
+                SweepSource.NamesLoop
             )
             {
                 Arguments.Source,
@@ -381,7 +383,9 @@ internal static class CommandTree
             }
                 .WithAction(invoke, BatchCommand.RunAsync)
                 .Hide(),
-            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.")
+            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.", isForLoop: _ =>
+                true
+            )
             {
                 Arguments.Checkpoint,
                 Arguments.Inexact,
@@ -392,7 +396,7 @@ internal static class CommandTree
             }
                 .WithAction(invoke, LoadCommand.RunAsync)
                 .Hide(),
-            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.")
+            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.", isForLoop: _ => true)
             {
                 Arguments.Trial,
                 Arguments.Step,

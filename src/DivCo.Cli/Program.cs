@@ -34,7 +34,11 @@ if (Subcommand.WillCompute(parsed))
         return (int)ExitCode.Usage;
     }
 
-    PrepareEnvironment(terminal);
+    ClearKernelVariables(terminal);
+    if (Subcommand.MayLoadLibtorch(parsed))
+    {
+        PrepareForLibtorch();
+    }
 }
 
 ProcessSetup.BypassProxyLocally();
@@ -76,12 +80,12 @@ return (int)(code == ExitCode.Ok && hasLostResult ? ExitCode.Failed : code);
 static List<string> FindUnknownLogLevels() =>
     [.. DefaultLogLevels.FindUnknownLevels(new ConfigurationBuilder().AddEnvironmentVariables().Build())];
 
-static void PrepareEnvironment(Terminal terminal)
+static void ClearKernelVariables(Terminal terminal)
 {
     if (KernelVariables.Clear() is { } warning)
     {
         terminal.Write(new Message(MessageKind.Warning, warning));
     }
-
-    TorchRuntime.RestartIfNeeded();
 }
+
+static void PrepareForLibtorch() => TorchRuntime.RestartIfNeeded();

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json;
 using DivCo.Api.V1;
 using DivCo.Children;
@@ -8,8 +10,8 @@ using Microsoft.Win32.SafeHandles;
 namespace DivCo.Loops;
 
 /// <summary>
-/// The live child in which <c>divco run</c> has checked a step. It waits in the <see cref="ForkServer"/> for the first trial on its device, so the
-/// model and the data load only once. Any other trial ends it, and starts a new child.
+/// The live child in which <c>divco run</c> has checked a step. It waits in the <see cref="ForkServer"/> for its trial, so the
+/// model and the data load only once. If it takes a GPU or much memory, any other trial that comes first ends it, and starts a new child.
 /// </summary>
 /// <param name="Python">The step, which is configured and untrained. The caller of <see cref="Take"/> owns it.</param>
 internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
@@ -35,7 +37,8 @@ internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
                 var note = new Note(process.Id, key, state.Definition, state.Probe, printed);
                 using var file = new SharedFile();
                 file.Write(0, JsonSerializer.SerializeToUtf8Bytes(note, ChildRequest.Json));
-                ForkServer.Keep(host, [file.Handle, .. process.Files]);
+                var mayWait = !state.Memory.IsOnGpu && !state.Memory.HasLargeModule;
+                ForkServer.Keep(host, mayWait ? key : "", [file.Handle, .. process.Files]);
             }
         );
     }
@@ -43,7 +46,8 @@ internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
     /// <summary>Returns the waiting step if a new child of this trial would be the same. Otherwise null.</summary>
     public static CheckedStep? Take(TrainingConfig config, ChildHost host)
     {
-        Queue<int> numbers = new(ForkServer.Take(host));
+        var key = CreateKey(config, host);
+        Queue<int> numbers = new(ForkServer.Take(host, key));
         if (numbers.Count == 0)
         {
             return null;
@@ -51,7 +55,7 @@ internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
 
         var note = ReadNote(numbers.Dequeue());
         var child = new PythonChild(host, new ForkedProcess(note.Process, numbers));
-        if (CreateKey(config, host) != note.Key || TryOpen(child, note.Definition, config, host) is not { } python)
+        if (key != note.Key || TryOpen(child, note.Definition, config, host) is not { } python)
         {
             child.Dispose();
             return null;
@@ -80,7 +84,7 @@ internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
         }
     }
 
-    /// <summary>Describes the settings on which a child depends. A new setting counts unless it's removed here.</summary>
+    /// <summary>Returns a hash of the settings on which a child depends. A new setting counts unless it's removed here.</summary>
     private static string CreateKey(TrainingConfig config, ChildHost host)
     {
         var trial = config.Spec.Clone();
@@ -88,7 +92,8 @@ internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
         trial.Evaluation = null;
         trial.Loader = null;
         var settings = SweepDocument.Write(new SweepSpec { Trial = trial });
-        return $"{host.HardwareClass} {host.DataloaderWorkers} {settings}";
+        var text = $"{host.HardwareClass} {host.DataloaderWorkers} {settings}";
+        return Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
     }
 
     private static Note ReadNote(int number)

@@ -180,7 +180,16 @@ internal sealed class PythonState : IDisposable
     }
 
     /// <inheritdoc cref="Replica.ListNonFinite"/>
-    public IReadOnlyList<string> ListNonFinite() => _inspected?.NonFinite ?? _listed?.NonFinite ?? Inspect().NonFinite;
+    public IReadOnlyList<string> ListNonFinite()
+    {
+        if ((_inspected?.NonFinite ?? _listed?.NonFinite) is { } known)
+        {
+            return known;
+        }
+
+        // An inspection hashes all tensors. Only shards and GPUs need that for their checkpoint anyway.
+        return !IsSharded && !_sharesCopies && IsFinite() ? [] : Inspect().NonFinite;
+    }
 
     /// <summary>Returns false if <see cref="ListNonFinite"/> would name a tensor. It costs far less.</summary>
     public bool IsFinite()

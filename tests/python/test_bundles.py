@@ -226,8 +226,11 @@ class InProject:
             return json.loads(pool.submit(run_script, code, arguments, folder or self.project).result())
 
     def pack(self):
-        request = {"step": f"{self.project}/train.py:main"}
-        return self.python("-c", "from divco._bundle import packing; packing.main()", input=json.dumps(request))
+        code = (
+            "import json, sys; from divco._bundle import packing\n"
+            "json.dump(packing.pack_alone(packing.Request(sys.argv[1])), sys.stdout)"
+        )
+        return self.python("-P", "-c", code, f"{self.project}/train.py:main")
 
     def edit(self, name, old, new):
         file = self.project / name

@@ -6,10 +6,12 @@ import pathlib
 import shutil
 import signal
 import threading
+from unittest import mock
 
 import divco
 import pytest
 import torch
+from divco import _program
 from torch import nn
 
 pytestmark = pytest.mark.long
@@ -91,10 +93,17 @@ def test_a_new_call_loads_once_and_a_finished_one_starts_no_server(capsys):
         run(resume=True)
 
 
-def test_a_trial_with_other_arguments_gets_a_new_child():
-    sweep = run(parameters={"arguments.width": divco.int_uniform(1, 1000)}, trials=1)
-    assert count("construction") == 2
-    assert sweep.best.load().G[0].out_features > 1
+def test_each_trial_of_a_search_loads_once_and_its_best_model_takes_one_command(monkeypatch):
+    sweep = run(parameters={"arguments.width": divco.int_uniform(2, 1000)}, trials=3)
+    assert count("construction") == 3
+
+    monkeypatch.setattr(_program, "execute", mock.Mock(wraps=_program.execute))
+    best = sweep.best
+    assert best.load().G[0].out_features == best.parameters["width"]
+    assert _program.execute.call_count == 1
+
+    _program.call("delete", best.id, "--yes", "--results", "results")
+    assert sweep.best.id != best.id
 
 
 @pytest.mark.null_gpu

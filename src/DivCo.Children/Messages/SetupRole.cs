@@ -83,9 +83,29 @@ public static class SetupRole
     /// <param name="Gpus">The number of GPUs that one trial could have.</param>
     public sealed record DescribePython(int Gpus) : ChildRequest<StepPython>;
 
+    /// <summary>Imports a user's module, and packs it into the user's store. Such a child gets no other message.</summary>
+    /// <param name="Step">The absolute path of a file or a module's name, a colon, and a name in it.</param>
+    /// <param name="IsStep">False for a metric or a network for features.</param>
+    /// <param name="HasArguments">True if the caller of <c>divco.run</c> has arguments on its command line.</param>
+    /// <param name="Switches">The switches of that caller, as JSON. Null for PyTorch's defaults.</param>
+    /// <param name="Folder">The folder in which the module works.</param>
+    /// <param name="Store">The folder with all that the user trusts.</param>
+    public sealed record Pack(
+        string Step,
+        bool IsStep,
+        bool HasArguments,
+        string? Switches,
+        string Folder,
+        string Store
+    ) : ChildRequest<PackedCode>;
+
     /// <summary>Fails unless the GPU trains a tiny network. Such a child gets no other message.</summary>
     public sealed record TestGpu : ChildRequest;
 }
+
+/// <param name="Value">The module's name with the hash of its bundle. Null after an error.</param>
+/// <param name="Warning">A warning about the bundle. Null if there is none.</param>
+public sealed record PackedCode(string? Value = null, string? Warning = null, string? Error = null);
 
 /// <param name="HasDeclaredData">True if the user has declared the files or the version of the data.</param>
 public sealed record ObservedStep(IReadOnlyList<Observation> Items, int SampledRows, bool HasDeclaredData);

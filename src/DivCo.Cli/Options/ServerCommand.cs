@@ -7,8 +7,10 @@ namespace DivCo.Cli.Options;
 
 /// <summary>A command that takes the settings of a server. Every setting can also come from the environment.</summary>
 internal sealed class ServerCommand(string name, Predicate<ParseResult> computes, string description)
-    : Subcommand(name, computes, description)
+    : Subcommand(name, computes, description, IsPythonOnly)
 {
+    public const string PythonOnly = "--python-only";
+
     /// <summary>Adds an option for each setting. That loads the server's code, so call it only if the user chose this command.</summary>
     public void AddSettings()
     {
@@ -27,6 +29,9 @@ internal sealed class ServerCommand(string name, Predicate<ParseResult> computes
             Add(option);
         }
     }
+
+    private static bool IsPythonOnly(ParseResult parsed) =>
+        parsed.GetResult(PythonOnly) is OptionResult { Implicit: false };
 
     public static ServerConfiguration Configure(ParseResult parsed)
     {

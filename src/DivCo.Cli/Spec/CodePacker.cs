@@ -1,12 +1,8 @@
 using System.CommandLine;
-using System.ComponentModel;
-using System.Text;
-using System.Text.Json;
-using System.Text.Json.Nodes;
 using DivCo.Children;
 using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
@@ -24,10 +20,6 @@ internal static class CodePacker
 
     /// <summary>Python sets it to the global switches that its script has given PyTorch, as JSON.</summary>
     private const string SwitchesVariable = "DIVCO_CALLER_SWITCHES";
-
-    private const int ShownLines = 20;
-    private const string Start =
-        "import sys; sys.path[:] = sys.argv.pop(), *filter(None, sys.path); from divco._bundle import packing; packing.main()";
 
     /// <summary>Returns a copy of the draft that names its steps by their hashes, or that has the errors of the packing.</summary>
     /// <param name="file">The resolved draft. If it has errors, nothing is packed, unless the step could show that one is false.</param>
@@ -92,7 +84,7 @@ internal static class CodePacker
     /// <param name="field">The field or the option that names it.</param>
     /// <param name="step">A file or a module, a colon, and a name in it.</param>
     /// <param name="folder">The folder to which the file is relative. The step works in this folder.</param>
-    public static async Task<Answer> PackAsync(string field, string step, string folder, CancellationToken cancel)
+    public static async Task<PackedCode> PackAsync(string field, string step, string folder, CancellationToken cancel)
     {
         var isStep = PythonStepFields.IsStepField(field);
         var colon = step.LastIndexOf(':');
@@ -114,14 +106,15 @@ internal static class CodePacker
             }
         }
 
-        var request = new JsonObject
-        {
-            ["step"] = module + step[colon..],
-            ["is_step"] = isStep,
-            ["has_arguments"] = Environment.GetEnvironmentVariable(ArgumentsVariable) == "1",
-            ["switches"] = Environment.GetEnvironmentVariable(SwitchesVariable),
-        };
-        return await RunPythonAsync(request.ToJsonString(), folder, cancel);
+        var request = new SetupRole.Pack(
+            module + step[colon..],
+            isStep,
+            HasArguments: Environment.GetEnvironmentVariable(ArgumentsVariable) == "1",
+            Environment.GetEnvironmentVariable(SwitchesVariable),
+            folder,
+            Trust.UserFolder
+        );
+        return await Computation.RunAsync(() => PackInChild(request, cancel), cancel);
     }
 
     /// <summary>Returns true for a field whose errors may vanish once the step's attribute <c>goal</c> is known.</summary>
@@ -136,41 +129,23 @@ internal static class CodePacker
 
     private static string GetFolder(string file) => Path.GetDirectoryName(Path.GetFullPath(file))!;
 
-    private static async Task<Answer> RunPythonAsync(string request, string folder, CancellationToken cancel)
+    private static PackedCode PackInChild(SetupRole.Pack request, CancellationToken cancel)
     {
-        var python = ChildEnvironment.Python;
-        var advice = "install PyTorch 2.10 or later there, or set DIVCO_PYTHON to the python that has it";
-        var start = ChildEnvironment.CreateCommand(
-            ["-c", Start, ChildEnvironment.PackageFolder],
-            CpuInstructions.Wanted
-        );
-        start.WorkingDirectory = folder;
-        start.Environment[Programs.SafePathVariable] = "1";
-        start.Environment["DIVCO_TRUSTED_CODE"] = Trust.UserFolder;
+        var host = new ChildHost(HardwareClass: "")
+        {
+            Title = "the Python that packs your code",
+            SeesAllGpus = true,
+            Kill = cancel,
+        };
         try
         {
-            var end = await ChildProcess.RunAsync(start, Encoding.UTF8.GetBytes(request), cancel);
-            var json = end.Output.Split('\n')[^1];
-            if (end.ExitCode == 0 && json.StartsWith('{'))
-            {
-                return JsonSerializer.Deserialize<Answer>(json, JsonSerializerOptions.Web)!;
-            }
-
-            var lines = string.Join('\n', end.Errors.TrimEnd().Split('\n').TakeLast(ShownLines));
-            var lacksTorch = lines.Contains("No module named 'torch'", StringComparison.Ordinal);
-            return new(
-                Error: lacksTorch
-                    ? $"{python} has no PyTorch; {advice}"
-                    : $"{python} ended with code {end.ExitCode} while it packed your code:\n{lines}"
-            );
+            using var child = PythonChild.Start(host, cancel);
+            return child.Call(request);
         }
-        catch (Win32Exception e)
+        catch (ChildException e)
         {
-            return new(Error: $"can't start {python} ({new Win32Exception(e.NativeErrorCode).Message}); {advice}");
+            cancel.ThrowIfCancellationRequested();
+            return new(Error: e.Message);
         }
     }
-
-    /// <param name="Value">The step's name with the hash of its bundle. Null after an error.</param>
-    /// <param name="Warning">A warning about the bundle. Null if there is none.</param>
-    internal sealed record Answer(string? Value = null, string? Warning = null, string? Error = null);
 }

@@ -163,9 +163,11 @@ def is_notebook() -> bool:
     return "IPython" in sys.modules and hasattr(sys.modules["IPython"].get_ipython(), "kernel")
 
 
-def call(*arguments: AnyPath, on_result: Callable[[Json], object] = lambda _: None, switches: str = "") -> Json:
+def call(
+    *arguments: AnyPath, on_result: Callable[[Json], object] = lambda _: None, switches: str = "", weights: str = ""
+) -> Json:
     """Runs a command, and returns its result. Raises its errors."""
-    answer = execute(*arguments, on_result=on_result, switches=switches)
+    answer = execute(*arguments, on_result=on_result, switches=switches, weights=weights)
     if answer.code:
         answer.fail()
     return answer.result
@@ -178,6 +180,7 @@ def execute(
     switches: str = "",
     callback: str = "",
     screen: str = "",
+    weights: str = "",
 ) -> Answer:
     """Runs a command, and passes each line of JSON to `on_result` and each message, except errors, to `on_notice`.
 
@@ -185,6 +188,7 @@ def execute(
     A second one ends the program at once. A step that the program packs gets the `switches`.
     With the name of a `callback`, a command that follows a sweep also prints the reports for it.
     With the description of a `screen`, its messages include the live table and an address that logs in.
+    With the hash of some `weights`, a command that uses a trial's checkpoint fails unless those are the trial's last.
     """
     find_program()
     caller = {
@@ -192,6 +196,7 @@ def execute(
         "DIVCO_CALLER_SWITCHES": switches,
         "DIVCO_CALLER_CALLBACK": callback,
         "DIVCO_CALLER_SCREEN": screen,
+        "DIVCO_CALLER_WEIGHTS": weights,
     }
 
     # In its own session, the program gets no Ctrl-C.

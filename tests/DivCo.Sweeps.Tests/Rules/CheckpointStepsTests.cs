@@ -68,7 +68,7 @@ public sealed class CheckpointStepsTests
         {
             Trial = new() { Module = "train.py:main", Steps = 2000 },
         };
-        Assert.Equal(200, CheckpointSteps.Choose(spec));
+        Assert.Equal(1000, CheckpointSteps.Choose(spec));
         Assert.True(CheckpointSteps.Choose(spec, validates: true) > 2000);
 
         spec.EarlyTerminate = new() { Patience = 3 };
@@ -83,13 +83,14 @@ public sealed class CheckpointStepsTests
     [InlineData(224, 22)]
     [InlineData(2000, 200)]
     [InlineData(100_000, 1000)]
-    public void A_trial_gets_at_least_ten_checkpoints_whatever_may_stop_it(int steps, int expected)
+    public void A_trial_gets_at_least_ten_checkpoints_if_they_are_measured_or_may_stop_it(int steps, int expected)
     {
         EarlyTerminate?[] rules = [null, new(), new() { Patience = 3 }];
         TrialSpec[] trials = [new() { Steps = steps }, new() { Steps = steps, Module = "train.py:main" }];
         var specs =
             from rule in rules
             from trial in trials
+            where rule is not null || !trial.HasModule
             select new SweepSpec { EarlyTerminate = rule, Trial = trial };
         Assert.All(specs, spec => Assert.Equal(expected, CheckpointSteps.Choose(spec)));
     }

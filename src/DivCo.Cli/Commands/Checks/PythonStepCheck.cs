@@ -6,6 +6,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Hardware;
+using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
 using DivCo.Loops;
 using DivCo.Platform;
@@ -118,8 +119,12 @@ internal sealed class PythonStepCheck(DeviceChoice devices, Terminal terminal, C
             ? await Computation.RunAsync(() => LoaderCheck.CountImages(file), cancel)
             : file;
 
-    private static List<TrialSpec> SelectTrials(SweepFile file) =>
-        [.. CheckedTrials.Select(file.Resolved).DistinctBy(trial => trial.Module)];
+    /// <summary>Returns a trial for each step. The first is the sweep's trial 0, so that it can go on in the check's child.</summary>
+    private static List<TrialSpec> SelectTrials(SweepFile file)
+    {
+        var first = TrialSearch.PredictFirst(file.Resolved.Complete);
+        return [.. CheckedTrials.Select(file.Resolved).Prepend(first).DistinctBy(trial => trial.Module)];
+    }
 
     private static string FindField(SweepFile file, TrialSpec trial) =>
         PythonStepFields.ListSteps(file.Spec).First(step => step.Value == trial.Module).Field;

@@ -49,6 +49,22 @@ internal sealed record SweepSource(
         static bool HasStart(string text) => text.Contains("start_from", StringComparison.Ordinal);
     }
 
+    /// <summary>Returns true if a command line surely names a user's loop. It reads no pipe, because that only works once.</summary>
+    public static bool NamesLoop(ParseResult arguments)
+    {
+        var source = arguments.GetValue(Arguments.Source)!;
+        try
+        {
+            var isFile = File.Exists(source) && new FileInfo(source).Length > 0;
+            var draft = isFile ? SweepFile.ReadDraft(source) : SweepDraft.Empty;
+            return draft.Change(FieldChanges.Parse(ListChanges(arguments))).IsGiven(PythonStepFields.Path);
+        }
+        catch (CommandException)
+        {
+            return false; // the command reports this
+        }
+    }
+
     /// <summary>Returns the fields that a command line changes, each as FIELD=VALUE.</summary>
     public static IEnumerable<string> ListChanges(ParseResult arguments)
     {

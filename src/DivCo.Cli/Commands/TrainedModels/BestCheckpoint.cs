@@ -17,6 +17,7 @@ internal static class BestCheckpoint
         var trial = address.ChooseTrial(sweep).ToString();
         var all = await cluster.ListCheckpointsAsync(trial);
         var chosen = address.Choose(trial, all, sweep.Spec.Goal.FirstOrDefault());
+        CallerWeights.Require(all[^1]);
         var isEarlier = address.Step is null && chosen.Step < all[^1].Step;
         var reason =
             $", which has the best {sweep.Spec.Goal.FirstOrDefault()?.Name} that counts for its rank; for the last one, name {trial}@last (in Python: at_step=\"last\")";

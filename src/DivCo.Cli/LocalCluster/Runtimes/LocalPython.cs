@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using DivCo.Api.V1;
 using DivCo.Children;
+using DivCo.Cli.Options;
 using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Hardware;
 using DivCo.Engine.Training;
@@ -20,7 +21,7 @@ internal sealed class LocalPython : LocalRuntime
 
     public override void PrepareServer(ProcessStartInfo start)
     {
-        start.ArgumentList.Add("--python-only");
+        start.ArgumentList.Add(ServerCommand.PythonOnly);
         ForkServer.Prepare(CpuInstructions.Wanted)?.Lend(start);
     }
 

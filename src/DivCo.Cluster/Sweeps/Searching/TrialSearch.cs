@@ -89,6 +89,10 @@ internal static class TrialSearch
             : null;
     }
 
+    /// <summary>Returns the settings that a new sweep will give its trial 0.</summary>
+    public static TrialSpec PredictFirst(SweepSpec complete) =>
+        SweepDefaults.Resolve(complete, Propose(new() { Spec = complete }, known: 0).Parameters.Fields);
+
     /// <param name="known">The search method sees the results of this many trials. All later trials count as running.</param>
     private static TrialRecord Propose(CoordinatorState state, int known)
     {

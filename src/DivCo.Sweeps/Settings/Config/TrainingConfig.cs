@@ -309,7 +309,7 @@ public sealed record TrainingConfig
 
     internal static FieldDefault CheckpointEveryDefault =>
         new(
-            "a tenth of the steps, but at most 1000 unless samples would take over a tenth of the time; 10000000, or never, for a loop that validates"
+            "a tenth of the steps, but at most 1000 unless samples would take over a tenth of the time; for a loop without early_terminate, 1000; for one that validates, 10000000, or never"
         )
         {
             OfSweep = spec => CheckpointSteps.Choose(spec),

@@ -4,7 +4,7 @@ using DivCo.Api.V1;
 namespace DivCo.Sweeps.Settings;
 
 /// <summary>
-/// The default of <c>checkpoint.every</c>. Each trial gets at least ten checkpoints, and those of a long trial take at most a tenth of its time.
+/// The default of <c>checkpoint.every</c>. A trial gets at least ten checkpoints if they are measured or may stop it, and those of a long trial take at most a tenth of its time.
 /// That comes from counted work instead of measured times, so a sweep gets its metrics at the same steps on every machine.
 /// </summary>
 public static class CheckpointSteps
@@ -62,8 +62,14 @@ public static class CheckpointSteps
             return Never;
         }
 
+        var isLoop = TrainingWay.Of(given) == TrainingWay.Python;
+        if (isLoop && given.EarlyTerminate is null)
+        {
+            return LoopSteps;
+        }
+
         var space = new FieldValues(new(given) { Trial = given.Trial ?? new() });
-        var usual = TrainingWay.Of(given) == TrainingWay.Python ? LoopSteps : ChooseForSamples(space);
+        var usual = isLoop ? LoopSteps : ChooseForSamples(space);
         var shortest = space.Corners.Min(trial => trial.Steps);
         var every = Math.Clamp(shortest / Fewest, 1, usual);
 

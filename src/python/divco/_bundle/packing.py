@@ -1,8 +1,8 @@
 """Packs a step into a bundle, which `divco._bundle.bundle` opens, and keeps it in the user's store.
 
 Packing never constructs a step's class, and reads no row: a child does both. The store keeps equal steps only once,
-although their pickles or comments may differ. The program calls `main` to pack a step such as train.py:main. It reads
-one request from its standard input, and writes the answer to its standard output.
+although their pickles or comments may differ. The program lets a child call `pack_alone` for a step such as
+train.py:main.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from divco._bundle.identity import CODE, DATA_TENSORS, DATA_VALUES, Identity
 from divco._bundle.module_variables import describe_variables
 from divco._bundle.own_modules import OwnModules
 from divco._bundle.reads import Reads
-from divco._core import messages, openmp, placement, switches, torchrun
+from divco._core import messages, placement, switches, torchrun
 from divco._core.compiled import unwrap
 from divco._core.errors import StepError, format_names
 from divco._lightning.fit import Fit, check_trainer
@@ -375,11 +375,8 @@ def _format_error(error: BaseException) -> str:
     return "".join(report.format()).rstrip()
 
 
-def main() -> None:
-    openmp.unregister()
-    request = Request(**json.load(sys.stdin))
-    answers = os.fdopen(os.dup(sys.stdout.fileno()), "w")
-    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # the user's code may print
+def pack_alone(request: Request) -> messages.PackedCode:
+    """Packs a step that's given by its name, in a process that does nothing else."""
     os.environ[bundle.IS_LOADING_VARIABLE] = "1"
     sys.argv[:] = [request.step.rpartition(":")[0]]
     torch.manual_seed(0)  # a metric's random weights must be the same each time
@@ -400,10 +397,7 @@ def main() -> None:
 
     sources.replace_texts(read)
     try:
-        answer = dataclasses.asdict(pack(request, imported))
+        packed = pack(request, imported)
     except (Exception, SystemExit) as error:
-        answer = {"error": _format_error(error)}
-    with answers:
-        json.dump(answer, answers)
-    sys.stdout.flush()
-    os._exit(0)  # the user's code may have started threads
+        return {"value": None, "warning": None, "error": _format_error(error)}
+    return {"value": packed.value, "warning": packed.warning, "error": None}

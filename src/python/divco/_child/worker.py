@@ -7,13 +7,14 @@ After an error, the server ends the child.
 import contextlib
 import dataclasses
 import functools
+import os
 import sys
 from collections.abc import Callable
 from typing import Any
 
 import torch
 
-from divco._bundle import bundle
+from divco._bundle import bundle, packing
 from divco._child.checks.rehearsals import Rehearsals
 from divco._child.checks.spared_files import sparing_files
 from divco._child.data.examples import is_lost_worker
@@ -281,6 +282,14 @@ class Worker(messages.Child):
 
     def open_metric(self, *, file: int | None, is_code: bool, name: str) -> None:
         self._metric = Metric(file, is_code, name)
+
+    def pack(
+        self, *, step: str, is_step: bool, has_arguments: bool, switches: str | None, folder: str, store: str
+    ) -> messages.PackedCode:
+        os.chdir(folder)
+        os.environ["DIVCO_TRUSTED_CODE"] = store
+        request = packing.Request(step, is_step=is_step, has_arguments=has_arguments, switches=switches)
+        return packing.pack_alone(request)
 
     def describe_python(self, *, gpus: int) -> messages.StepPython:
         return {

@@ -11,6 +11,7 @@ import os
 import pathlib
 import re
 import sys
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -29,6 +30,9 @@ if TYPE_CHECKING:
     from divco.data import Data
 
 _LONGEST_NAME = 56  # SweepId.MaxNameLength
+
+_LEAST_RANDOM_SEED = 2**32
+"""A process that has set no seed has 53 random bits."""
 
 _Goal = str | Mapping[str, str]
 
@@ -163,6 +167,8 @@ def run(
     keywords = settings | {"parameters": parameters, "goal": goal, "devices": devices, "metrics": metrics or None}
     keywords["arguments"] = None if has_config else arguments
     check_call(main, _drop_none(keywords), inspect.signature(run).parameters.keys() - {"settings"})
+    if callable(module) and spec is None and not {"seed", "trial.seed"} & {*settings, *(parameters or {})}:
+        _warn_of_own_seed()
     if has_config:
         module = bind_arguments(module, arguments, parameters or {})
         arguments = None
@@ -183,10 +189,11 @@ def run(
     sweep += to_options(id=id, resume=resume is True, resume_id=named, no_resume=resume is False, inexact=inexact)
     switches = _read_switches()
     if server is None:
-        started = follow(
+        ended = follow(
             None, progress, "run", *sweep, *to_options(results=results), switches=switches, callback=callback
         )
-        return Sweep._of_started(results / started, None, devices, progress)._keep_callback(callback)
+        trained = Sweep._of_started(results / ended["id"], None, devices, progress)
+        return trained._note_end(ended)._keep_callback(callback)
     started = call("submit", *sweep, switches=switches)["id"]
     submitted = Sweep._of_started(started, server, None, progress)._keep_callback(callback)
     return submitted.wait() if wait else submitted
@@ -227,6 +234,16 @@ def _check_sources(module: object, data: object, spec: object) -> None:
         raise TypeError(
             f"data: the built-in tasks read a folder of images, found {data!r:.60}; "
             "to train on a DataLoader, also give your function main"
+        )
+
+
+def _warn_of_own_seed() -> None:
+    torch = sys.modules.get("torch")
+    if torch and 0 < (seed := torch.initial_seed()) < _LEAST_RANDOM_SEED:
+        warnings.warn(
+            f"your script has set PyTorch's seed to {seed}, but workers only run main, and start with the seed 0; "
+            f"pass seed={seed}, or set the seed inside main",
+            stacklevel=3,
         )
 
 

@@ -59,12 +59,19 @@ class Sweep:
         opened._locate(sweep, server, devices, progress)
         return opened
 
+    def _note_end(self, reported: Json) -> Sweep:
+        """Takes the last line of the command that has trained this sweep on this machine."""
+        if reported["status"]["state"] == "STATE_SUCCEEDED":
+            self._end = (self._list_write_times(), reported)
+        return self
+
     def _locate(self, sweep: AnyPath, server: str | None, devices: str | None, progress: bool) -> None:
         self._folder = pathlib.Path(os.path.abspath(os.path.expanduser(sweep)))
         self._server = server
         self._devices = devices
         self._progress = progress
         self._callback: Callback | None = None
+        self._end: tuple[list[int], Json] | None = None
         self._place = to_options(server=server) or to_options(results=self._folder.parent)
         self.id = self._folder.name
 
@@ -233,12 +240,23 @@ class Sweep:
 
     def _train(self, command: str, *options: str) -> Sweep:
         words = [command, self.id, *to_options(devices=self._devices), *self._place, *options]
+        self._end = None
         follow(None, self._progress, *words, callback=self._callback)
         # If another process trains the sweep, the command has only sent its request there.
         return self.wait() if self.state in ("queued", "running") else self
 
     def _get(self) -> Json:
+        """Asks the program, unless that has just reported the sweep's end, and nothing has touched it since."""
+        if self._end and self._end[0] == self._list_write_times():
+            return self._end[1]
         return self._call("get", self.id)
+
+    def _list_write_times(self) -> list[int]:
+        try:
+            parts = [self._folder, *self._folder.glob("*"), *self._folder.glob("trials/*")]
+            return [part.stat().st_mtime_ns for part in [*parts, *self._folder.glob("trials/*/checkpoints")]]
+        except OSError:
+            return []
 
     def _call(self, *arguments: AnyPath) -> Json:
         return call(*arguments, *self._place)
@@ -323,9 +341,7 @@ class Trial:
         `**{"from": "B"}`.
         """
         with tempfile.TemporaryDirectory() as temporary:
-            result = self._sweep._call(
-                "generate", self._address(at_step), *to_options(output_dir=folder or temporary, **options)
-            )
+            result = self._use_checkpoint("generate", at_step, *to_options(output_dir=folder or temporary, **options))
             return Picture(pathlib.Path(result["grid"]).read_bytes())
 
     @suggest(step="at_step")
@@ -336,7 +352,7 @@ class Trial:
 
         `options` are those of `divco evaluate`, such as `metrics=["frechet_distance"]` or `against="train"`.
         """
-        result = self._sweep._call("evaluate", self._address(at_step), *to_options(**options))
+        result = self._use_checkpoint("evaluate", at_step, *to_options(**options))
         return read_metrics({"metrics": result["figures"]})
 
     @suggest(step="at_step")
@@ -387,7 +403,7 @@ class Trial:
 
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
-            return load_step(self.id, self._sweep._call("load", self._address(at_step), *options), device)
+            return load_step(self.id, self._use_checkpoint("load", at_step, *options), device)
 
     @suggest(step="at_step")
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:
@@ -442,30 +458,23 @@ class Trial:
         self, folder: AnyPath, at_step: int | str | None, inexact: bool, trust_code: bool
     ) -> list[pathlib.Path]:
         options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
-        result = self._sweep._call("export", self._address(at_step), *options)
+        result = self._use_checkpoint("export", at_step, *options)
         for lack in result["lacks"]:
             warnings.warn(f"{self.id}: {lack}", stacklevel=4)
         return [pathlib.Path(file) for file in result["files"]]
 
-    def _address(self, at_step: int | str | None) -> str:
+    def _use_checkpoint(self, command: str, at_step: int | str | None, *options: str) -> Json:
         """Raises RuntimeError if the id no longer means the result that this object describes."""
         if at_step is not None:
-            return f"{self.id}@{at_step}"
-        now = self._sweep[self.index] if self.state == "succeeded" else self
-        if now.weights_sha256 not in (self.weights_sha256, None):
-            raise RuntimeError(
-                f"{self.id} had finished at step {self.step} when you got this Trial, but now has other weights, of "
-                f"step {now.step}. For those, take the trial from its sweep again. For the earlier ones, give "
-                f"at_step={self.best_step or self.step}, or open the snapshot that divco list shows, such as "
-                f"{self._sweep.id}-before-1"
-            )
-        return self.id
+            return self._sweep._call(command, f"{self.id}@{at_step}", *options)
+        final = self.weights_sha256 if self.state == "succeeded" else None
+        return call(command, self.id, *options, *self._sweep._place, weights=final or "")
 
 
 def follow(
     server: str | None, is_shown: bool, *command: AnyPath, switches: str = "", callback: Callback | None = None
-) -> str:
-    """Runs a command that lasts until a sweep has ended, and shows its progress. Returns the sweep's id.
+) -> Json:
+    """Runs a command that lasts until a sweep has ended, and shows its progress. Returns the sweep.
 
     Raises an exception unless the sweep has succeeded or was stopped.
     """
@@ -504,7 +513,7 @@ def follow(
             [f"{answer.result['id']} {read_state(status)}: {status['reason']}"] if status and not answer.errors else []
         )
         answer.fail(*summary, *(f"{trial['id']}: {trial['reason']}" for trial in failures))
-    return str(answer.result["id"])
+    return answer.result
 
 
 def _fetch_picture(trial: Json, server: str | None, best_step: int | None = None) -> bytes:

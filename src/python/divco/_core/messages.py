@@ -38,6 +38,7 @@ Name = Literal[
     "open",
     "open_features",
     "open_metric",
+    "pack",
     "read_again",
     "spare_files",
     "test_gpu",
@@ -329,6 +330,12 @@ class PythonStepDefinition(TypedDict):
     chooses_gpu_by_rank: bool
 
 
+class PackedCode(TypedDict):
+    value: str | None
+    warning: str | None
+    error: str | None
+
+
 class SetupRole(Protocol):
     def checksum_tensors(self) -> str: ...
 
@@ -367,6 +374,17 @@ class SetupRole(Protocol):
     def open_features(self, *, file: File, is_code: bool, device: ChildDevice, channels: int) -> None: ...
 
     def open_metric(self, *, file: File | None, is_code: bool, name: str) -> None: ...
+
+    def pack(
+        self,
+        *,
+        step: str,
+        is_step: bool,
+        has_arguments: bool,
+        switches: str | None,
+        folder: str,
+        store: str,
+    ) -> PackedCode: ...
 
     def read_again(self, *, bundle_file: File) -> list[str]: ...
 
@@ -516,6 +534,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "open": lambda child: child.open,
     "open_features": lambda child: child.open_features,
     "open_metric": lambda child: child.open_metric,
+    "pack": lambda child: child.pack,
     "read_again": lambda child: child.read_again,
     "spare_files": lambda child: child.spare_files,
     "test_gpu": lambda child: child.test_gpu,

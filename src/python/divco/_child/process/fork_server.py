@@ -13,6 +13,8 @@ A command leaves the child of its check here for its first trial. For that, a cl
     keep DEVICE   with all files that the child's owner has. The child ends when nobody has them any more
     find DEVICE   we answer yes if we keep a child on that device, and otherwise no
     take DEVICE   like find, but a yes carries the files
+
+After the device, `take` names its trial. If `keep` has named one too, only that trial gets the child.
 """
 
 import contextlib
@@ -129,7 +131,7 @@ class ForkServer:
         elif files:
             return self._fork(client, request, files)
 
-        if self._kept is None or self._kept.device != device:
+        if self._kept is None or not device.startswith(self._kept.device):
             client.connection.send(b"no")
         elif verb == b"take":
             socket.send_fds(client.connection, [b"yes"], self._kept.files)
