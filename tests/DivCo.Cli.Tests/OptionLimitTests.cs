@@ -123,7 +123,7 @@ public sealed class OptionLimitTests : IDisposable
     /// <summary>The features of all images are one array, which is also read as bytes.</summary>
     private static void PlanEvaluation(int samples)
     {
-        var modes = Tasks.Data.Modes.Create(32, 1, Tasks.Data.Split.Test);
+        var modes = Tasks.Data.Modes.Create(32, 1, Images.Split.Test);
         var test = new Comparison(new(modes), isRandom: true);
         Assert.Equal(samples, EvaluationPlan.Create(test, samples, seed: 0).Chunks.Sum(chunk => chunk.Rows));
         Assert.InRange((long)samples * ChildFeatures.MostFeatures * sizeof(float), 1, int.MaxValue);

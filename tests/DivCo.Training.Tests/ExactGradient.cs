@@ -59,7 +59,7 @@ internal static class ExactGradient
                         continue; // a shard of negatives has no latent regression loss, so it doesn't use these tensors
                     }
 
-                    var values = TensorMemory.Doubles(parts[i].contiguous());
+                    var values = TensorMemory.Doubles(parts[i].to(float64).contiguous());
                     for (var element = 0; element < values.Length; element++)
                     {
                         sum[offset + tensors.Layout.Offsets[i] + element] += values[element];
@@ -87,7 +87,7 @@ internal static class ExactGradient
                 var gradients = Differentiate(total, [.. layout.Tensors.Select(tensor => parameters[tensor.Name])]);
                 for (var i = 0; i < gradients.Count; i++)
                 {
-                    TensorMemory.Doubles(gradients[i].contiguous()).CopyTo(flat.AsSpan(layout.Offsets[i]));
+                    TensorMemory.Doubles(gradients[i].to(float64).contiguous()).CopyTo(flat.AsSpan(layout.Offsets[i]));
                 }
 
                 return flat;

@@ -13,6 +13,7 @@ storage:                       # the results: checkpoints, metrics, pictures and
   size: 200Gi
 
 allowCode: false               # true: every submitter can run any code in the workers' pods, and read their Secrets; see SECURITY.md
+networks: {}                   # a volume with the assemblies of your TorchSharp networks, such as {configMap: {name: networks}}; all servers run them
 
 # Each podTemplate is merged over the chart's, which 'helm template' shows. The container's name is server, or redis.
 # As with 'kubectl patch', containers, env and volumes merge by name, and volumeMounts by path; '$patch: delete' removes such an item.

@@ -1,5 +1,8 @@
-// Serves an exported generator of classes with ONNX Runtime: GET /images/3?seed=7 returns a PNG of class 3.
+// Serves an exported generator with ONNX Runtime, and answers with a PNG:
+//   a model of classes:  GET /images/3?seed=7 draws an image of class 3
+//   a model of pairs:    POST /images?seed=7 translates the PNG or JPEG in the request's body
 using System.Text.Json.Nodes;
+using ImageService;
 using Microsoft.ML.OnnxRuntime;
 using Microsoft.ML.OnnxRuntime.Tensors;
 using SkiaSharp;
@@ -7,30 +10,42 @@ using SkiaSharp;
 var app = WebApplication.Create(args);
 var folder = app.Configuration["model"] ?? throw new ArgumentException("name an export's folder with --model");
 var model = JsonNode.Parse(File.ReadAllText(Path.Combine(folder, "model.json")))!;
-if ((int?)model["classes"] is not { } classes || (int?)model["channels"] is not (1 or 3))
+if ((string?)model["task"] == "unpaired" || (int?)model["channels"] is not (1 or 3) || model["labels"] is not null)
 {
-    throw new ArgumentException($"expected a generator of classes with 1 or 3 channels, found {model}");
+    throw new ArgumentException($"expected a generator of classes or pairs that draws grey or RGB images, found {model}");
 }
 
 // One session serves all requests, also at the same time.
 using var session = new InferenceSession(Path.Combine(folder, "generator.onnx"));
 var latentDim = (int)model["latent_dim"]!;
-app.MapGet("/images/{label}", Generate);
+if ((int?)model["classes"] is { } classes)
+{
+    app.MapGet("/images/{label}", (long label, int seed = 0) =>
+        label >= 0 && label < classes
+            ? Generate(NamedOnnxValue.CreateFromTensor("labels", new DenseTensor<long>(new[] { label }, [1])), seed)
+            : Results.BadRequest($"expected a class from 0 to {classes - 1}, found {label}"));
+}
+else
+{
+    var input = InputFormat.Read(model);
+    app.MapPost("/images", async (Stream body, int seed = 0) =>
+    {
+        using var file = new MemoryStream();
+        await body.CopyToAsync(file);
+        return input.Prepare(file.ToArray()) is { } image
+            ? Generate(NamedOnnxValue.CreateFromTensor("image", image), seed)
+            : Results.BadRequest($"expected a PNG or a JPEG with sides of at most {InputFormat.MaxSide} pixels");
+    });
+}
+
 app.Run();
 
-IResult Generate(long label, int seed = 0)
+IResult Generate(NamedOnnxValue condition, int seed)
 {
-    if (label < 0 || label >= classes)
-    {
-        return Results.BadRequest($"expected a class from 0 to {classes - 1}, found {label}");
-    }
-
     var random = new Random(seed);
-    var latents = Enumerable.Range(0, latentDim).Select(_ => DrawNormal(random)).ToArray();
-    using var outputs = session.Run([
-        NamedOnnxValue.CreateFromTensor("latents", new DenseTensor<float>(latents, [1, latentDim])),
-        NamedOnnxValue.CreateFromTensor("labels", new DenseTensor<long>(new[] { label }, [1])),
-    ]);
+    var values = Enumerable.Range(0, latentDim).Select(_ => DrawNormal(random)).ToArray();
+    var latents = NamedOnnxValue.CreateFromTensor("latents", new DenseTensor<float>(values, [1, latentDim]));
+    using var outputs = session.Run(latentDim > 0 ? [condition, latents] : [condition]);
     return Results.Bytes(EncodePng(outputs[0].AsTensor<float>()), "image/png");
 }
 

@@ -117,6 +117,18 @@ public sealed class ChartTests
     }
 
     [Fact]
+    public async Task All_servers_can_read_the_volume_of_networks()
+    {
+        var chart = await Manifests.Render("local", "networks.configMap.name=mine");
+        Assert.All(chart.Workloads.Where(workload => workload.IsServer), workload =>
+        {
+            var mount = workload.Container.VolumeMounts.Single(it => it.MountPath == workload.Variable("DIVCO_NETWORKS"));
+            Assert.True(mount.ReadOnlyProperty);
+            Assert.Equal("mine", workload.Pod.Volumes.Single(it => it.Name == mount.Name).ConfigMap.Name);
+        });
+    }
+
+    [Fact]
     public async Task An_existing_claim_and_an_existing_Redis_replace_the_chart_s()
     {
         var chart = await Manifests.Render("gpu", "storage.existingClaim=mine,redis.address=db:6380,redis.user=me");

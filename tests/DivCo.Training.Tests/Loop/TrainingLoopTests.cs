@@ -236,7 +236,7 @@ public sealed class TrainingLoopTests
         folder.Run(TestTrials.Config(), 1);
         using var replica = new BuiltInReplica(
             TestTrials.Config(),
-            DivCo.Tasks.Data.Modes.Create(32, 1, DivCo.Tasks.Data.Split.Test),
+            DivCo.Tasks.Data.Modes.Create(32, 1, DivCo.Images.Split.Test),
             ComputeDevice.Cpu
         );
         var refusal = Assert.Throws<CheckpointException>(() =>

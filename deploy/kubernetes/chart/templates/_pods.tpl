@@ -115,6 +115,9 @@ securityContext:
         # Prepared images. On the shared volume, one pod prepares them for all, and they outlive the pods.
         - {name: DIVCO_CACHE, value: /results/.cache}
         - {name: DIVCO_DATA, value: /usr/share/datasets}
+        {{- if $values.networks }}
+        - {name: DIVCO_NETWORKS, value: /networks}
+        {{- end }}
         {{- if $values.allowCode }}
         - {name: DIVCO_SERVER_ALLOW_CODE, value: "true"}
         {{- end }}
@@ -183,6 +186,9 @@ securityContext:
         - {name: tls, mountPath: /etc/divco/tls, readOnly: true}
         - {name: redis, mountPath: /etc/divco/redis, readOnly: true}
         - {name: tmp, mountPath: /tmp}
+        {{- if $values.networks }}
+        - {name: networks, mountPath: /networks, readOnly: true}
+        {{- end }}
         {{- if $isGateway }}
         - {name: access, mountPath: /etc/divco/access, readOnly: true}
         # A gateway stores uploads, but can't change results.
@@ -196,6 +202,9 @@ securityContext:
         - {name: shared-memory, mountPath: /dev/shm}
         {{- end }}
   volumes:
+    {{- with $values.networks }}
+    - {{ merge (dict "name" "networks") . | toJson }}
+    {{- end }}
     - name: tls
       secret:
         secretName: divco-tls

@@ -143,7 +143,7 @@ internal sealed class ModuleProbe
         if (FindChanged(twin.Tensors) is { } name)
         {
             throw Class.Refuse(
-                $"gives {name} other values each time, although the seed is the same; draw them with TorchSharp, not with System.Random or the clock"
+                $"gives {name} other values each time, although the seed is the same; initialise it, and draw with TorchSharp, not with System.Random"
             );
         }
     }

@@ -1,4 +1,5 @@
 using DivCo.Engine.Checkpoints;
+using DivCo.Images;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Torch;
 
@@ -38,7 +39,7 @@ public sealed class ImageGeneratorTests : IDisposable
         var snapshot = _folder.Checkpoints.Load(_folder.Written[^1].Path, TrainingFolder.TrialHash);
         using var alone = new TrainedModel(
             TestTrials.Config(),
-            DivCo.Tasks.Data.LabelledImages.WithoutImages(_folder.Written[^1].Manifest.ClassNames!, 1, 32),
+            LabelledImages.WithoutImages(_folder.Written[^1].Manifest.ClassNames!, 1, 32),
             snapshot,
             "here",
             ComputeDevice.Cpu

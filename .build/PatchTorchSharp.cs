@@ -6,11 +6,8 @@ using Microsoft.Build.Utilities;
 using Mono.Cecil;
 using Mono.Cecil.Cil;
 
-/// <summary>
-/// Build task that patches a copy of TorchSharp.dll, so that the garbage collector can't free a Scalar while libtorch reads it. TorchSharp 0.107
-/// passes a Scalar's handle to libtorch, and doesn't keep the Scalar. In the copy, each thread keeps the last ones whose handles it has read.
-/// </summary>
-public class KeepTorchSharpScalars : Task
+/// <summary>Build task that repairs two bugs in a copy of TorchSharp.dll 0.107.</summary>
+public class PatchTorchSharp : Task
 {
     /// <summary>A power of two. One call of libtorch takes a few Scalars at most.</summary>
     private const int Kept = 64;
@@ -24,6 +21,22 @@ public class KeepTorchSharpScalars : Task
     public override bool Execute()
     {
         using var module = ModuleDefinition.ReadModule(Source);
+        KeepScalars(module);
+        InitialiseGroupNorm(module);
+
+        // Don't overwrite the existing file. It may be a hard link to a file in another output folder, which would change too.
+        Directory.CreateDirectory(Path.GetDirectoryName(Destination));
+        File.Delete(Destination);
+        module.Write(Destination);
+        return true;
+    }
+
+    /// <summary>
+    /// TorchSharp passes a Scalar's handle to libtorch, and doesn't keep the Scalar, so the garbage collector can free it while libtorch reads it. In
+    /// the copy, each thread keeps the last ones whose handles it has read.
+    /// </summary>
+    private static void KeepScalars(ModuleDefinition module)
+    {
         var scalar = module.GetType("TorchSharp.Scalar");
         var getter = scalar.Methods.Single(method => method.Name == "get_Handle").Body;
         var first = getter.Instructions[0];
@@ -31,12 +44,21 @@ public class KeepTorchSharpScalars : Task
         {
             getter.GetILProcessor().InsertBefore(first, instruction);
         }
+    }
 
-        // Don't overwrite the existing file. It may be a hard link to a file in another output folder, which would change too.
-        Directory.CreateDirectory(Path.GetDirectoryName(Destination));
-        File.Delete(Destination);
-        module.Write(Destination);
-        return true;
+    /// <summary>GroupNorm leaves its weight and its bias uninitialised. In the copy, they start as 1 and 0, as in PyTorch.</summary>
+    private static void InitialiseGroupNorm(ModuleDefinition module)
+    {
+        var constructor = module.GetType("TorchSharp.Modules.GroupNorm").Methods.Single(method => method.IsConstructor);
+        var calls = constructor.Body.Instructions.Where(one => one.Operand is MethodDefinition { Name: "empty" }).ToList();
+        Redirect(calls[0], "ones");
+        Redirect(calls[1], "zeros");
+
+        static void Redirect(Instruction call, string name)
+        {
+            var empty = (MethodDefinition)call.Operand;
+            call.Operand = empty.DeclaringType.Methods.Single(method => method.FullName == empty.FullName.Replace("::empty(", $"::{name}("));
+        }
     }
 
     /// <summary>Returns the instructions of <c>(recent ??= new Scalar[Kept])[++count % Kept] = this;</c></summary>
