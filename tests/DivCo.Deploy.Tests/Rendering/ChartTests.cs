@@ -122,9 +122,9 @@ public sealed class ChartTests
         var chart = await Manifests.Render("local", "networks.configMap.name=mine");
         Assert.All(chart.Workloads.Where(workload => workload.IsServer), workload =>
         {
-            var mount = workload.Container.VolumeMounts.Single(it => it.MountPath == workload.Variable("DIVCO_NETWORKS"));
-            Assert.True(mount.ReadOnlyProperty);
-            Assert.Equal("mine", workload.Pod.Volumes.Single(it => it.Name == mount.Name).ConfigMap.Name);
+            var folder = workload.Variable("DIVCO_NETWORKS");
+            Assert.Equal("mine", workload.VolumeAt(folder).ConfigMap.Name);
+            Assert.True(workload.Container.VolumeMounts.Single(it => it.MountPath == folder).ReadOnlyProperty);
         });
     }
 
