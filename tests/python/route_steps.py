@@ -93,7 +93,7 @@ class Normalized(Trainer):
 
     def __init__(self):
         super().__init__()
-        self.E = torch.nn.Sequential(torch.nn.Conv2d(1, 2, 1), torch.nn.SyncBatchNorm(2))
+        self.E = torch.nn.Sequential(torch.nn.Conv2d(1, 2, 1), torch.nn.SyncBatchNorm(2), torch.nn.Dropout(0.2))
         self.G = torch.nn.Conv2d(2, 1, 3, padding=1)
         self.optimizer = torch.optim.Adam(self.parameters())
 
