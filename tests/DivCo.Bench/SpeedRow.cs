@@ -82,7 +82,7 @@ internal sealed record SpeedRow(string Name, string Task, string Source, string 
             .Aggregate(draft, (changed, fields) => changed.Change(FieldChanges.ParseMapping($"{{spec: {{{fields}}}}}")))
             .Resolve();
         return file.Errors is [var error, ..]
-            ? throw new CommandException(ExitCode.Failed, $"{error.ToMessage(Name, MessageKind.Error)}")
+            ? throw new CommandException(ExitCode.Failed, $"{file.ToMessage(error, MessageKind.Error)}")
             : BenchTrial.Create(file.Spec);
     }
 

@@ -2,7 +2,7 @@ namespace DivCo.TestNetworks;
 
 public enum Fault
 {
-    None,
+    Nothing,
     ThrowsInConstructor,
     ThrowsInForward,
     ThrowsForLargeBatches,

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import io
+import json
 import pathlib
 import re
 import subprocess
@@ -42,11 +43,7 @@ def test_the_loss_raises_the_variety_of_a_collapsed_generator():
 def test_the_service_generates_with_an_exported_generator(folder):
     from PIL import Image
 
-    sweep = REPOSITORY / "tests/DivCo.Training.Tests/Golden/Recorded/classes.yaml"
-    settings = ["trial.steps=30", "trial.optimizer.lr=0.01", "trial.optimizer.ema_decay=0"]
-    subprocess.check_call([find_program(), "run", sweep, "--id=tiny", *(f"--set={one}" for one in settings)])
-    subprocess.check_call([find_program(), "export", "tiny/0", "--output-dir=exported"])
-    subprocess.check_call([sys.executable, "-m", "divco.onnx", "exported"])
+    export(REPOSITORY / "tests/DivCo.Training.Tests/Golden/Recorded/classes.yaml")
     address = start_service(folder / "log")
 
     def get(path):
@@ -59,6 +56,45 @@ def test_the_service_generates_with_an_exported_generator(folder):
     assert len({png, get("1?seed=8"), get("0?seed=7")}) == 3
     with pytest.raises(urllib.error.HTTPError, match="400"):
         get("1000")
+
+
+@pytest.mark.needs("onnx", "onnxscript", "onnxruntime", "PIL")
+def test_the_service_prepares_inputs_as_the_training_does(folder):
+    from PIL import Image, ImageChops
+
+    (folder / "pairs").mkdir()
+    for index in range(8):
+        Image.effect_noise((64, 32), 80).save(folder / f"pairs/{index}.png")
+    dataset = {"name": "image-folder", "path": "pairs", "images": "*", "input_half": "left", "crop": "center"}
+    model = {"architecture": "modulated_unet", "image_size": 32, "width": 4, "channels": 1, "input_channels": 1}
+    trial = {"task": "paired", "dataset": dataset, "model": model, "batch_size": 2, "negatives": 2}
+    sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "pairs"}, "spec": {"trial": trial}}
+    (folder / "pairs.yaml").write_text(json.dumps(sweep))
+    export(folder / "pairs.yaml")
+    address = start_service(folder / "log")
+
+    def post(image):
+        file = io.BytesIO()
+        image.save(file, "png")
+        with urllib.request.urlopen(f"{address}/images", file.getvalue(), workspace.PATIENCE_SECONDS) as answer:
+            return Image.open(io.BytesIO(answer.read())).convert("L")
+
+    def distance(one, other):
+        return ImageChops.difference(post(one), post(other)).getextrema()[1]
+
+    wide = Image.effect_noise((150, 90), 80)
+    assert distance(wide, wide.crop((30, 0, 120, 90)).resize((32, 32), Image.BICUBIC)) <= 2
+    assert distance(wide, wide.resize((32, 32), Image.BICUBIC)) > 10
+    with pytest.raises(urllib.error.HTTPError, match="400"):
+        urllib.request.urlopen(f"{address}/images", b"no image", workspace.PATIENCE_SECONDS)
+
+
+def export(sweep):
+    """Trains a sweep for a few steps, and converts its generator to ONNX in the folder `exported`."""
+    settings = ["trial.steps=30", "trial.optimizer.lr=0.01", "trial.optimizer.ema_decay=0"]
+    subprocess.check_call([find_program(), "run", sweep, "--id=tiny", *(f"--set={one}" for one in settings)])
+    subprocess.check_call([find_program(), "export", "tiny/0", "--output-dir=exported"])
+    subprocess.check_call([sys.executable, "-m", "divco.onnx", "exported"])
 
 
 def start_service(log):

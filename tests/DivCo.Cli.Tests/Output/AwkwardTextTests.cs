@@ -5,6 +5,7 @@ using DivCo.Api.V1;
 using DivCo.Board;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Client;
 using DivCo.Formats;
 using Google.Protobuf.WellKnownTypes;
 using Markdig;

@@ -253,7 +253,7 @@ public sealed class SweepFileTests
     {
         var file = SweepFile.Parse("f", Valid.Replace(line, bad));
 
-        Assert.Mentions(Assert.Single(file.Errors).ToMessage("f", MessageKind.Error).ToString(), values);
+        Assert.Mentions(file.ToMessage(Assert.Single(file.Errors), MessageKind.Error).ToString(), values);
     }
 
     /// <summary>Users add the tag <c>!!float</c>, because other YAML parsers read a number such as 1e-5 as text.</summary>
@@ -289,10 +289,8 @@ public sealed class SweepFileTests
     )]
     public void A_name_from_elsewhere_is_answered_with_ours(string line, string bad, params string[] values)
     {
-        var found = Assert
-            .Single(SweepFile.Parse("f", Valid.Replace(line, bad)).Errors)
-            .ToMessage("f", MessageKind.Error)
-            .ToString();
+        var file = SweepFile.Parse("f", Valid.Replace(line, bad));
+        var found = file.ToMessage(Assert.Single(file.Errors), MessageKind.Error).ToString();
         Assert.Mentions(found, values);
         Assert.InRange(found.Length, 1, 250);
     }
@@ -306,7 +304,7 @@ public sealed class SweepFileTests
     public void A_wrong_indent_is_named(string line, string bad, params string[] values)
     {
         var file = SweepFile.Parse("f", Valid.Replace(line, bad.Replace("\\t", "\t")));
-        Assert.Mentions(Assert.Single(file.Errors).ToMessage("f", MessageKind.Error).ToString(), values);
+        Assert.Mentions(file.ToMessage(Assert.Single(file.Errors), MessageKind.Error).ToString(), values);
     }
 
     /// <summary>Brackets in comments and quoted text don't open a list, so the next lines must still be indented correctly.</summary>
@@ -317,8 +315,8 @@ public sealed class SweepFileTests
     public void A_wrong_indent_is_named_after_a_line_with_brackets_in_text(string line)
     {
         var text = Valid.Replace("  seed: 42", line).Replace("    batch_size: 64", "   batch_size: 64");
-        var error = Assert.Single(SweepFile.Parse("f", text).Errors);
-        Assert.StartsWith("f:19:4: error: indented by 3 spaces", error.ToMessage("f", MessageKind.Error).ToString());
+        var file = SweepFile.Parse("f", text);
+        Assert.StartsWith("f:19:4: error: indented by 3 spaces", file.ToMessage(Assert.Single(file.Errors), MessageKind.Error).ToString());
     }
 
     [Fact]
@@ -412,7 +410,7 @@ public sealed class SweepFileTests
         Assert.Empty(file.Errors);
         Assert.StartsWith(
             "f:11:5: warning: parameters.model.norm: ",
-            Assert.Single(file.Warnings).ToMessage("f", MessageKind.Warning).ToString()
+            file.ToMessage(Assert.Single(file.Warnings), MessageKind.Warning).ToString()
         );
     }
 

@@ -59,7 +59,7 @@ public sealed class OwnNetworkTests
         var failing = await Submit("ThrowsForLargeBatches");
         var failed = await scenario.Sweep(failing.Id).WaitForEnd(State.Failed);
         Assert.Mentions(failed.Status.Trials[0].ToString(), "too many rows", "Faulty.forward", "Faulty.cs:line");
-        await scenario.Sweep((await Submit("None")).Id).WaitForSuccess();
+        await scenario.Sweep((await Submit("Nothing")).Id).WaitForSuccess();
 
         Task<Sweep> Submit(string fault)
         {

@@ -386,6 +386,16 @@ public sealed class SweepSpecRulesTests
         );
     }
 
+    [Theory]
+    [InlineData(""" "architecture": "modulated_unet" """, 1)]
+    [InlineData(""" "architecture": "pix2pix" """, 0)]
+    [InlineData(""" "discriminator": "Mine" """, 0)]
+    public void Pairs_without_the_L1_loss_get_a_warning_unless_the_discriminator_sees_the_input(string model, int warnings)
+    {
+        var spec = Specs.Of($$"""{"name": "n", "trial": {"task": "paired", "lambda_l1": 0, "model": { {{model}} } } }""");
+        Assert.Equal(warnings, SweepSpecRules.Warnings(ResolvedSpec.Of(spec)).Count(warning => warning.Field == "trial.lambda_l1"));
+    }
+
     [Fact]
     public void The_baseline_is_trained_once_whatever_the_other_dials_are()
     {

@@ -37,7 +37,7 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
             _ => throw new ArgumentOutOfRangeException(nameof(name)),
         };
 
-        // A shard of negatives needs a contrasted sample in every step, so there the steps have two such samples and one, in turns.
+        // With shards of negatives, the steps have two contrasted samples and one, in turns.
         var samples = config.Task == "class_conditional" ? 2 : 1;
         (samples, var every) = negativeShards > 1 ? (3, 2) : (samples, 2 * samples);
         return new GpuTrial(

@@ -140,6 +140,7 @@ public sealed class FolderLayoutTests : IDisposable
     [InlineData("a/**/*", "b/*", "a/x/1.png+b/1.png a/y/z/1.png+b/1.png")]
     [InlineData("noisy{any}/*", "clean/*", "noisy15/1.png+clean/1.png noisy25/1.png+clean/1.png")]
     [InlineData("a/*", "b/*_{any}", "a/x.png+b/x_1.png a/x.png+b/x_2.png a/x_y.png+b/x_y_1.png")]
+    [InlineData("*_{any}", "*_clean", "1_iso100.png+1_clean.png 1_iso800.png+1_clean.png")]
     [InlineData("*", "*_mask", "[1].png+[1]_mask.png")]
     public void Stars_pair_the_files(string input, string target, string pairs)
     {

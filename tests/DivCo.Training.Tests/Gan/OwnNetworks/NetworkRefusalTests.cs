@@ -11,7 +11,7 @@ public sealed class NetworkRefusalTests
     [InlineData("Paintre", "", "has a class Paintre", "Painter")]
     [InlineData("Unconditional", "", "derives from Module<Tensor, Tensor>", "from latents and conditions to images")]
     [InlineData("Faulty", "", "no value for the parameter fault", "set trial.arguments.fault")]
-    [InlineData("Faulty", """ "fault": "typo" """, "expects one of None, ThrowsInConstructor", "typo")]
+    [InlineData("Faulty", """ "fault": "typo" """, "expects one of Nothing, ThrowsInConstructor", "typo")]
     [InlineData("Painter", """ "width": 2.5 """, "expects a value of type Int64", "2.5")]
     [InlineData("Painter", """ "depth": 2 """, "trial.arguments.depth: no constructor", "width")]
     public void A_class_or_an_argument_that_does_not_fit_is_refused_before_any_code_runs(string generator, string arguments, params string[] parts)

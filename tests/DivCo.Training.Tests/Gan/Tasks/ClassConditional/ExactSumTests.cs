@@ -27,6 +27,13 @@ public sealed class ExactSumTests
         Check(config, config with { DataShards = 1, NegativeShards = 1 }, 1e-12);
     }
 
+    [Fact]
+    public void They_add_up_in_a_step_in_which_the_shards_of_negatives_rest()
+    {
+        var config = TestTrials.Config(1, 2, Norm.None) with { ContrastEvery = 24 };
+        Check(config, config with { NegativeShards = 1 }, 1e-12);
+    }
+
     [Theory]
     [MemberData(nameof(GradientTests.Grids), MemberType = typeof(GradientTests))]
     [Trait("speed", "long")]
