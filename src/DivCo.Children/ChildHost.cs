@@ -39,6 +39,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Called on any thread with the warning on unsaved state. A later one replaces an earlier one.</summary>
     public Action<string> FoundCarriedState { get; init; } = _ => { };
 
+    /// <summary>Called before a checkpoint with the files that the loop has opened during its training, if they have changed.</summary>
+    public Action<IReadOnlyList<StepRead>> FoundReads { get; init; } = _ => { };
+
     /// <summary>Called on any thread with each new one of a child's <see cref="Reply{TAnswer}.Warnings"/>.</summary>
     public Action<string> Warned { get; init; } = _ => { };
 
@@ -63,7 +66,7 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Null if the child shares no copies with other workers.</summary>
     public SharedCopies? Copies { get; init; }
 
-    /// <summary>True if the child only repeats what a trial has done, and so must not replace or delete the files that the trial has saved.</summary>
+    /// <summary>True if the child only repeats what a trial has done, and so must leave the user's files as they are.</summary>
     public bool SparesFiles { get; init; }
 
     public HostedShards Shards { get; init; }

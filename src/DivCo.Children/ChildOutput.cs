@@ -1,4 +1,5 @@
 using System.Text;
+using DivCo.Formats;
 
 namespace DivCo.Children;
 
@@ -14,7 +15,7 @@ internal sealed class ChildOutput
     private readonly Stream _output;
     private readonly Thread _thread;
 
-    /// <param name="printed">Gets each line that isn't empty. Long lines come in pieces. Of a progress bar, only the last state counts.</param>
+    /// <param name="printed">Gets each line that isn't empty, without known secrets. Long lines come in pieces. Of a progress bar, only the last state counts.</param>
     /// <param name="stop">Leaves the stream open, with the rest of the output for another reader.</param>
     public ChildOutput(Stream output, Action<string> printed, CancellationToken stop)
     {
@@ -36,6 +37,7 @@ internal sealed class ChildOutput
 
     private void Read(IEnumerable<char> letters, Action<string> printed)
     {
+        var secrets = KnownSecrets.Read();
         var line = new StringBuilder();
         var before = '\n';
         foreach (var letter in letters.Append('\n'))
@@ -49,9 +51,12 @@ internal sealed class ChildOutput
 
             if (line.Length >= MaxLineLength || (isEnd && line.Length > 0))
             {
-                Keep(line.ToString());
-                printed(line.ToString());
-                line.Clear();
+                // A secret may go on in the next piece, so its start waits for that.
+                var text = secrets.Blank(line.ToString());
+                var piece = isEnd ? text : text[..secrets.FindOpenEnd(text)];
+                Keep(piece);
+                printed(piece);
+                line.Clear().Append(text[piece.Length..]);
             }
 
             before = letter;

@@ -19,6 +19,7 @@ public sealed class PythonChild : IDisposable
     private static readonly TimeSpan _exitDeadline = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _pollPeriod = TimeSpan.FromMilliseconds(250);
 
+    private readonly KnownSecrets _secrets = KnownSecrets.Read();
     private readonly string _title;
     private readonly Action<string> _warned;
     private readonly HashSet<string> _warnings = [];
@@ -155,7 +156,7 @@ public sealed class PythonChild : IDisposable
         }
 
         ComputeCounter.Add();
-        foreach (var warning in answer.Warnings.Select(ChildFinding.CleanWarning))
+        foreach (var warning in answer.Warnings.Select(_secrets.Blank).Select(ChildFinding.CleanWarning))
         {
             if (_warnings.Count < MaxWarnings && _warnings.Add(warning))
             {
@@ -165,7 +166,7 @@ public sealed class PythonChild : IDisposable
 
         if (answer.Error is { } error)
         {
-            throw _failure = new(error.Kind, ChildException.Shorten(error.Message))
+            throw _failure = new(error.Kind, ChildException.Shorten(_secrets.Blank(error.Message)))
             {
                 IsMissing = error.IsMissing,
                 IsTemporary = error.IsTemporary,

@@ -234,7 +234,7 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
             {
                 await using var part = FileTransfer.OpenPart(
                     Path.Combine(parts, HashName(header.File)),
-                    isPrivate: isUpload || isReads
+                    isPrivate: isUpload || isReads || SweepFolder.IsLog(header.File.Split('/', 2)[1])
                 );
                 try
                 {

@@ -7,6 +7,11 @@ namespace DivCo.Loops;
 /// <summary>The checks of a Python step's checkpoint that run no code.</summary>
 public static class PythonCheckpoint
 {
+    /// <summary>Returns why a checkpoint's weights aren't those that its trial has validated. Null if they are.</summary>
+    /// <exception cref="CheckpointException">The checkpoint is damaged.</exception>
+    public static string? FindMismatch(string folder, CheckpointManifest manifest) =>
+        PythonStepOutline.Read(folder, manifest).Warning is { } warning ? ChildFinding.CleanWarning(warning) : null;
+
     /// <summary>Returns true if a folder has the checkpoint of a Python step.</summary>
     public static bool Exists(string folder) => File.Exists(Path.Combine(folder, CheckpointReader.StepFile));
 

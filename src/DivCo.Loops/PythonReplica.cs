@@ -177,6 +177,11 @@ public sealed class PythonReplica : Replica
     /// <summary>Audits a checkpoint: checks that the rest of the training depends only on what it holds. A stop leaves that to the next run.</summary>
     public override void Prove(DueWork due, CancellationToken abort)
     {
+        if (Python.Group.Leads && (due.Checkpoint || due.End == RunEnd.Stop))
+        {
+            Python.ReportLateReads(abort);
+        }
+
         if (due.End == RunEnd.Stop)
         {
             _state.Assemble();

@@ -4,6 +4,7 @@ using DivCo.Children;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
 using DivCo.Engine.Training;
+using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 
@@ -353,7 +354,8 @@ internal sealed class PythonState : IDisposable
         {
             HasFailedAudit = true;
             Assemble();
-            var refusal = new ChildException(ChildFault.Refused, ChildException.Shorten(results[failed].Failure!))
+            var reason = KnownSecrets.Read().Blank(results[failed].Failure!);
+            var refusal = new ChildException(ChildFault.Refused, ChildException.Shorten(reason))
             {
                 IsFailedAudit = true,
             };

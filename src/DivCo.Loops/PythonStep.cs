@@ -14,6 +14,7 @@ internal sealed class PythonStep : IDisposable
     private readonly SemaphoreSlim _user = new(1);
     private readonly ChildHost _host;
     private volatile Thread? _borrower;
+    private IReadOnlyList<StepRead> _lateReads = [];
 
     /// <summary>The child's bundle, which has the weights of an instance. It stays open for other workers. Null for a <see cref="CheckedStep"/>.</summary>
     private SharedFile? _bundle;
@@ -114,6 +115,23 @@ internal sealed class PythonStep : IDisposable
 
     /// <inheritdoc cref="SetupRole.ListReads"/>
     public IReadOnlyList<StepRead> ListReads() => ListReads(Child);
+
+    /// <summary>Reports the files that the training has opened, unless they are those of the last call.</summary>
+    public void ReportLateReads(CancellationToken cancel)
+    {
+        using var loan = Borrow(cancel);
+        var reads = Child.Call(new SetupRole.ListLateReads());
+        if (!SweepReads.AreValid(reads) || reads.Any(read => read is not { Kind: ReadKind.DataFile, Text: null }))
+        {
+            throw Child.Reject("it lists impossible files");
+        }
+
+        if (!reads.SequenceEqual(_lateReads))
+        {
+            _lateReads = reads;
+            _host.FoundReads(reads);
+        }
+    }
 
     /// <summary>Returns the message that creates a trial's step.</summary>
     public static SetupRole.Open CreateRequest(

@@ -117,6 +117,12 @@ public static class PythonStepInputs
         }
     }
 
+    /// <summary>Adds the files that a trial has opened during its training to those of its sweep, so that a later call compares them.</summary>
+    /// <exception cref="ChildException">The child has failed, or the sweep's record is damaged.</exception>
+    /// <exception cref="IOException">They can't be saved.</exception>
+    public static void ShareLate(IReadOnlyList<StepRead> reads, SweepFolder sweep, SweepClaim? claim) =>
+        SweepReads.Update(sweep, claim, known => known.Add(reads, DateTimeOffset.MaxValue, DateTimeOffset.MaxValue));
+
     /// <summary>Returns the facts that depend on a trial's arguments: the files and variables that it has read, and its initial weights.</summary>
     internal static List<Observation> ListOfTrial(PythonStep step, bool withWeights)
     {
@@ -158,6 +164,7 @@ public static class PythonStepInputs
             )
             {
                 Libraries = step.Definition.Libraries,
+                Parts = observed.Parts,
             };
             return StepObservations.Parse(observations.Encode());
         }

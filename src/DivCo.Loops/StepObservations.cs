@@ -23,6 +23,9 @@ public sealed record StepObservations(
     /// <inheritdoc cref="PythonStepDefinition.Libraries"/>
     public IReadOnlyDictionary<string, string> Libraries { get; init; } = new Dictionary<string, string>();
 
+    /// <summary>All data of the training and of the validation. Null if they weren't opened, or if the first release has observed them.</summary>
+    public IReadOnlyList<DataPart>? Parts { get; init; }
+
     /// <summary>False if the step's own Dataset wasn't opened or gives other rows each time, unless the user has declared it.</summary>
     [JsonIgnore]
     public bool CanCompareData => SampledRows > 0 || HasDeclaredData;
@@ -37,7 +40,7 @@ public sealed record StepObservations(
         }
 
         var parsed = UntrustedJson.Parse<StepObservations>(json, ChildRequest.Json);
-        return parsed.Items.All(item => item.IsValid())
+        return parsed.Items.Concat(parsed.Parts?.Select(part => part.ToObservation()) ?? []).All(item => item.IsValid())
             ? parsed
             : throw new InvalidDataException("one of its observations is too long, or has a control character");
     }
@@ -50,13 +53,11 @@ public sealed record StepObservations(
         var now = Items.ToLookup(item => item.Name, item => item.Value);
         var before = earlier.Items.ToLookup(item => item.Name, item => item.Value);
         var hasCache = Items.Concat(earlier.Items).Any(item => item.Kind == ObservationKind.Cache);
-        return
-        [
-            .. from item in Items.UnionBy(earlier.Items, item => item.Name)
-            where IsComparable(item) && !now[item.Name].SequenceEqual(before[item.Name])
-            orderby item.Kind
-            select item,
-        ];
+        var items = Items
+            .UnionBy(earlier.Items, item => item.Name)
+            .Where(item => IsComparable(item) && !now[item.Name].SequenceEqual(before[item.Name]));
+        var parts = CompareParts(earlier).Where(one => one.IsLike == false).Select(one => one.Part.ToObservation());
+        return [.. items.UnionBy(parts, item => item.Name).OrderBy(item => item.Kind)];
 
         // Code with a cache reads other files in its second call, and moved data have other names.
         bool IsComparable(Observation item) =>
@@ -66,6 +67,19 @@ public sealed record StepObservations(
                 _ when IsRead(item) => now.Contains(item.Name) && before.Contains(item.Name),
                 _ => !IsComputed(item) || (HardwareClass == earlier.HardwareClass && Items.Any(IsComputed)),
             };
+    }
+
+    /// <summary>Returns the names of the data that may differ from those of an earlier call, although <see cref="ListDifferences"/> doesn't have them.</summary>
+    public IReadOnlyList<string> ListUncompared(StepObservations? earlier)
+    {
+        if (HasDeclaredData)
+        {
+            return [];
+        }
+
+        return Parts is null || earlier?.Parts is null
+            ? ["the examples of the data"]
+            : [.. CompareParts(earlier).Where(one => one.IsLike is null).Select(one => one.Part.Name).Distinct()];
     }
 
     /// <summary>Returns true if the rows or the initial weights differ from those of an earlier call, and no code, file or library does.</summary>
@@ -79,22 +93,44 @@ public sealed record StepObservations(
             ? !ListDifferences(earlier).Any(IsComputed)
             : null;
 
-    /// <summary>Returns how much of the step's own Dataset was observed, such as "64 of 1,000 rows of the data". Null if nothing was.</summary>
-    public string? DescribeData()
+    /// <summary>Returns what was compared with an earlier call, such as "all of the data".</summary>
+    public string DescribeData(StepObservations? earlier)
     {
-        var declared = HasDeclaredData ? ", and their declared files or version" : "";
-        return Rows == 0 ? null : $"{SampledRows} of {CountText.Format(Rows, "example")} of the data{declared}";
+        if (HasDeclaredData)
+        {
+            return "the declared files or version of the data";
+        }
+
+        return ListUncompared(earlier).Count == 0
+            ? "all of the data"
+            : $"only {SampledRows} of {CountText.Format(Rows, "example")} of the data";
     }
 
     /// <summary>Leaves out the results of the first trial, for a comparison with a search that may begin with another one.</summary>
     public StepObservations WithoutComputed() => this with { Items = [.. Items.Where(item => !IsComputed(item))] };
 
     /// <summary>Adds the facts about another step of the same sweep.</summary>
-    public StepObservations Join(StepObservations other) => this with { Items = [.. Items.Union(other.Items)] };
+    public StepObservations Join(StepObservations other) =>
+        this with
+        {
+            Items = [.. Items.Union(other.Items)],
+            Parts = Parts is null || other.Parts is null ? null : [.. Parts, .. other.Parts],
+        };
 
     /// <summary>Returns true for divco's own losses, and for what its seeding and its reading of the data affect.</summary>
     public static bool DependsOnDivco(Observation item) =>
         IsComputed(item) || item is { Kind: ObservationKind.Rows } or { Name: "the library divco" };
+
+    /// <summary>Parts with one name belong to the steps of a sweep, in their order.</summary>
+    private IEnumerable<(DataPart Part, bool? IsLike)> CompareParts(StepObservations earlier)
+    {
+        var before = (earlier.Parts ?? []).ToLookup(part => part.Name);
+        return (Parts ?? [])
+            .GroupBy(part => part.Name)
+            .SelectMany(named =>
+                named.Select((part, at) => (part, part.IsLike(before[named.Key].ElementAtOrDefault(at))))
+            );
+    }
 
     private static bool IsComputed(Observation item) => item.Kind is ObservationKind.State or ObservationKind.Proof;
 

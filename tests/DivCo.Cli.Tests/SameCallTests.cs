@@ -36,6 +36,42 @@ public sealed class SameCallTests
         Assert.Equal(named, $"{Decide(new(Resume.Named, "old"), old).Action}");
     }
 
+    [Theory]
+    [InlineData("empty", "Continue Continue Begin")]
+    [InlineData("interrupted", "Stop Continue Begin")]
+    [InlineData("finished", "Begin Continue Begin")]
+    public void Only_the_user_resumes_on_data_that_were_not_all_compared(string state, string outcomes)
+    {
+        var old = Create("old", minute: 1, state, "nothing") with { Uncompared = ["the examples of the validation"] };
+        Assert.Equal(outcomes, string.Join(' ', _columns.Select(resume => Decide(new(resume), old).Action)));
+        if (Decide(new(Resume.Default), old) is { Action: CallAction.Stop } question)
+        {
+            Assert.Mentions(question.Reason!, "validation", "resume=True", "resume=False", "files=");
+        }
+    }
+
+    [Theory]
+    [InlineData("a", "x", "a", "y", 0, 0)]
+    [InlineData("a", "x", "b", "x", 1, 0)]
+    [InlineData(null, "x", "a", "x", 0, 0)]
+    [InlineData(null, "x", "a", "y", 0, 1)]
+    [InlineData(null, null, null, null, 0, 1)]
+    public void The_content_of_data_decides_and_an_equal_stamp_can_stand_for_it(
+        string? content,
+        string? stamp,
+        string? oldContent,
+        string? oldStamp,
+        int differing,
+        int uncompared
+    )
+    {
+        var now = new DivCo.Loops.StepObservations([]) { Parts = [new("data", content, stamp)] };
+        var earlier = now with { Parts = [new("data", oldContent, oldStamp)] };
+        Assert.Equal((differing, uncompared), (now.ListDifferences(earlier).Count, now.ListUncompared(earlier).Count));
+        Assert.NotEmpty(now.ListUncompared(earlier with { Parts = null }));
+        Assert.Empty((now with { HasDeclaredData = true }).ListUncompared(earlier));
+    }
+
     [Fact]
     public void A_named_sweep_must_exist()
     {

@@ -6,6 +6,7 @@ import pathlib
 import signal
 import threading
 
+import markers
 import torch
 from torch import nn
 from trainers import Trainer
@@ -63,7 +64,7 @@ class Flaky(Trainer):
 
     def train_step(self, batch, step):
         if step == 3:
-            pathlib.Path(f"{self.fault} is due").touch()
+            markers.append(f"{self.fault} is due", "")
         losses = {"d": self.train_d(batch["x"], step), "g": self.train_g(batch["x"], step)}
         self.G[1].weight.data.mul_(0.99)
         misbehave(self.fault, "after", step)

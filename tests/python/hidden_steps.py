@@ -161,16 +161,17 @@ class LateCounter(Base):
 
 
 class LateObject(Base):
-    """Counts in an object that the setup hasn't created, and that a checkpoint can't create."""
+    """Counts in what looks like a library's cache, and in an object that a checkpoint can't create."""
 
     named = "self.calls"
 
-    calls = None
+    def setup(self):
+        self.calls = torch.distributions.Normal(0, 1)
 
     def loss(self, x, y, batch):
-        self.calls = self.calls or collections.UserList()
-        self.calls.append(1)
-        return super().loss(x, y, batch) * (2 if len(self.calls) > 14 else 1)
+        calls = vars(self.calls).setdefault("_all", collections.UserList())
+        calls.append(1)
+        return super().loss(x, y, batch) * (2 if len(calls) > 14 else 1)
 
 
 class LooseMean(Base):

@@ -1,7 +1,14 @@
-"""Lets a step fail only once, also in several processes."""
+"""Lets a step fail only once, also in several processes, and count all of its calls."""
 
 import ctypes
 import os
+
+
+def append(path, text):
+    """Adds a text to a file. It bypasses Python, because divco would drop what an extra call writes."""
+    file = ctypes.CDLL(None).open(os.fsencode(path), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+    os.write(file, text.encode())
+    os.close(file)
 
 
 def take(marker):

@@ -132,8 +132,9 @@ class Project:
         sys.path[:0] = [str(self.folder), os.path.abspath("../site-packages"), os.path.abspath("../src")]
         script = sys.modules["__main__"] = types.ModuleType("__main__")
         script.__file__ = os.path.abspath("train.py")
-        exec(compile(pathlib.Path("train.py").read_text(), script.__file__, "exec"), vars(script))
-        return packing.pack(packing.Request(script.main, vars(script).get("rows"), **request))
+        script.pack = lambda: packing.pack(packing.Request(script.main, vars(script).get("rows"), **request))
+        exec(compile(pathlib.Path("train.py").read_text() + "\npacked = pack()", script.__file__, "exec"), vars(script))
+        return script.packed
 
     def _open(self, packed, known, arguments):
         source = bundle.load(io.BytesIO(read_bundle(packed)))

@@ -6,6 +6,7 @@ import copy
 import hashlib
 import os
 import pathlib
+import queue
 import signal
 import time
 
@@ -323,8 +324,12 @@ class SharesBuckets(Accumulates):
 
 
 class Forgetful(Killed):
+    def __init__(self, file):
+        super().__init__(file)
+        self.calls = queue.Queue()
+
     def move_average(self):
-        vars(self).setdefault("calls", collections.UserList()).append(1)  # no checkpoint can create this object
+        self.calls.put(1)  # no checkpoint can fill this object
 
 
 class Braked(Gan):
@@ -336,8 +341,7 @@ class Braked(Gan):
 
     def judge(self, fake, batch):
         if batch["step"] == 3:
-            with open(self.folder / "calls", "a") as calls:
-                calls.write("call\n")
+            markers.append(self.folder / "calls", "call\n")
         if batch["step"] > 3 and (self.folder / "brake").exists():
             time.sleep(1)
         return super().judge(fake, batch)
@@ -640,8 +644,7 @@ class Drifts(AssignsGradients):
         self.file = file
 
     def train_step(self, batch):
-        with open(self.file, "a") as calls:
-            calls.write(f"{int(batch['step'])}\n")
+        markers.append(self.file, f"{int(batch['step'])}\n")
         return super().train_step(batch)
 
 

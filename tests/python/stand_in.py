@@ -64,6 +64,8 @@ def imitate_bundle(create: Create) -> Any:
         fit=None,
         list_libraries=list,
         list_warnings=list,
+        list_refusals=list,
+        is_strict=True,
         expect=lambda *_: None,
         reads=reads,
         watch=reads.watch,

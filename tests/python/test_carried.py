@@ -275,21 +275,10 @@ class TestWarnings:
     def test_scratch_values_and_caches_get_none(self, case):
         assert train(case).train(9).warning is None
 
-    def test_the_first_audit_after_a_change_names_it(self):
-        class Step(Quiet):
-            def note(self, x, step):
-                if step == 3:
-                    self.meter = collections.UserList()
-
-        trial = Trial(Step.main).train(4)
-        assert trial.warning is None
-        trial.audit()
-        assert "self.meter" in trial.warning
-
     def test_a_queue_for_threads_is_named(self):
         assert "self.queue" in train(Queue).warning
 
-    def test_a_replaced_module_gets_advice(self):
+    def test_a_replaced_module_that_no_step_uses_gets_none(self):
         class Step(Quiet):
             def setup(self):
                 self.criterion = nn.MSELoss()
@@ -298,7 +287,10 @@ class TestWarnings:
                 if step == 2:
                     self.criterion = nn.L1Loss()
 
-        assert_mentions(train(Step).warning, "carries self.criterion from", "before the training")
+        whole = train(Step)
+        assert whole.warning is None
+        with pytest.raises(StepError, match="self.criterion.*L1Loss"):
+            find_trainer(Trial(Step.main).load(5, whole.save())).criterion(torch.ones(1), torch.ones(1))
 
     def test_logs_meters_and_loaders_with_workers_get_none(self):
         tqdm = pytest.importorskip("tqdm").tqdm
@@ -352,7 +344,7 @@ class TestWarnings:
 
         with pytest.raises(StepError) as raised:
             train(Step)
-        assert_mentions(raised.value, "step 1", "self.meter", "AttributeError", "test_carried.py")
+        assert_mentions(raised.value, "step 1", "self.meter", "UserList", "test_carried.py")
 
 
 def cycle(loader):
@@ -488,13 +480,12 @@ class TestValidation:
 
 
 class LazyLimit(Quiet):
-    """Its object isn't data, and only the audit of the last step sees it matter."""
+    """Its object isn't data, and only the last step uses it."""
 
     limit = None
 
     def loss(self, x, y, batch):
-        self.limit = self.limit or collections.UserList()
-        self.limit.append(0)
+        self.limit = collections.UserList([0, 0]) if self.limit is None else self.limit
         return super().loss(x * (len(self.limit) if batch["step"] == 19 else 1), y, batch)
 
 

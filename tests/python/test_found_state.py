@@ -1,10 +1,11 @@
-"""Tests that checkpoints hold the state outside the networks if it's data, and that other state gets a warning."""
+"""Tests that checkpoints hold the state outside the networks if it's data, and that other state gets a placeholder."""
 
 import contextlib
 import copy
 import datetime
 import json
 import os
+import queue
 import time
 import types
 import weakref
@@ -233,6 +234,14 @@ class LazyObject(WithAverage):
         return super().predict(x) if self.ema else self.G(x)
 
 
+class WithQueue(Validated):
+    def setup(self):
+        self.queue = queue.Queue()
+
+    def finish(self, step):
+        self.queue.put(step)
+
+
 def list_saved(checkpoint):
     """Returns the names of the trainer's saved attributes."""
     nodes = StoredValues.parse(checkpoint[1], checkpoint[1].get).nodes
@@ -336,7 +345,9 @@ class TestData:
                 self.latest = int(step)
 
         monkeypatch.setenv("HUB_TOKEN", 'a-long-"value"')
-        assert list_saved(Trial(Step.main).train(2).save()) == ["self.latest"]
+        checkpoint = Trial(Step.main).train(2).save()
+        assert list_saved(checkpoint) == ["self.headers", "self.latest"]
+        assert b"a-long" not in checkpoint[1][FOUND].numpy().tobytes()
 
     def test_a_kept_loss_that_is_not_finite_spoils_no_state(self):
         class Step(Validated):
@@ -382,10 +393,10 @@ class TestShards:
 
 
 class TestOtherState:
-    def test_an_object_that_only_the_validation_reads_gets_a_warning(self):
-        trial = Trial(LazyObject.main).train(6, AUDITS)
-        assert list(trial.validations) == [6]
-        assert_mentions(trial.warning, "carries self.ema from", "Create such objects")
+    def test_an_object_that_the_step_uses_is_refused_by_name(self):
+        with pytest.raises(StepError) as raised:
+            Trial(LazyObject.main).train(6, AUDITS)
+        assert_mentions(raised.value, "step 4", "self.ema.references", "Create it in main")
 
 
 class TestForgedFiles:
@@ -443,10 +454,10 @@ class TestProgram:
         assert own.self.ema.shadows[1].equal(loaded.G[0].bias)
         assert TOTALS == {}
 
-    def test_other_state_gets_one_warning_and_another_from_loading(self):
-        trial = divco.run(LazyObject.main, goal={"error": "minimize"}, steps=6, batch_size=8).best
+    def test_a_queue_gets_one_warning_and_another_from_loading(self):
+        trial = divco.run(WithQueue.main, goal={"error": "minimize"}, steps=6, batch_size=8).best
         assert trial.warning.count("carries ") == 1
-        with pytest.warns(UserWarning, match="self.ema"):
+        with pytest.warns(UserWarning, match="self.queue"):
             trial.load(at_step=6)
 
 

@@ -320,7 +320,9 @@ class TestProgram:
         assert_equal(dict(plain.named_parameters()), select_weights(loaded.student.state_dict()))
         assert trial.replay(STEPS, shard=1).difference is None
 
-    def test_loading_warns_of_large_frozen_weights_that_differ_without_fsdp(self, server):
+    def test_loading_refuses_large_frozen_weights_that_differ_without_fsdp(self, server):
         trial = load_sweep(train(server, steps.LargeFrozen, steps=1))
-        with pytest.warns(UserWarning, match="frozen tensors drawn.weight have other values"):
+        with pytest.raises(RuntimeError, match="frozen tensors drawn.weight have other values.*inexact=True"):
             trial.load()
+        with pytest.warns(UserWarning, match="frozen tensors drawn.weight have other values"):
+            trial.load(inexact=True)

@@ -165,9 +165,9 @@ def test_extra_state_can_stand_for_what_is_no_data():
 
 
 @pytest.mark.parametrize("create", [nn.Tanh, random.Random])
-def test_an_object_that_the_training_creates_is_refused_by_name(create):
-    with pytest.raises(StepError, match="self.kept.*Create such objects before"):
-        Trial(create_kind(lambda s: [], lambda s, x: len(append(s, create()))).main).train(2)
+def test_an_object_that_the_training_creates_and_reads_later_is_refused_by_name(create):
+    with pytest.raises(StepError, match="self.kept.*no checkpoint"):
+        Trial(create_kind(lambda s: [], lambda s, x: hasattr(append(s, create())[0], "seed")).main).train(3)
 
 
 def test_a_checkpoint_may_be_older_than_a_variable_or_its_removal():

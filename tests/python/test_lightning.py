@@ -588,10 +588,12 @@ class TestProgram:
             assert validate_with_lightning(modules, "swapping", weights) == {"loss": value}
 
     @pytest.mark.long
-    def test_all_ways_to_the_weights_warn_if_others_were_validated(self, modules):
+    def test_all_ways_to_the_weights_refuse_if_others_were_validated(self, modules):
         trainer = {"callbacks": [modules.Swapping()]}
         trial = divco.run(modules.Scored, data=modules.Points(), trainer=trainer, epochs=1, devices="cpu:1")[0]
-        for read in (trial.load, trial.state_dict, lambda: trial.export("exported")):
-            with pytest.warns(UserWarning, match="validates other weights"):
+        for read in (trial.load, trial.state_dict, lambda **options: trial.export("exported", **options)):
+            with pytest.raises(divco.InputError, match="validates other weights.*inexact=True"):
                 read()
+            with pytest.warns(UserWarning, match="validates other weights"):
+                read(inexact=True)
         assert "validates other weights" in pathlib.Path("exported/README.md").read_text()

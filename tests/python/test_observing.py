@@ -151,7 +151,6 @@ HARMFUL = {
         ["model.py", "proof"],
     ),
     "sampled row": (FOLDER, write("data/199.txt", "7"), [ROWS]),
-    "other row stays unseen": (FOLDER, write("data/198.txt", "7"), []),
     "declared row": (
         {"data": "divco.Data(Rows(200, 'data'), files=['data'])"},
         write("data/198.txt", "7"),
@@ -281,11 +280,11 @@ def test_an_old_bundle_finds_its_moved_project_only_if_the_user_works_in_it(proj
 
 
 @pytest.mark.parametrize("top", ["TOKEN = os.environ['HF_TOKEN']", "rows = Rows(options=os.environ['HF_TOKEN'])"])
-def test_a_secret_that_travels_gets_a_warning(project, top):
+def test_a_secret_that_would_travel_is_refused(project, top):
     project.write("train.py", write_step(top, "TOKEN"))
-    warning = project.pack().warning
-    assert "HF_TOKEN" in warning
-    assert SECRET not in warning
+    with pytest.raises(StepError, match="HF_TOKEN") as raised:
+        project.pack()
+    assert SECRET not in str(raised.value)
 
 
 def test_no_secret_is_stored(project):

@@ -282,10 +282,9 @@ class TestOnServer:
     def test_a_trial_goes_on_after_its_state_has_become_data(self, server):
         def write_counting_step(empty):
             write_step(
-                ("# more setup", "seen = ()"),
-                ("# more training", "nonlocal seen"),
-                ("return loss", f"seen = (seen or {empty}) + [1]\n        return loss"),
-                ("square()", "square() * (1 + len(seen) // 3)"),
+                ("# more setup", "seen = torch.distributions.Normal(0, 1)"),  # its private attributes count as caches
+                ("return loss", f"seen._all = vars(seen).get('_all', {empty}) + [1]\n        return loss"),
+                ("square()", "square() * (1 + len(vars(seen).get('_all', ())) // 3)"),
             )
 
         call = {"server": server, "name": "declared"}

@@ -18,7 +18,6 @@ import pytest
 import torch
 from assertions import assert_equal, assert_mentions
 from divco._bundle import bundle, packing
-from divco._child.process import user_warnings
 from divco._client.run import _name_step
 from divco._core.errors import StepError, suggest_fix
 from divco._core.placement import Redirection
@@ -319,19 +318,14 @@ def create_loop(loader, then=lambda: None):
 
 
 class TestLoaders:
-    @pytest.mark.parametrize(("shards", "is_distributed"), [(1, False), (2, False), (2, True)])
-    def test_a_length_that_is_not_the_steps_of_an_epoch_gets_a_warning(self, shards, is_distributed):
+    def test_a_step_that_asks_for_a_length_that_is_not_the_steps_of_an_epoch_gets_a_warning(self):
         def main():
-            loader = DataLoader(POINTS, 2, sampler=DistributedSampler(POINTS) if is_distributed else None)
-            assert len(DataLoader(POINTS, 3)) < len(loader) * 2
-            return create_loop(loader)
+            loader = DataLoader(POINTS, 2)
+            model = nn.Linear(4, 4)
+            return divco.Loop(lambda batch: model(batch[0]).mean() * len(DataLoader(POINTS, 3)) / len(loader), loader)
 
-        found, *_ = forked_shards.run_shards(shards, lambda seat: forked_shards.Shard(seat, main).probed["warnings"])
-        warnings = [text for text in found if "len(loader)" in text]
-        if shards == 2 and not is_distributed:
-            assert_mentions(*warnings, "test_scripts.py", "6", "3 steps", "DistributedSampler")
-        else:
-            assert warnings == []
+        found, _ = forked_shards.run_shards(2, lambda seat: forked_shards.Shard(seat, main).probed["warnings"])
+        assert_mentions(*found, "len(loader)", "test_scripts.py", "6", "3 steps", "DistributedSampler")
 
     @pytest.mark.parametrize(
         ("change", "name"),
@@ -485,12 +479,11 @@ class TestArguments:
         assert bundle.list_arguments(bind(repr, Config(0.1, {}), searched)) == ["lr"]
         assert bundle.list_arguments(bind(parse, [], searched)) == ["lr", "seed"]
 
-    @pytest.mark.parametrize(("epochs", "count"), [(2, 1), (100, 0)])
-    def test_other_epochs_than_those_of_the_script_get_a_warning(self, epochs, count):
-        user_warnings.take()
+    def test_other_epochs_than_those_of_the_script_are_refused(self):
         call = bind(lambda args: create_loop(DataLoader(POINTS, 2)), argparse.Namespace(epochs=100))
-        Trial(call, shards=1, epochs=epochs)
-        assert sum("epochs is 100" in warning for warning in user_warnings.take()) == count
+        Trial(call, shards=1, epochs=100)
+        with pytest.raises(StepError, match="epochs is 100"):
+            Trial(call, shards=1, epochs=2)
 
     def test_a_sweep_of_main_has_the_name_of_its_file(self):
         assert [_name_step(step) for step in (main, "jobs/vae.py:main", script)] == ["test_scripts", "vae", "script"]

@@ -8,6 +8,7 @@ import random
 import re
 import sys
 
+import markers
 import numpy
 import pytest
 import shard_steps as steps
@@ -125,8 +126,7 @@ class TestAudits:
 
         class Counting(steps.Single):
             def backward(self, loss):
-                with open(f"calls-{distributed.get_rank()}", "a") as file:
-                    file.write(".")
+                markers.append(f"calls-{distributed.get_rank()}", ".")
                 loss.backward()
 
         def count_calls(seat):
@@ -378,7 +378,7 @@ class TestTorchrun:
         assert {name for name in names - torchrun.NAMES if "NCCL" not in name} == set()
         assert "ROLE_RANK" in names
 
-    def test_a_script_that_has_read_its_rank_too_early_gets_a_warning(self):
+    def test_a_script_that_has_read_its_rank_too_early_is_refused(self):
         file = pathlib.Path("early.py").absolute()
         lines = ["import os", "RANK = os.getenv('RANK', 0)", "def create():", "    return RANK or Single.main()"]
         file.write_text("\n".join(lines))
@@ -386,8 +386,13 @@ class TestTorchrun:
         exec(compile(file.read_text(), file, "exec"), script)
         source = bundle.load(io.BytesIO(read_bundle(packing.pack(packing.Request(script["create"])))))
         source._is_installed = True
-        found, _ = run_shards(2, lambda seat: Shard(seat, source) and user_warnings.take())
-        assert_mentions(found, f"{file}:2")
+
+        def open_shard(seat):
+            with pytest.raises(StepError) as raised:
+                Shard(seat, source)
+            return str(raised.value)
+
+        assert_mentions(run_shards(2, open_shard)[0], f"{file}:2")
 
 
 class TestCheckpoints:

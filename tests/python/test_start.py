@@ -9,6 +9,7 @@ import threading
 from unittest import mock
 
 import divco
+import markers
 import pytest
 import torch
 from divco import _program
@@ -20,8 +21,7 @@ ROWS = 500
 
 
 def note(event):
-    with open("events", "a") as file:
-        print(event, file=file)
+    markers.append("events", f"{event}\n")
 
 
 def count(event):

@@ -204,9 +204,10 @@ class TestRanks:
 
         assert read_in_shards(create, 4, kills=[3]) == [0, 1, 4, 5, 8, 9, 12, 13]
 
-    def test_a_stream_for_another_number_of_ranks_gets_a_warning(self):
-        read_firsts(DataLoader(Generated(lambda own: range(own.rank, 12, own.world_size), rank=0, world_size=4)), 1)
-        assert_mentions(user_warnings.take()[-1], "4 ranks", "shards.data is 1")
+    def test_a_stream_for_another_number_of_ranks_is_refused(self):
+        loader = DataLoader(Generated(lambda own: range(own.rank, 12, own.world_size), rank=0, world_size=4))
+        with pytest.raises(StepError, match="4 ranks.*shards.data is 1"):
+            read_firsts(loader, 1)
 
     def test_a_stream_that_ignores_the_rank_is_dealt_out_in_one_order(self):
         found = read_in_shards(lambda: DataLoader(Generated(lambda _: random.sample(range(5), 5))), 5, kills=[3])

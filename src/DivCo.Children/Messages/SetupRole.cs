@@ -17,7 +17,7 @@ public static class SetupRole
         IReadOnlyDictionary<string, string> Refusals
     ) : ChildRequest, IReplayed;
 
-    /// <summary>Makes the child put back each file of the user that a later request replaces or deletes.</summary>
+    /// <summary>Makes the child undo all that it does to the user's files, when it ends.</summary>
     public sealed record SpareFiles : ChildRequest;
 
     /// <summary>Returns the digest that each input of <see cref="Expect"/> has now, without running the bundle's code.</summary>
@@ -59,10 +59,13 @@ public static class SetupRole
     /// <summary>Returns the files and environment variables that the step has read so far.</summary>
     public sealed record ListReads : ChildRequest<IReadOnlyList<StepRead>>;
 
+    /// <summary>Returns the files that the loop's body and its validation have opened so far, without their texts.</summary>
+    public sealed record ListLateReads : ChildRequest<IReadOnlyList<StepRead>>;
+
     /// <summary>Returns a checksum of all tensors of the step, also the frozen ones.</summary>
     public sealed record ChecksumTensors : ChildRequest<string>;
 
-    /// <summary>Describes the step's libraries, and reads a fixed sample of its Dataset.</summary>
+    /// <summary>Describes the step's libraries, and reads its data as far as that is quick.</summary>
     public sealed record Observe : ChildRequest<ObservedStep>;
 
     /// <summary>Gives a child with a step the <see cref="TrainingRole"/>, the <see cref="ChecksRole"/>, the <see cref="StateRole"/> and the <see cref="DatasetRole"/>.</summary>
@@ -104,11 +107,15 @@ public static class SetupRole
 }
 
 /// <param name="Value">The module's name with the hash of its bundle. Null after an error.</param>
-/// <param name="Warning">A warning about the bundle. Null if there is none.</param>
-public sealed record PackedCode(string? Value = null, string? Warning = null, string? Error = null);
+public sealed record PackedCode(string? Value = null, string? Error = null);
 
 /// <param name="HasDeclaredData">True if the user has declared the files or the version of the data.</param>
-public sealed record ObservedStep(IReadOnlyList<Observation> Items, int SampledRows, bool HasDeclaredData);
+public sealed record ObservedStep(
+    IReadOnlyList<Observation> Items,
+    IReadOnlyList<DataPart> Parts,
+    int SampledRows,
+    bool HasDeclaredData
+);
 
 /// <summary>The device of a child, by its name in PyTorch. A child sees at most one GPU.</summary>
 public enum ChildDevice

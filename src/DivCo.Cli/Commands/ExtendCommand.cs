@@ -59,7 +59,7 @@ internal static class ExtendCommand
         ResolvedSpec? asked = null;
         if (arguments.GetValue(File) is { } path)
         {
-            var file = await CodePacker.ReadAsync(path, arguments, terminal, cancel);
+            var file = await CodePacker.ReadAsync(path, arguments, cancel);
             asked = SpecInput.Read(file, terminal);
         }
         else if (

@@ -19,7 +19,7 @@ internal static class VerifyCommand
     public static async Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         // 1. Check the sweep and the options before starting a process.
-        var file = await CodePacker.ReadAsync(arguments.GetValue(Arguments.File)!, arguments, terminal, cancel);
+        var file = await CodePacker.ReadAsync(arguments.GetValue(Arguments.File)!, arguments, cancel);
         file = file.RequireFolders();
         if (file.Errors.Count == 0 && EpochFields.LackRows(file.Spec))
         {

@@ -47,11 +47,20 @@ internal static class WhyCommand
     )
     {
         using var call = connection.Sweeps.Logs(new LogsRequest { TrialId = trial }, connection.Deadline);
-        var lines = await call
-            .ResponseStream.ReadAllAsync(cancel)
-            .Where(line => line.Level != TrialLog.OutputLevel)
-            .TakeLast(MostLogLines)
-            .ToListAsync(cancel);
+        List<LogLine> lines = [];
+        try
+        {
+            lines = await call
+                .ResponseStream.ReadAllAsync(cancel)
+                .Where(line => line.Level != TrialLog.OutputLevel)
+                .TakeLast(MostLogLines)
+                .ToListAsync(cancel);
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.PermissionDenied)
+        {
+            terminal.Out.WriteLine($"  {e.Status.Detail}");
+        }
+
         if (lines.Count > 0)
         {
             terminal.Out.WriteLine($"  the end of its log ('{Display.Program} logs {trial}' has all of it):");

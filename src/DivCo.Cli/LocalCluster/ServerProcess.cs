@@ -40,7 +40,12 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
         // Without this folder, the server could never report that it's ready.
         Directory.CreateDirectory(Path.GetDirectoryName(options.ReadyFile)!);
         Deletion.Delete(new WorkingFile(options.ReadyFile));
-        var logStart = File.Exists(options.LogFile) ? new FileInfo(options.LogFile).Length : 0;
+        if (!File.Exists(options.LogFile))
+        {
+            PrivateLog.Open(options.LogFile).Dispose();
+        }
+
+        var logStart = new FileInfo(options.LogFile).Length;
         string[] arguments =
         [
             "-c",

@@ -2,9 +2,7 @@ using System.CommandLine;
 using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
-using DivCo.Cli.Output;
 using DivCo.Formats;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Spec;
@@ -24,12 +22,7 @@ internal static class CodePacker
     /// <summary>Returns a copy of the draft that names its steps by their hashes, or that has the errors of the packing.</summary>
     /// <param name="file">The resolved draft. If it has errors, nothing is packed, unless the step could show that one is false.</param>
     /// <remarks>Its arguments count as the user's own, so a file must come from <see cref="SweepTrust"/>.</remarks>
-    public static async Task<SweepDraft> PackAsync(
-        SweepDraft draft,
-        SweepFile file,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    public static async Task<SweepDraft> PackAsync(SweepDraft draft, SweepFile file, CancellationToken cancel)
     {
         // The step may still provide a metric's goal or an argument, and its path may have parts that a server would refuse.
         var hasStep = draft.IsGiven(PythonStepFields.Path);
@@ -46,11 +39,6 @@ internal static class CodePacker
             var place = file.Places.GetValueOrDefault(field, new Place(1, 1));
             var folder = place.Kind == PlaceKind.File ? GetFolder(file.Path) : Environment.CurrentDirectory;
             var answer = await PackAsync(field, step, folder, cancel);
-            if (answer.Warning is { } warning)
-            {
-                terminal.WriteNotice(warning);
-            }
-
             draft = answer.Value is { } packed
                 ? draft.ReplaceStep(step, packed)
                 : draft with
@@ -69,15 +57,10 @@ internal static class CodePacker
 
     /// <summary>Reads a sweep file, and packs its steps.</summary>
     /// <inheritdoc cref="SweepFile.Read"/>
-    public static async Task<SweepFile> ReadAsync(
-        string path,
-        ParseResult arguments,
-        Terminal terminal,
-        CancellationToken cancel
-    )
+    public static async Task<SweepFile> ReadAsync(string path, ParseResult arguments, CancellationToken cancel)
     {
         var draft = SweepTrust.ReadFile(path, arguments);
-        return (await PackAsync(draft, draft.Resolve(), terminal, cancel)).Resolve();
+        return (await PackAsync(draft, draft.Resolve(), cancel)).Resolve();
     }
 
     /// <summary>Packs one step, or another module.</summary>

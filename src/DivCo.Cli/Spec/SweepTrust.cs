@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.RegularExpressions;
 using DivCo.Api.V1;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
@@ -14,10 +13,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace DivCo.Cli.Spec;
 
 /// <summary>The two ways into a command for code and arguments: those that the user gives become trusted, and stored ones must be trusted already.</summary>
-internal static partial class SweepTrust
+internal static class SweepTrust
 {
-    private const int ShortestSecret = 8;
-
     /// <summary>Reads a sweep file. One that a person has written counts as a script, but the spec of a stored sweep needs trust.</summary>
     /// <exception cref="CommandException">The file can't be read, or isn't trusted.</exception>
     public static SweepDraft ReadFile(string path, ParseResult arguments) =>
@@ -90,7 +87,7 @@ internal static partial class SweepTrust
     public static void AcceptArguments(SweepSpec given)
     {
         var arguments = CodeInput.ListArguments(given).ToList();
-        var secrets = ListSecrets().ToList();
+        var secrets = KnownSecrets.Read().All;
         var errors =
             from argument in arguments
             from leaf in ArgumentValue.ListLeaves(argument.Path, argument.Value)
@@ -105,17 +102,4 @@ internal static partial class SweepTrust
 
         Trust.User.Add(CodeInput.ListValues(given));
     }
-
-    /// <summary>Lists the secret environment variables, by the rule of <c>divco/_bundle/environment.py</c>.</summary>
-    private static IEnumerable<(string Name, string Value)> ListSecrets() =>
-        from string name in Environment.GetEnvironmentVariables().Keys
-        let value = Environment.GetEnvironmentVariable(name) ?? ""
-        where SecretName().IsMatch(name) && value.Length >= ShortestSecret && !Path.Exists(value)
-        select (name, value);
-
-    [GeneratedRegex(
-        "(?<![A-Z])(APIKEY|AUTH|CREDENTIALS|KEY|PASS|PASSWD|PASSWORD|PAT|SECRET|TOKEN)(?![A-Z])",
-        RegexOptions.IgnoreCase
-    )]
-    private static partial Regex SecretName();
 }

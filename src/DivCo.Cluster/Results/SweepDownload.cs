@@ -1,6 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
+using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data.Packs;
 
 namespace DivCo.Cluster.Results;
@@ -10,8 +11,7 @@ namespace DivCo.Cluster.Results;
 /// their turn comes, and are opened together: an open file can still be read after the sweep has dropped it. All other files are listed at the
 /// start. Otherwise, a sweep that writes pictures faster than the link carries them would make the download ever longer.
 /// </summary>
-/// <param name="withReads">False to leave out the configs that the sweep's step has read.</param>
-internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
+internal sealed class SweepDownload(SweepFolder sweep)
 {
     /// <summary>Number of checkpoints that are open at once. If a trial has more, the newest come first.</summary>
     private const int MaxOpen = 32;
@@ -20,6 +20,13 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
     private const int MaxListings = 10;
 
     private const string Removed = "was removed during the download";
+    private const string OnlyForTeam = "only its submitter, their team and operators get";
+
+    /// <summary>True to leave out all uploads and the stored configs. Submitters can train on the uploaded images anyway.</summary>
+    public bool IsForViewer { get; init; }
+
+    /// <summary>True to leave out the logs, the code and the stored configs.</summary>
+    public bool IsForOutsider { get; init; }
 
     /// <summary>Lists the files in a folder and below it.</summary>
     /// <param name="folder">A path in the sweep's folder. Empty for the whole sweep.</param>
@@ -48,8 +55,7 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
     }
 
     /// <summary>Lists uploads, and the packs of the lists among them.</summary>
-    /// <param name="mayRead">False to only name them.</param>
-    public IEnumerable<DownloadItem> ListUploads(IEnumerable<string> names, bool mayRead)
+    public IEnumerable<DownloadItem> ListUploads(IEnumerable<string> names)
     {
         HashSet<string> seen = [];
         Queue<string> next = new(names);
@@ -61,9 +67,15 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
                 continue;
             }
 
-            if (!mayRead)
+            if (IsForViewer)
             {
                 yield return LeaveOut(path, "is an upload, which viewers don't get");
+                continue;
+            }
+
+            if (IsForOutsider && Path.GetExtension(name) == UploadFields.BundleEnding)
+            {
+                yield return LeaveOut(path, $"has the sweep's code, which {OnlyForTeam}");
                 continue;
             }
 
@@ -156,7 +168,13 @@ internal sealed class SweepDownload(SweepFolder sweep, bool withReads = true)
 
     private IEnumerable<DownloadItem> SendFile(string path)
     {
-        if (path == sweep.Reads && !withReads)
+        if (IsForOutsider && (path == sweep.Reads || SweepFolder.IsLog(Path.GetRelativePath(sweep.Root, path))))
+        {
+            yield return LeaveOut(path, $"is a log or has configs, which {OnlyForTeam}");
+            yield break;
+        }
+
+        if (path == sweep.Reads && IsForViewer)
         {
             yield return LeaveOut(path, "has the module's configs, which viewers don't get");
             yield break;

@@ -199,6 +199,9 @@ public sealed partial record SweepFolder(string Root)
     public static bool IsResult(string relativePath) =>
         Deletion.IsOfSweep(relativePath) && !Temporary().IsMatch(relativePath);
 
+    /// <summary>Returns true if a path in a sweep's folder is a trial's log.</summary>
+    public static bool IsLog(string relativePath) => relativePath.Split('/') is ["trials", _, "logs", _];
+
     /// <summary>Returns true if a path in a sweep's folder belongs to a write or a deletion that hasn't ended.</summary>
     public static bool IsUnfinished(string relativePath) => Deletion.IsOfSweep(relativePath) && !IsResult(relativePath);
 

@@ -405,12 +405,12 @@ public sealed class SweepFileTests
     {
         var file = SweepFile.Parse(
             "f",
-            Valid.Replace("[instance, \"none\"]", "[batch]").Replace("negatives: 1}", "negatives: 2}")
+            Valid.Replace("model.norm: {values: [instance, \"none\"]}", "radius: {values: [0.001, 0.002]}")
         );
 
         Assert.Empty(file.Errors);
         Assert.StartsWith(
-            "f:11:5: warning: parameters.model.norm: ",
+            "f:11:5: warning: parameters.radius: ",
             Assert.Single(file.Warnings).ToMessage("f", MessageKind.Warning).ToString()
         );
     }

@@ -24,6 +24,23 @@ public sealed class SweepDownloadTests : IDisposable
     public void Dispose() => _results.Dispose();
 
     [Fact]
+    public void An_outsider_gets_the_results_without_logs_configs_and_code()
+    {
+        var log = _sweep.GetTrial(0).GetLog("north");
+        Directory.CreateDirectory(Path.GetDirectoryName(log)!);
+        Array.ForEach([log, _sweep.Reads, _sweep.TrialTable], path => File.WriteAllText(path, "text"));
+        var download = new SweepDownload(_sweep) { IsForOutsider = true };
+        var code = $"{new string('a', 64)}.bundle";
+
+        var headers = Receive(download.ListResults("").Concat(download.ListUploads([code])));
+
+        var withheld = headers.Where(header => header.LeftOut.Contains("team", StringComparison.Ordinal));
+        Assert.Equal([code, "north.jsonl", "reads.json"], withheld.Select(one => Path.GetFileName(one.File)).Order());
+        Assert.Contains(headers, header => header is { File: "s/trials.csv", LeftOut: "" });
+        Assert.DoesNotContain(Receive(_download.ListResults("")), header => header.LeftOut != "");
+    }
+
+    [Fact]
     public void Each_trial_has_complete_checkpoints_even_if_the_sweep_replaces_them_during_the_download()
     {
         var step = 0;
@@ -137,10 +154,10 @@ public sealed class SweepDownloadTests : IDisposable
         File.WriteAllBytes(_sweep.Results.GetUpload(names[0]), [0]);
         File.WriteAllBytes(_sweep.Results.GetUpload(names[1]), [7]);
 
-        var headers = Receive(_download.ListUploads([.. names, names[0]], mayRead: true));
+        var headers = Receive(_download.ListUploads([.. names, names[0]]));
         Assert.Equal(names.Select(name => $".uploads/{name}"), headers.Select(header => header.File));
         Assert.Equal([false, true, true], headers.Select(header => header.Lost));
-        Assert.All(_download.ListUploads(names, mayRead: false), item =>
+        Assert.All(new SweepDownload(_sweep) { IsForViewer = true }.ListUploads(names), item =>
             Assert.Equal((null, false), (item.Content, item.Header.Lost))
         );
     }

@@ -180,6 +180,29 @@ public sealed class AccessRulesTests
         Assert.Equal((team, expiry != ""), (holder.Team, holder.Until is not null));
     }
 
+    [Theory]
+    [InlineData("sam", AccessRole.Submitter, null, "vision", true)]
+    [InlineData("vera", AccessRole.Viewer, "vision", "vision", true)]
+    [InlineData("olga", AccessRole.Operator, null, "vision", true)]
+    [InlineData("sue", AccessRole.Submitter, "speech", "vision", false)]
+    [InlineData("sue", AccessRole.Submitter, null, null, false)]
+    public void Logs_code_and_configs_are_for_the_submitter_their_team_and_operators(
+        string name,
+        AccessRole role,
+        string? team,
+        string? teamOfSweep,
+        bool mayRead
+    )
+    {
+        var sweep = new DivCo.Api.V1.Sweep { Status = new() { SubmittedBy = "sam" } };
+        if (teamOfSweep is not null)
+        {
+            sweep.Status.Team = teamOfSweep;
+        }
+
+        Assert.Equal(mayRead, AccessRules.CheckMayReadPrivate(new(name) { Role = role, Team = team }, sweep) is null);
+    }
+
     private static (TokenHolder? Holder, string? Refusal) Decide(string token, string method) =>
         AccessRules.Authorize(_tokens, $"Bearer {token}", $"/divco.v1.SweepService/{method}", _now);
 

@@ -150,6 +150,34 @@ public sealed class RecordsIdentityTests
         Assert.Empty(Directory.GetFileSystemEntries(unmounted.Path));
     }
 
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_server_joins_with_the_results_folder_but_not_with_a_copy_of_it()
+    {
+        using var redis = await RedisProcess.Start();
+        using var results = new TemporaryFolder();
+        using var copy = new TemporaryFolder();
+        await using var running = await Open(redis, results, "north");
+        RecordsIdentity.ReadMarker(results.Path, "divco")!.WriteMarker(copy.Path, "divco");
+
+        await using var joined = await Join(results);
+        var refusal = await Assert.ThrowsAsync<RedisException>(() => Join(copy));
+
+        Assert.Mentions(refusal.Message, copy.Path, "a copy", "north");
+        Assert.Empty(Directory.GetFiles(results.Path, "join-*", SearchOption.AllDirectories));
+
+        async Task<RedisRecords> Join(TemporaryFolder folder)
+        {
+            var opening = Open(redis, folder, "south");
+            while (await Task.WhenAny(opening, Task.Delay(100)) != opening)
+            {
+                await running.Refresh();
+            }
+
+            return await opening;
+        }
+    }
+
     private static async Task<RedisRecords> Open(RedisProcess redis, TemporaryFolder results, string? silo)
     {
         var records = new RedisRecords(new(redis.Endpoints, null, null, null), "divco", results.Path, silo);

@@ -97,6 +97,7 @@ public sealed class GpuHashTests
         var spec = Specs
             .Tiny(Steps, workers: 1, every: Steps)
             .Replace("{workers: 1}", resources)
+            .Replace("{width: 4,", "{norm: instance, width: 4,")
             .Replace("{data: 4}", "{data: 4, negatives: 2}\n    contrast_every: 1");
         var sweep = await scenario.Submit(spec);
         return Hashes.From(await sweep.WaitForSuccess());

@@ -85,14 +85,21 @@ public sealed class LoopbackTests
                 .ResponseAsync
         );
 
-        // A client without divco's checks gets the warnings about its settings, and starts nothing by a mere id.
+        // A client without divco's checks gets the refusals and warnings about its settings, and starts nothing by a mere id.
         await Refused(StatusCode.InvalidArgument, () =>
             holder.SubmitAsync(new SubmitRequest { Id = "bare" }, cancellationToken: Cancellation).ResponseAsync
         );
         var split = SubmitRequest.Parser.ParseJson(
             """{"id": "split", "spec": {"trial": {"dataset": {"name": "modes"}, "model": {"width": 4}, "steps": 1, "shards": {"negatives": 2}}}}"""
         );
-        Assert.Contains("norm: batch", (await holder.SubmitAsync(split, cancellationToken: Cancellation)).SubmitNotice);
+        var wrong = await Refused(StatusCode.InvalidArgument, () =>
+            holder.SubmitAsync(split, cancellationToken: Cancellation).ResponseAsync
+        );
+        Assert.Contains("norm: batch", wrong.Status.Detail);
+        var idle = SubmitRequest.Parser.ParseJson(
+            """{"id": "idle", "spec": {"parameters": {"radius": {"values": [0.01, 0.02]}}, "trial": {"dataset": {"name": "modes"}, "model": {"width": 4}, "steps": 1}}}"""
+        );
+        Assert.Contains("radius", (await holder.SubmitAsync(idle, cancellationToken: Cancellation)).SubmitNotice);
 
         // If a token is removed from the file, the open streams of its holder must end, too.
         var sweep = await scenario.Submit(Specs.Tiny(steps: 12, workers: 2), "--id", "waits");

@@ -63,10 +63,10 @@ public sealed partial class OneHashTests
     }
 
     [Theory]
-    [InlineData("{data: 8}")]
-    [InlineData("{data: 4, negatives: 2}\n    contrast_every: 1")]
+    [InlineData("{data: 8}", "batch")]
+    [InlineData("{data: 4, negatives: 2}\n    contrast_every: 1", "instance")]
     [Trait("speed", "long")]
-    public async Task One_two_three_five_and_eight_workers_give_one_hash(string shards)
+    public async Task One_two_three_five_and_eight_workers_give_one_hash(string shards, string norm)
     {
         // With three workers, some have an odd number of shards. Each server has
         // two devices, so five workers need three servers, and eight need four.
@@ -80,7 +80,10 @@ public sealed partial class OneHashTests
         foreach (var workers in new[] { 1, 2, 3, 5, 8 })
         {
             var sweep = await scenario.Submit(
-                Specs.Tiny(steps: 10, workers: workers, every: 5).Replace("{data: 4}", shards)
+                Specs
+                    .Tiny(steps: 10, workers: workers, every: 5)
+                    .Replace("{data: 4}", shards)
+                    .Replace("{width: 4,", $"{{norm: {norm}, width: 4,")
             );
             hashes.Add(Hashes.From(await sweep.WaitForSuccess()));
         }

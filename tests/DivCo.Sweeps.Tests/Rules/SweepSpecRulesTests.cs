@@ -428,14 +428,14 @@ public sealed class SweepSpecRulesTests
     }
 
     [Fact]
-    public void Batch_norm_over_shards_of_negatives_warns_and_names_instance_norm()
+    public void Batch_norm_over_shards_of_negatives_refuses_a_new_sweep_and_names_instance_norm()
     {
         var spec = Specs.Of("""{"name": "n", "trial": {"shards": {"negatives": 2}}}""");
 
         Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
-        var warning = Assert.Single(SweepSpecRules.Warnings(ResolvedSpec.Of(spec)));
-        Assert.Equal("trial.model.norm", warning.Field);
-        Assert.Contains("norm: instance", warning.Description);
+        var refusal = Assert.Single(SweepSpecRules.Refusals(ResolvedSpec.Of(spec)));
+        Assert.Equal("trial.model.norm", refusal.Field);
+        Assert.Contains("norm: instance", refusal.Description);
     }
 
     [Theory]

@@ -82,7 +82,7 @@ internal sealed record SweepSource(
     )
     {
         var source = await ReadAsync(arguments, terminal, cancel, foundStep);
-        var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), terminal, cancel);
+        var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), cancel);
         return source with { Given = packed };
     }
 
@@ -145,6 +145,7 @@ internal sealed record SweepSource(
     {
         var draft = Proposal is null ? Given : Given.Suggest(Proposal.Write(Proposal.Folder));
         var file = SpecInput.RequireFolders(draft.Resolve(), CommandLine);
+        file = file.Errors.Count > 0 ? file : file with { Refusals = SweepSpecRules.Refusals(file.Resolved) };
         var filled = draft.IsStored || file.Errors.Count > 0 ? file.Spec : HoldOut.Fill(file.Spec, Continued);
         return ReferenceEquals(filled, file.Spec)
             ? file

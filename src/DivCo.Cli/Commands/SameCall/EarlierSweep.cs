@@ -12,6 +12,9 @@ internal sealed record EarlierSweep(string Id)
     /// <summary>The other settings that differ, such as more steps.</summary>
     public IReadOnlyList<string> Additions { get; init; } = [];
 
+    /// <summary>The names of the data that show no difference, but of which divco hasn't compared all.</summary>
+    public IReadOnlyList<string> Uncompared { get; init; } = [];
+
     public bool IsSameTraining => Edits.Count == 0 && Conflicts.Count == 0;
 
     public bool IsSameCall => IsSameTraining && Additions.Count == 0;

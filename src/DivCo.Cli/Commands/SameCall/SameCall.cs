@@ -12,6 +12,9 @@ internal static class SameCall
         /// <summary>There is no sweep, or it has trained nothing.</summary>
         NoWork,
         SameUnfinished,
+
+        /// <summary>Like <see cref="SameUnfinished"/>, but only the user knows whether all of the data are the same.</summary>
+        Uncompared,
         SameFinished,
 
         /// <summary>The code and the data are the same, and the call asks for more, such as steps or trials.</summary>
@@ -40,7 +43,8 @@ internal static class SameCall
         var action = (Classify(old, hasId: choice.Id is not null), choice.Mode) switch
         {
             (Situation.NoWork, _) or (_, Resume.No) => CallAction.Begin,
-            (Situation.SameUnfinished, _) => CallAction.Continue,
+            (Situation.Uncompared, Resume.Default) => CallAction.Stop,
+            (Situation.SameUnfinished or Situation.Uncompared, _) => CallAction.Continue,
             (Situation.Upgraded, Resume.Named) when old.HasResult => CallAction.Continue,
             (Situation.Upgraded, Resume.Named) => CallAction.KeepTrials,
             (Situation.Upgraded, Resume.Default) when old.IsFinished => CallAction.Begin,
@@ -75,6 +79,7 @@ internal static class SameCall
     private static Situation Classify(EarlierSweep old, bool hasId) =>
         old switch
         {
+            { IsSameCall: true, IsFinished: false, Uncompared.Count: > 0, HasWork: true } => Situation.Uncompared,
             { IsSameCall: true, IsFinished: false } => Situation.SameUnfinished,
             { HasWork: false } when !hasId => Situation.NoWork,
             { IsSameCall: true } => Situation.SameFinished,
@@ -90,6 +95,11 @@ internal static class SameCall
         var facts = $"{old.Id} {DescribeState(old)}{DescribeDifferences(old)}";
         return action switch
         {
+            CallAction.Stop when old is { IsSameCall: true, Uncompared.Count: > 0 } => Stop(
+                $"divco has found no change, but couldn't compare {CountText.List(old.Uncompared, MostShownDifferences)} completely. "
+                    + "If the data are the same, pass resume=True (--resume). To train anew, pass resume=False (--no-resume). "
+                    + "divco doesn't ask if you declare the data, as in divco.Data(loader, files=[...]) or version=\"1\"."
+            ),
             CallAction.Begin or CallAction.Stop when choice.Id is not null => Stop(
                 $"{OfferToContinue(old)} To train anew, choose another id, or free this one with divco delete {old.Id}."
             ),

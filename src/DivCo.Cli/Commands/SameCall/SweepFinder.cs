@@ -224,6 +224,7 @@ internal sealed class SweepFinder(
                 .. call.ListUpgradeEffects(old.Call).Select(Violation.Shorten),
                 .. ListOutdatedMetrics(old.Sweep),
             ],
+            Uncompared = call.Step?.ListUncompared(old.Call.Step) ?? [],
             HasOutdatedMetrics = ListOutdatedMetrics(old.Sweep).Length > 0,
             MayLackSeed = old.Call.Step is { } before && call.Step?.DiffersOnlyInValues(before) == true,
             IsFinished = old.IsFinished,
@@ -367,7 +368,7 @@ internal sealed class SweepFinder(
         var moves = chosen
             .Call!.ListChangedInputs(old.Call)
             .Select(input => $"; it takes {input.Value} for the new place of {input.Name}");
-        return $"divco has found no change in the code, the settings or the data, and has compared {chosen.Call.Step?.DescribeData() ?? unsampled}{string.Concat(moves)}";
+        return $"divco has found no change in the code, the settings or the data, and has compared {chosen.Call.Step?.DescribeData(old.Call.Step) ?? unsampled}{string.Concat(moves)}";
     }
 
     /// <summary>Says how to finish the last sweep with the call's name, if the user has interrupted it and then changed a setting.</summary>

@@ -20,6 +20,7 @@ internal static class ExportCommand
 
     private static void Export(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
     {
+        checkpoint.RequireValidatedWeights(arguments);
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "exported");
         var own = checkpoint.Config.Step is null
             ? null

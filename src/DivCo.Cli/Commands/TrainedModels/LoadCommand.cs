@@ -23,6 +23,7 @@ internal static class LoadCommand
             );
         }
 
+        checkpoint.RequireValidatedWeights(arguments);
         var config = checkpoint.LocateCode(arguments.GetValue(Arguments.TrustCode)).Config;
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "loaded");
         terminal.WriteResult(

@@ -8,6 +8,7 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
+using DivCo.Loops;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
@@ -100,6 +101,20 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             {
                 Deletion.Delete(new WorkingFolder(temporary));
             }
+        }
+    }
+
+    /// <summary>Refuses weights that aren't those which the trial has validated, unless the user has passed --inexact.</summary>
+    /// <exception cref="CommandException">They wouldn't give the trial's metrics.</exception>
+    public void RequireValidatedWeights(ParseResult arguments)
+    {
+        var mismatch = Config.Step is null ? null : PythonCheckpoint.FindMismatch(Folder, Manifest);
+        if (mismatch is not null && !arguments.GetValue(Arguments.Inexact))
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"the trial {mismatch}. To get its weights anyway, pass inexact=True (--inexact)"
+            );
         }
     }
 

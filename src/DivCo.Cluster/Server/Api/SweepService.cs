@@ -70,6 +70,11 @@ internal sealed class SweepService(
 
         RefuseIfInOtherRun(id);
         var existing = await GetCoordinator(id).Get(withTrials: false);
+        if (existing is null && kept is null && SweepSpecRules.Refusals(resolved) is [_, ..] refusals)
+        {
+            throw ApiErrors.InvalidSpec(refusals);
+        }
+
         var hasSucceeded = existing is { Status.State: State.Succeeded };
         var known = await _admission.Check(id, resolved, existing: null, context, hasSucceeded);
         var requester = GetRequester(context);
@@ -339,11 +344,20 @@ internal sealed class SweepService(
         return new(change.Sweep) { SubmitNotice = string.Join('\n', warnings.Prepend(change.Notice).OfType<string>()) };
     }
 
-    public override Task Logs(
+    public override async Task Logs(
         LogsRequest request,
         IServerStreamWriter<LogLine> responseStream,
         ServerCallContext context
-    ) => SendLines(request.TrialId, request.Follow, files => files.ReadLog(), responseStream, context);
+    )
+    {
+        var caller = AccessGate.CallerOf(context.GetHttpContext());
+        if (AccessRules.CheckMayReadPrivate(caller, await Get(Parse(request.TrialId).Sweep)) is { } denial)
+        {
+            throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial));
+        }
+
+        await SendLines(request.TrialId, request.Follow, files => files.ReadLog(), responseStream, context);
+    }
 
     /// <summary>Returns a spec with its defaults. If it has no name, it gets one from <paramref name="id"/>.</summary>
     internal static ResolvedSpec Resolve(SweepSpec given, string id)

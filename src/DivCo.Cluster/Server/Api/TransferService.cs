@@ -90,12 +90,16 @@ internal sealed class TransferService(
             throw ApiErrors.NotFound(Violation.Shorten(Path.Join(id, first.Folder)));
         }
 
-        // Submitters can train on the uploaded images anyway, but viewers must not get them.
-        var mayReadUploads = AccessGate.CallerOf(context.GetHttpContext()).Role > AccessRole.Viewer;
-        var download = new SweepDownload(options.GetSweepFolder(id), withReads: mayReadUploads);
-        await Send(download.ListResults(first.Folder));
         var coordinator = grains.GetGrain<ICoordinatorGrain>(id);
+        var caller = AccessGate.CallerOf(context.GetHttpContext());
         var sweep = await coordinator.Get(withTrials: false) ?? throw ApiErrors.NotFound(id);
+        var download = new SweepDownload(options.GetSweepFolder(id))
+        {
+            IsForViewer = caller.Role == AccessRole.Viewer,
+            IsForOutsider = AccessRules.CheckMayReadPrivate(caller, sweep) is not null,
+        };
+        await Send(download.ListResults(first.Folder));
+        sweep = await coordinator.Get(withTrials: false) ?? throw ApiErrors.NotFound(id);
         var root = options.GetSweepFolder(id).Root;
         var used = new[] { uploads, new UploadFolder(root, TimeProvider.System) }.SelectMany(one =>
             one.FindUsed([root])
@@ -105,7 +109,7 @@ internal sealed class TransferService(
             // The checkpoint of a step can't generate without the step's code.
             var own = TrainingWay.Of(sweep.Spec) == TrainingWay.Python ? used : [];
             var bundles = own.Where(name => Path.GetExtension(name) == UploadFields.BundleEnding);
-            await Send(download.ListUploads(bundles, mayReadUploads));
+            await Send(download.ListUploads(bundles));
             return;
         }
 
@@ -115,7 +119,7 @@ internal sealed class TransferService(
         }
 
         var named = UploadFolder.ListNamed(sweep.Spec).Select(one => one.Name).Where(UploadName.IsFileName);
-        await Send(download.ListUploads(named.Concat(used), mayReadUploads));
+        await Send(download.ListUploads(named.Concat(used)));
 
         async Task Send(IEnumerable<DownloadItem> items)
         {

@@ -1,3 +1,4 @@
+using DivCo.Api.V1;
 using DivCo.Cluster.Options;
 using DivCo.Formats;
 
@@ -99,6 +100,18 @@ internal static class AccessRules
         return submitter is null
             ? $"{sweep} has no submitter on record, so only an operator may change, stop or delete it; you are {caller.Name}"
             : $"{sweep} belongs to {submitter}: only {submitter} or an operator may change, stop or delete it; you are {caller.Name}";
+    }
+
+    /// <summary>Checks whether a caller may get a sweep's logs, code and stored configs. Any of them may hold a secret that divco doesn't know.</summary>
+    /// <returns>The reason for the refusal. Null if the caller may get them.</returns>
+    public static string? CheckMayReadPrivate(Caller caller, Sweep sweep)
+    {
+        var status = sweep.Status;
+        var isOwner = status.HasSubmittedBy && status.SubmittedBy == caller.Name;
+        var isOfTeam = status.HasTeam && status.Team == caller.Team;
+        return caller.Role == AccessRole.Operator || isOwner || isOfTeam
+            ? null
+            : $"only the submitter of {sweep.Id}, their team and operators get its logs, code and configs; you are {caller.Name}";
     }
 
     private static string FormatRole(AccessRole role) => role.ToString().ToLowerInvariant();

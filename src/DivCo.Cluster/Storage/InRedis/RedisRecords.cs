@@ -26,6 +26,9 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
     private volatile RecordsChange _change;
     private volatile string? _outage;
 
+    /// <summary>Null in a gateway, and before <see cref="Open"/>.</summary>
+    private SharedResults? _shared;
+
     /// <summary>Why the last <see cref="Refresh"/> couldn't use Redis. Null if it could.</summary>
     public string? Outage => _outage;
 
@@ -100,6 +103,13 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
             );
         }
 
+        _shared = new(_redis, cluster, results, silo);
+        var fields = await _redis.Call(redis => redis.HashKeysAsync(HistoryKey));
+        if (marker is not null && fields.Any(field => field.StartsWith("count/") && field != CountField))
+        {
+            await _shared.Check();
+        }
+
         var current = new RecordsIdentity(stored.Id ?? await GetOrSet(IdKey, $"{Guid.NewGuid():N}"), _address);
         if (marker != current)
         {
@@ -124,6 +134,7 @@ internal sealed class RedisRecords(RedisSettings settings, string cluster, strin
             if (silo is not null && change == RecordsChange.None)
             {
                 await RaiseCount();
+                _shared?.Answer();
             }
             else if (silo is not null && change == RecordsChange.RolledBack)
             {

@@ -2,6 +2,7 @@ using System.Text;
 using DivCo.Api.V1;
 using DivCo.Cluster.Storage;
 using DivCo.Formats;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Trials;
 
@@ -23,9 +24,29 @@ internal sealed class TrialLog(string folder)
             [
                 .. Directory
                     .EnumerateFiles(folder, "*" + TrialFolders.LogEnding)
-                    .SelectMany(ReadNew)
+                    .SelectMany(ReadIfAllowed)
                     .OrderBy(line => line.At.ToDateTimeOffset()),
             ];
+
+    /// <summary>Returns a notice in place of another user's log, but only once.</summary>
+    private List<LogLine> ReadIfAllowed(string path)
+    {
+        try
+        {
+            return ReadNew(path);
+        }
+        catch (UnauthorizedAccessException)
+        {
+            var notice = new LogLine
+            {
+                At = Timestamp.FromDateTime(File.GetLastWriteTimeUtc(path)),
+                Server = Path.GetFileNameWithoutExtension(path),
+                Level = "warning",
+                Text = $"only its owner may read {path}",
+            };
+            return _read.TryAdd(path, 0) ? [notice] : [];
+        }
+    }
 
     private List<LogLine> ReadNew(string path)
     {

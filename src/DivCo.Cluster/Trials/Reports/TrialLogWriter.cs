@@ -56,7 +56,7 @@ internal sealed partial class TrialLogWriter(ServerOptions options, LoggedSweeps
     private static async Task AppendAsync(string path, IEnumerable<LogLine> lines)
     {
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        await using var file = new FileStream(path, FileMode.Append, FileAccess.Write, FileShare.Read);
+        await using var file = PrivateLog.Open(path);
         foreach (var line in lines)
         {
             var hadRoom = file.Position < MaxOutputBytes;

@@ -114,6 +114,7 @@ internal sealed class PythonTrial(
             throw new ChildException(ChildFault.Crash, cause);
         }
 
+        var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
         var host = CreateHost() with
         {
             Gpu = Owner.Gpu?.Id,
@@ -122,10 +123,10 @@ internal sealed class PythonTrial(
             Alerted = warning => Deliver(Grain.ReportWarning(warning)),
             FoundCarriedState = warning => Deliver(Grain.ReportCarriedState(warning)),
             Warned = warning => Deliver(Grain.ReportWarning(warning)),
+            FoundReads = reads => SaveReads(() => PythonStepInputs.ShareLate(reads, sweep, Ticket.GetClaim(Options))),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Copies = _copies,
         };
-        var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
         config = config with { Step = config.Step! with { Sweep = sweep, Trust = Options.Trust } };
         var replica = new PythonReplica(config, host, _dismissed);
         try
@@ -315,13 +316,21 @@ internal sealed class PythonTrial(
     /// <summary>Throws if the replica's inputs aren't those of the sweep's start.</summary>
     private void ShareInputs(PythonReplica replica, SweepFolder sweep)
     {
+        // A call that continues a sweep starts new servers, perhaps after it has copied the files.
+        using var server = Process.GetCurrentProcess();
+        var trial = TrialId.Parse(Ticket.TrialId).Index;
+        SaveReads(() =>
+        {
+            DateTimeOffset[] starts = [server.StartTime, File.GetLastWriteTimeUtc(sweep.SpecPath)];
+            PythonStepInputs.Share(replica, trial, Ticket.GetClaim(Options), starts.Max(), Time.GetUtcNow());
+        });
+    }
+
+    private void SaveReads(Action save)
+    {
         try
         {
-            // A call that continues a sweep starts new servers, perhaps after it has copied the files.
-            using var server = Process.GetCurrentProcess();
-            DateTimeOffset[] starts = [server.StartTime, File.GetLastWriteTimeUtc(sweep.SpecPath)];
-            var trial = TrialId.Parse(Ticket.TrialId).Index;
-            PythonStepInputs.Share(replica, trial, Ticket.GetClaim(Options), starts.Max(), Time.GetUtcNow());
+            save();
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -26,7 +26,8 @@ internal static class CombinationRules
             .OfType<Violation>()
             .Concat(EvaluationRules.Check(spec, space));
 
-    public static IEnumerable<Violation> Warn(SweepSpec spec)
+    /// <inheritdoc cref="SweepSpecRules.Refusals"/>
+    public static IEnumerable<Violation> Refuse(SweepSpec spec)
     {
         var space = new FieldValues(spec);
         if (space.Corners.Any(trial => trial.Shards.Negatives > 1 && trial.Model.Norm == "batch"))
@@ -37,7 +38,11 @@ internal static class CombinationRules
                     + "because each shard computes its own batch statistics; use norm: instance"
             );
         }
+    }
 
+    public static IEnumerable<Violation> Warn(SweepSpec spec)
+    {
+        var space = new FieldValues(spec);
         foreach (
             var objective in Objectives.All.Where(objective =>
                 spec.Parameters.ContainsKey("diversity_loss")

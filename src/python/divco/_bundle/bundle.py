@@ -30,7 +30,7 @@ from typing import Any
 from torch import nn
 
 from divco._bundle import command_line, digests, pickling, script_names
-from divco._bundle.module_variables import compare_variables, describe_variables
+from divco._bundle.module_variables import Comparison
 from divco._bundle.reads import Reads
 from divco._bundle.sources import BundledSources, is_own, list_owners, remember_lines
 from divco._core import messages, switches, torchrun
@@ -77,6 +77,7 @@ class Bundle:
         fit: The datamodule and the Trainer's arguments that came with divco.run, or None. Valid after `create`.
         reads: The files and environment variables that the step has read.
         names_other_gpu: True if the pickle has a string such as "cuda:1".
+        is_strict: False for the bundle of a stored sweep that began when its refusals were warnings.
     """
 
     def __init__(self, file: io.BufferedIOBase):
@@ -94,7 +95,9 @@ class Bundle:
         self._is_installed = False
         self._needs_data = True
         self._replacement: Any = None
-        self._warnings: list[str] = []
+        self.is_strict: bool = self._contents.get("is_strict", False)
+        variables = self._contents.get("variables") or {"names": [], "values": {}}
+        self._variables = Comparison(variables, self._contents["modules"])
         self.expect([], results=None, refusals={})
 
     def expect(self, known: Sequence[messages.StepRead], results: str | None, refusals: Mapping[str, str]) -> None:
@@ -143,12 +146,13 @@ class Bundle:
                 target = self._replacement
             if target is None:
                 target = import_target(self._contents["module"], self._contents["attribute"], self.name)
-            if packed := self._contents.get("variables"):
-                here = describe_variables(self._contents["modules"], set(packed["names"]))
-                self._warnings = compare_variables(packed["values"], here)
+            self._variables.align_libraries()
+            self._variables.compare_imported()
             self._switches = switches.read()  # a second call imports nothing
             prepare(target)
-            return construct(target, arguments, self.name)
+            step = construct(target, arguments, self.name)
+            self._variables.compare_imported(is_late=True)
+            return step
 
     def load_definitions(self) -> dict[str, object]:
         """Returns the script's functions and classes in a spawned process, which already has its working folder."""
@@ -189,9 +193,13 @@ class Bundle:
                 return f"{file}:{line}"
         return None
 
+    def list_refusals(self) -> list[str]:
+        """Returns errors about what the caller has changed in imported modules. Valid after `create`."""
+        return self._variables.refusals
+
     def list_warnings(self) -> list[str]:
-        """Returns warnings about what the caller has assigned in the own modules of the step. Valid after `create`."""
-        return self._warnings
+        """Like `list_refusals`, for the variables that differ for other reasons."""
+        return self._variables.warnings
 
     def list_libraries(self) -> list[str]:
         """Returns the names of the libraries that the user's code imports."""

@@ -41,7 +41,7 @@ def hash_stream(file: IO[bytes]) -> str:
 def sample_file(path: str) -> str:
     """Returns a digest of a file. Above 128 MiB, it covers the size and evenly spread pieces."""
     size = os.path.getsize(path)
-    if size <= _MOST_PIECES * _PIECE_BYTES:
+    if not is_sampled(path):
         return _hash_file(path)
     digest = hashlib.sha256(str(size).encode())
     with open(path, "rb") as file:
@@ -49,6 +49,11 @@ def sample_file(path: str) -> str:
             file.seek(index * (size - _PIECE_BYTES) // (_MOST_PIECES - 1))
             digest.update(file.read(_PIECE_BYTES))
     return digest.hexdigest()
+
+
+def is_sampled(path: str) -> bool:
+    """Returns True for a file of which `sample_file` leaves bytes out."""
+    return os.path.isfile(path) and os.path.getsize(path) > _MOST_PIECES * _PIECE_BYTES
 
 
 def hash_declared_files(roots: Iterable[str | os.PathLike[str]]) -> str:

@@ -1,50 +1,138 @@
-"""Finds variables of the user's modules whose values a worker doesn't get, because it imports each file anew."""
+"""Finds variables of imported modules whose values a worker doesn't get, because it imports each file anew."""
 
 from __future__ import annotations
 
 import argparse
 import dataclasses
 import enum
+import functools
 import hashlib
+import importlib
 import pathlib
+import re
 import sys
 import types
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Any
 
+import numpy
 import torch
 
 from divco._bundle import stored_names
+from divco._bundle.caller_changes import CallerChanges
 from divco._bundle.sources import is_own
 
 _ATOMS = (type(None), bool, int, float, complex, enum.Enum, pathlib.PurePath, torch.dtype, torch.device)
 _MOST_VALUES = 2000
 _HASHED = "sha256:"
+_ABSENT = "missing"
+_SENT = (type(None), bool, int, float)
 
 
-def describe_variables(modules: Iterable[str], names: Collection[str]) -> dict[str, str]:
-    """Returns a text for each setting in the modules and their classes, by a path such as cfg.OPTIONS['rate'].
+def pack_variables(modules: Collection[str], names: Collection[str], changes: CallerChanges) -> dict[str, Any]:
+    """Returns what `Comparison` needs of the caller's process, as JSON.
 
-    Only imported modules count, and only the variables that have one of the names.
+    Args:
+        modules: The own modules of the bundle. Only those that are imported count.
+        names: Those of the variables that count.
     """
-    found: dict[str, str] = {}
+    values: dict[str, str] = {}
+    touched: dict[str, list[str]] = {}
     for module in sorted(modules):
+        is_open = module.rpartition(".")[2] in changes.opened
         for path, value in _list_variables(module, names):
-            found |= _describe(path, value)
-    return found
-
-
-def compare_variables(packed: Mapping[str, str], here: Mapping[str, str]) -> list[str]:
-    """Returns a warning if variables had other values when the step was packed."""
-    changes = [
-        _describe_change(path, text, here[path]) for path, text in packed.items() if here.get(path, text) != text
+            described = _describe(path, value)
+            name = path.rpartition(".")[2]
+            is_mutable = not isinstance(value, (*_ATOMS, str, bytes, type, types.FunctionType))
+            is_whole = (is_mutable and name in changes.used) or is_open
+            own = [one for one in described if is_whole or changes.assigned & _split(one.removeprefix(module))]
+            touched.setdefault(module, []).extend(own)
+            values |= {one: text for one, text in described.items() if one in own or not _is_computed(text)}
+    libraries = [
+        [module, path, value if type(value) in _SENT else _describe_whole(value)]
+        for (module, path), value in sorted(changes.libraries.items())
     ]
+    return {"names": sorted(names), "values": values, "touched": touched, "libraries": libraries}
+
+
+class Comparison:
+    """Compares a worker's modules with the result of `pack_variables`.
+
+    Attributes:
+        refusals: The differences that the caller has made.
+        warnings: Those that the modules may have made themselves, for example with a time.
+    """
+
+    def __init__(self, packed: Mapping[str, Any], modules: Iterable[str]):
+        self._packed = packed
+        self._waiting = set(modules)
+        self._touched: Mapping[str, list[str]] = packed.get("touched", {})
+        self._refused: list[str] = []
+        self._others: list[str] = []
+
+    @property
+    def refusals(self) -> list[str]:
+        return _explain(self._refused, "Assign it inside main, or write it into its file")
+
+    @property
+    def warnings(self) -> list[str]:
+        return _explain(self._others, "To train with your value, make it an argument of main")
+
+    def align_libraries(self) -> None:
+        """Gives libraries the numbers and flags that the caller has assigned, and compares its other values."""
+        for module, path, value in self._packed.get("libraries", ()):
+            *owners, key = path.split(".")
+            holder = functools.reduce(getattr, owners, importlib.import_module(module))
+            if type(value) in _SENT:
+                setattr(holder, key, value)
+            elif (here := _describe_whole(getattr(holder, key)) if hasattr(holder, key) else _ABSENT) != value:
+                self._refused.append(_describe_change(f"{module}.{path}", value, here))
+
+    def compare_imported(self, is_late: bool = False) -> None:
+        """Compares the own modules that were imported since the last call.
+
+        Args:
+            is_late: True after the setup, which may have changed variables itself.
+        """
+        values = self._packed["values"]
+        for module in sorted(self._waiting & sys.modules.keys()):
+            self._waiting.remove(module)
+            here: dict[str, str] = {}
+            for path, value in _list_variables(module, set(self._packed["names"])):
+                here |= _describe(path, value)
+            touched = self._touched.get(module, [])
+            for path in dict.fromkeys([*touched, *(() if is_late else here)]):
+                if path in values and values[path] != here.get(path, _ABSENT):
+                    change = _describe_change(path, values[path], here.get(path, _ABSENT))
+                    (self._refused if path in touched else self._others).append(change)
+
+
+def _explain(changes: list[str], advice: str) -> list[str]:
     if not changes:
         return []
     others = f", and {len(changes) - 3} more variables differ" if len(changes) > 3 else ""
     return [
-        f"{'; '.join(changes[:3])}{others}. Workers import each of your files anew; "
-        "to train with your value, make it an argument of the module, or write it into its file"
+        f"{'; '.join(changes[:3])}{others}. Workers import each module anew, and don't run the top of your script. "
+        f'{advice}, or name main by its file, as in divco.run("train.py:main")'
     ]
+
+
+def _split(path: str) -> set[str]:
+    return set(re.findall(r"[^.\[\]']+", path))
+
+
+def _is_computed(text: str) -> bool:
+    """A module may draw its tensors at random, or round them differently in a worker."""
+    return text.startswith(f"{_HASHED}array")
+
+
+def _describe_whole(value: object) -> str:
+    found = _describe("", value)
+    return found[""] if len(found) == 1 else _hash([type(value).__name__, found])
+
+
+def _hash(value: object) -> str:
+    return _HASHED + hashlib.sha256(ascii(value).encode()).hexdigest()
 
 
 def _describe_change(path: str, packed: str, here: str) -> str:
@@ -63,20 +151,37 @@ def _list_variables(module: str, names: Collection[str]) -> Iterator[tuple[str, 
 
 
 def _describe(path: str, root: object) -> dict[str, str]:
-    """Describes a value, and the values in it. Those that are no settings, such as tensors, are left out."""
+    """Describes a value, and the values in it. Of an object that is no setting, only its class counts."""
     found = {}
     pending = [(path, root)]
     for path, value in pending:
         if isinstance(value, _ATOMS):
             found[path] = repr(value)
         elif isinstance(value, (str, bytes)):  # it could be a secret
-            found[path] = _HASHED + hashlib.sha256(ascii(value).encode()).hexdigest()
+            found[path] = _hash(value)
         elif isinstance(value, (type, types.FunctionType)):
             found[path] = stored_names.format_name(value)
         elif (members := _list_members(value)) is not None and len(pending) + len(members) <= _MOST_VALUES:
             found[path] = f"a {type(value).__name__} with {len(members)} entries"
             pending += [(path + key, member) for key, member in members]
+        else:
+            found[path] = _describe_other(value)
     return found
+
+
+def _describe_other(value: Any) -> str:
+    if type(value) is numpy.ndarray or (type(value) is torch.Tensor and value.is_cpu and not value.is_sparse):
+        return f"{_HASHED}array {tuple(value.shape)} {_hash(value.reshape(-1)[:_MOST_VALUES].tolist())}"
+    if isinstance(value, (set, frozenset)):
+        return _hash(sorted(repr(one) for one in value if isinstance(one, (*_ATOMS, str))))
+    if isinstance(value, (list, tuple, dict)):
+        parts = [*value.keys(), *value.values()] if isinstance(value, dict) else value
+        return _hash([one if isinstance(one, (*_ATOMS, str)) else type(one).__name__ for one in parts])
+    if isinstance(value, functools.partial):
+        return _describe_whole((value.func, value.args, value.keywords))
+    if isinstance(value, (types.BuiltinFunctionType, types.ModuleType)):
+        return str(value.__name__)
+    return f"a {type(value).__name__}"
 
 
 def _list_members(value: object) -> list[tuple[str, object]] | None:

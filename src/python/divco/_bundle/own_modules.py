@@ -67,7 +67,7 @@ class OwnModules:
         if path in self.texts:
             return
         text = self.texts[path] = pathlib.Path(path).read_bytes()
-        if (tree := _parse(text)) is None:  # that only matters if the step imports the file
+        if (tree := parse(text)) is None:  # that only matters if the step imports the file
             self.digests[path] = hashlib.sha256(text).hexdigest()
             return
 
@@ -79,7 +79,7 @@ class OwnModules:
         """Adds the imports inside a function of a script or a notebook. Call `add` afterwards."""
         file = code.co_filename
         if file not in self._scripts:
-            self._scripts[file] = _parse("".join(linecache.getlines(file)).encode())
+            self._scripts[file] = parse("".join(linecache.getlines(file)).encode())
         self.names.update(code.co_names)
         if tree := self._scripts[file]:
             for function in _list_functions(ast.walk(tree)):
@@ -99,6 +99,7 @@ class OwnModules:
         inner = [node for function in _list_functions(nodes) for node in ast.walk(function)]
         self.names.update(node.id for node in inner if isinstance(node, ast.Name))
         self.names.update(node.attr for node in inner if isinstance(node, ast.Attribute))
+        self.names.update(filter(str.isidentifier, _list_texts(inner)))  # for getattr
         self._pending += [name for node in nodes for name in _list_imports(node, package)]
         self._mentioned.update(_list_texts(nodes))
         if any(getattr(node, "id", None) in _DYNAMIC_IMPORTS or _is_dynamic_attribute(node) for node in nodes):
@@ -171,7 +172,7 @@ class OwnModules:
                 yield from (".".join([*parts, stem]).removesuffix(".__init__") for stem in stems)
 
 
-def _parse(text: bytes) -> ast.Module | None:
+def parse(text: bytes) -> ast.Module | None:
     """Returns None if a source file has errors."""
     with warnings.catch_warnings(), contextlib.suppress(SyntaxError, ValueError):
         warnings.simplefilter("ignore")

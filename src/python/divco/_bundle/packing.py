@@ -29,9 +29,10 @@ from typing import IO, Any
 import torch
 
 from divco._bundle import bundle, command_line, pickling, sources
+from divco._bundle.caller_changes import CallerChanges
 from divco._bundle.digests import find_store, hash_libraries, hash_stream, hash_value
 from divco._bundle.identity import CODE, DATA_TENSORS, DATA_VALUES, Identity
-from divco._bundle.module_variables import describe_variables
+from divco._bundle.module_variables import pack_variables
 from divco._bundle.own_modules import OwnModules
 from divco._bundle.reads import Reads
 from divco._core import messages, placement, switches, torchrun
@@ -52,11 +53,9 @@ class Packed:
 
     Attributes:
         value: What stands for it in a sweep: NAME@sha256:HASH.
-        warning: A warning about secrets in it. None if it has none.
     """
 
     value: str
-    warning: str | None
 
 
 @dataclasses.dataclass(frozen=True)
@@ -122,7 +121,14 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
             identity.add_data(request.data)
         own = _find_own_modules(identity, imported_files)
 
+    if request.is_step or not module:
+        _refuse_secrets(name, identity)
     observations = _list_observations(identity, own)
+    variables = None
+    if imported_files is None:  # otherwise, no code of a caller has run
+        variables = pack_variables(own.modules, own.names, CallerChanges(own.texts, name.rpartition(":")[2]))
+        assigned = {f"the variable {module}.{path}": str(value) for module, path, value in variables["libraries"]}
+        observations += bundle.to_observations("variable", assigned if request.is_step else {})
     if request.is_step:
         chosen = switches.list_chosen(values).items()
         observations += bundle.to_observations("source", {f"the switch {name}": str(one) for name, one in chosen})
@@ -148,9 +154,9 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "command_line": request.command_line,
         "switches": values if request.is_step else {},
         "names_other_gpu": any(map(_OTHER_GPU.fullmatch, identity.texts)),
+        "variables": variables,
+        "is_strict": True,
     }
-    if imported_files is None:  # otherwise, no code of a caller has run
-        contents["variables"] = {"names": sorted(own.names), "values": describe_variables(own.modules, own.names)}
     pickled = None if module else target
     objects = (dataclasses.replace(request.fit, step=pickled) if request.fit else pickled, request.data)
     code_files = {code.co_filename for code in identity.functions}
@@ -159,9 +165,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
     store = _Store()
     key = hash_value([description, contents, identity.ignored.hexdigest()])
     sha256 = store.find(key) or store.add(key, write)
-    return Packed(
-        f"{name}@sha256:{sha256}", _warn_of_secrets(name, identity) if request.is_step or not module else None
-    )
+    return Packed(f"{name}@sha256:{sha256}")
 
 
 def _name(step: Any) -> str:
@@ -282,14 +286,13 @@ def _list_observations(identity: Identity, own: OwnModules) -> list[messages.Obs
     return found
 
 
-def _warn_of_secrets(name: str, identity: Identity) -> str | None:
-    if not identity.secrets:
-        return None
-    return (
-        f"warning: {name} or its data hold the value of {format_names(sorted(identity.secrets))}, so everybody who "
-        "can read the results can read it; take it from os.environ inside the function that needs it. For a "
-        "LightningModule or a metric, also give its class instead of an instance"
-    )
+def _refuse_secrets(name: str, identity: Identity) -> None:
+    if identity.secrets:
+        raise StepError(
+            f"{name} or its data hold the value of {format_names(sorted(identity.secrets))}, which divco would store "
+            "with the results; take it from os.environ inside the function that needs it. For a LightningModule or a "
+            "metric, also give its class instead of an instance. If that is no secret, unset the variable"
+        )
 
 
 def _write(
@@ -399,5 +402,5 @@ def pack_alone(request: Request) -> messages.PackedCode:
     try:
         packed = pack(request, imported)
     except (Exception, SystemExit) as error:
-        return {"value": None, "warning": None, "error": _format_error(error)}
-    return {"value": packed.value, "warning": packed.warning, "error": None}
+        return {"value": None, "error": _format_error(error)}
+    return {"value": packed.value, "error": None}

@@ -20,6 +20,7 @@ from typing import Any
 import torch
 
 from divco._bundle import digests, environment
+from divco._bundle.late_reads import LateReads
 from divco._bundle.sources import Caller, find_caller
 from divco._bundle.stored_files import StoredFiles
 from divco._core import messages, torchrun
@@ -47,11 +48,13 @@ class Reads:
     Attributes:
         project: The folder to which the names of files in it are relative.
         has_asked_for_rank: True once the user's code has read a variable of torchrun. Those are no inputs.
+        late: The files that the training itself opens.
     """
 
     def __init__(self, project: str):
         self.project = project
         self.has_asked_for_rank = False
+        self.late = LateReads()
         self._files: dict[str, messages.StepRead] = {}
         self._variables: dict[str, messages.StepRead] = {}
         self._declared: list[messages.StepRead] = []
@@ -122,6 +125,19 @@ class Reads:
 
     def list_all(self) -> list[messages.StepRead]:
         return [*self._files.values(), *self._declared, *self._variables.values()]
+
+    def list_late(self) -> list[messages.StepRead]:
+        """Returns the files that only the training has opened. Libraries keep their own in hidden folders."""
+        return [
+            {"kind": "data_file", "name": self._name(path), "digest": digest or WRITTEN, "text": None, "seconds": None}
+            for path, digest in self.late.list_digests().items()
+            if path not in self._files and not self._is_hidden(path) and not _LIBRARY_FILES.search(path)
+        ]
+
+    def stamp_large_files(self) -> str:
+        """Returns a digest of the sizes and times of the files whose own digests don't cover every byte."""
+        large = [path for path, read in self._files.items() if read["digest"] != WRITTEN and digests.is_sampled(path)]
+        return digests.hash_value([(status.st_size, status.st_mtime_ns) for status in map(os.stat, large)])
 
     @contextlib.contextmanager
     def watch_variables(self) -> Iterator[None]:

@@ -84,7 +84,7 @@ def run_child(socket: int) -> None:
         progress.listen(functools.partial(channel.report_progress, connection))
         worker = create_worker(functools.partial(channel.announce, connection))
         with keep_visible_gpus(report_ignored_gpus):
-            channel.serve(connection, worker, worker.explain, lambda: worker.answering())
+            channel.serve(connection, worker, worker.explain)
 
 
 @functools.cache

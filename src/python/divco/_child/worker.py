@@ -6,23 +6,22 @@ After an error, the server ends the child.
 
 import contextlib
 import dataclasses
-import functools
 import os
 import sys
-from collections.abc import Callable
 from typing import Any
 
 import torch
 
-from divco._bundle import bundle, packing
+from divco._bundle import bundle, digests, packing
 from divco._child.checks.rehearsals import Rehearsals
-from divco._child.checks.spared_files import sparing_files
+from divco._child.data import whole_data
 from divco._child.data.examples import is_lost_worker
 from divco._child.data.loader_length import LengthCalls
 from divco._child.data.opening import OpenedData, open_data
 from divco._child.data.planning import Conditions
 from divco._child.data.source import Source
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
+from divco._child.files import journal, sparing
 from divco._child.handlers.checks import Checks
 from divco._child.handlers.dataset import Examples
 from divco._child.handlers.state import StateFiles
@@ -59,7 +58,7 @@ from divco._core.errors import (
 )
 from divco._core.placement import Redirection, get_own_gpu
 from divco._lightning.step import Length, LightningStep
-from divco._state import objects
+from divco._state import object_graph, objects
 from divco._state.live.state import State
 
 
@@ -86,6 +85,10 @@ class Worker(messages.Child):
 
     Args:
         announce: Sends the server a collective. None if this child never joins other shards.
+
+    Attributes:
+        cleanup: Closing it undoes what the worker has done to the process. A child never closes it.
+        keeps_new_files: True if the user debugs in this worker, and so may save something.
     """
 
     def __init__(self, announce: Announce | None = None) -> None:
@@ -93,8 +96,10 @@ class Worker(messages.Child):
         self._announce = announce
         self._link: Link | None = None
         self.device = Device("cpu")
-        self.answering: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
-        """Surrounds the answer to each request."""
+        self.cleanup = contextlib.ExitStack()
+        self.keeps_new_files = False
+        self._is_visit = False
+        self._setup = sparing.Setup()
         self._opened: _Opened | None = None
         self._length_calls = LengthCalls()
         self._known_reads: list[messages.StepRead] = []
@@ -144,7 +149,7 @@ class Worker(messages.Child):
         self._results = results
 
     def spare_files(self) -> None:
-        self.answering = functools.partial(sparing_files, set())
+        self._is_visit = True
 
     def read_again(self, *, bundle_file: int) -> list[str]:
         source = self._load_bundle(bundle_file)
@@ -188,30 +193,35 @@ class Worker(messages.Child):
         switches = Switches(precision, is_exact, threads)
         source = self._load_bundle(bundle_file)
         source.expect(self._known_reads, self._results, self._refusals)
+        trial = digests.hash_value([self._results, source.name, arguments, seed]) if self._link else None
+        sparing.enter_project(source.reads.project, trial)
+        if self._is_visit:
+            self.cleanup.enter_context(sparing.sparing_files(journal.VISIT, self.keeps_new_files))
         redirection = self._create_redirection()
         redirection.is_needed = source.names_other_gpu
         constructor = construction.Constructor(source, arguments, device, switches, redirection, Length(steps, epochs))
         self.collectives = Collectives(shards, self._link)
         seeds = SetupSeeds(seed)
-        with self.collectives.connected(), self._length_calls.watching(), seeds.watching():
-            module = constructor.create_module(self.collectives)
-            if source.names_local_rank():
-                redirection.is_needed |= self.collectives.shard != get_own_gpu() or not self.device.is_gpu
-            given = constructor.load_data(module) if reads_data else None
-        self._warn_of_ranks(source)
-        tested_versions.warn_of_others()
-        switches.enforce()
-        train = _create_source(module, given, batch_rows, dataloader_workers) if reads_data else None
+        with self._setup.running():
+            with self.collectives.connected(), self._length_calls.watching(), seeds.watching():
+                module = constructor.create_module(self.collectives)
+                if source.names_local_rank():
+                    redirection.is_needed |= self.collectives.shard != get_own_gpu() or not self.device.is_gpu
+                given = constructor.load_data(module) if reads_data else None
+            self._warn_of_collectives()
+            tested_versions.warn_of_others()
+            switches.enforce()
+            train = _create_source(module, given, batch_rows, dataloader_workers) if reads_data else None
 
-        self.device.start(is_exact)
-        with self.collectives.connected():
-            constructor.start(module)
-        step = Step(module, device)
-        with self.collectives.connected():
-            common = take_first_weights(step, self.collectives)
-            step.split.gather_checksums(self.collectives)
-        with source.watch(), redirection.applying(), self.collectives.connected():
-            optimizers = Optimizers(step)
+            self.device.start(is_exact)
+            with self.collectives.connected():
+                constructor.start(module)
+            step = Step(module, device)
+            with self.collectives.connected():
+                common = take_first_weights(step, self.collectives)
+                step.split.gather_checksums(self.collectives)
+            with source.watch(), redirection.applying(), self.collectives.connected():
+                optimizers = Optimizers(step)
         switches.enforce()
         if redirection.is_needed:
             torch.overrides._push_mode(redirection)  # for the rest of the process
@@ -232,6 +242,7 @@ class Worker(messages.Child):
             )
             with self.collectives.connected():
                 data = open_data(train, step, seeds, conditions, self.collectives)
+            self._refuse_wrong_result(constructor, data)
             source.reads.declare(data.samples.declared_files)
         self._opened = _Opened(source, constructor, step, switches, optimizers, common, data)
         self.device.release_host_memory()
@@ -251,6 +262,9 @@ class Worker(messages.Child):
     def list_reads(self) -> list[messages.StepRead]:
         return require(self._opened, after="open").source.reads.list_all()
 
+    def list_late_reads(self) -> list[messages.StepRead]:
+        return require(self._opened, after="open").source.reads.list_late()
+
     def checksum_tensors(self) -> str:
         return tensors.combine(tensors.checksum_each(self.step.tensors).values())
 
@@ -259,9 +273,17 @@ class Worker(messages.Child):
         data = require(opened.data, after="open")
         with data.feed.pausing():
             rows, sampled = data.samples.observe()
+            validated = vars(opened.step.module).get(objects.VALIDATION_LOADERS, [])
+            has_own_part = self.collectives.shards > data.feed.plan.turns
+            parts = whole_data.describe(data.samples, validated, has_own_part)
+        if not data.samples.declared:
+            stamps = {"the tensors and arrays of the setup": _stamp_arrays(opened.step)}
+            stamps["the large files of the setup"] = opened.source.reads.stamp_large_files()
+            parts += [{"name": name, "content": None, "stamp": stamp} for name, stamp in stamps.items()]
         libraries = bundle.to_observations("library", opened.source.describe_libraries())
         return {
             "items": libraries + bundle.to_observations("rows", rows),
+            "parts": parts,
             "sampled_rows": sampled,
             "has_declared_data": bool(data.samples.declared),
         }
@@ -272,7 +294,7 @@ class Worker(messages.Child):
         training = self._create_training(opened, data)
         state = State(opened.step, opened.optimizers, data.feed)
         rehearsals = Rehearsals(training, state)
-        self._training = Trainer(training, self.device)
+        self._training = Trainer(training, self.device, self._setup)
         self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._length_calls)
         self._state = StateFiles(self._training, state, self.device)
 
@@ -341,18 +363,26 @@ class Worker(messages.Child):
         kind = AloneError if self.collectives.made_up_at and not self._link else RaisedError
         return kind(f"{last}\n{text}", error)
 
-    def _warn_of_ranks(self, source: bundle.Bundle) -> None:
+    def _warn_of_collectives(self) -> None:
         if self.collectives.made_up_at:
             user_warnings.add(
                 f"calls a collective before the training, at {self.collectives.made_up_at}. load() sets up shard 0 "
                 "alone, so keep the result in a buffer if the loaded model needs it"
             )
+
+    def _refuse_wrong_result(self, constructor: construction.Constructor, data: OpenedData) -> None:
+        """Names all reasons at once. A process that only repeats a trial's steps has nothing to decide."""
+        source = constructor.source
+        lengths = self._length_calls.list_refusals(data.feed.source.list_loaders(), data.feed.plan.turns)
+        refusals = [*constructor.refusals, *lengths]
         if self.collectives.shards > 1 and (place := source.find_early_rank()):
-            user_warnings.add(
-                f"reads a variable of torchrun at {place}. Only your own process runs the top of your script, so all "
-                "shards get its value; read it in main, or name that function by its file, "
+            refusals.append(
+                f"{place} reads a variable of torchrun, but only your own process runs the top of your script, so all "
+                "shards would get its value; read it in main, or name that function by its file, "
                 'as in divco.run("train.py:main")'
             )
+        if refusals and source.is_strict and not self._is_visit:
+            raise StepError("\n".join(refusals))
 
     def _create_training(self, opened: _Opened, data: OpenedData) -> Runner:
         positions = Positions(opened.step)
@@ -367,6 +397,7 @@ class Worker(messages.Child):
             opened.common,
             data.inputs.check,
             Validation(opened.step, data.feed, opened.switches, positions, self.collectives.shard),
+            opened.source.reads.late.watching,
         )
 
     # The workers in the user's own process override the following methods.
@@ -379,6 +410,15 @@ class Worker(messages.Child):
 
     def _load_bundle(self, file: int) -> bundle.Bundle:
         return bundle.load(open(f"/proc/self/fd/{file}", "rb"))  # other children read it too, at other positions
+
+
+def _stamp_arrays(step: Step) -> str:
+    """The step may index data of its own. But it may also have uninitialized room, so a difference proves nothing."""
+    weights = object_graph.list_storages(step.tensors.values())
+    reached = [one for _, one in object_graph.walk({"": step.module}, is_complete=True)]
+    arrays = [one for one in reached if type(one) in object_graph.ARRAYS and one.ndim]
+    loose = [one for one in arrays if type(one) is not torch.Tensor or not object_graph.list_storages([one]) & weights]
+    return digests.hash_value(object_graph.stamp_each(loose))
 
 
 def _create_source(module: torch.nn.Module, data: object, batch_rows: int, workers: int | None) -> Source:

@@ -28,15 +28,21 @@ def explain_lost(trial: str, facts: Json) -> list[str]:
     return [f"{trial} {one['warning']}" for one in (facts.get("carried"), facts) if one and one.get("warning")]
 
 
-def compare_frozen(trial: str, live: Mapping[str, Tensor], checksums: Mapping[str, str]) -> list[str]:
-    """Returns a warning if tensors that a checkpoint leaves out aren't those of the training."""
+def compare_frozen(trial: str, live: Mapping[str, Tensor], checksums: Mapping[str, str], inexact: bool) -> list[str]:
+    """Raises RuntimeError if tensors that a checkpoint leaves out aren't those of the training.
+
+    With `inexact`, it returns that as a warning.
+    """
     changed = [name for name, checksum in tensors.checksum_each(live).items() if checksum != checksums[name]]
     if not changed:
         return []
-    return [
+    difference = (
         f"the frozen tensors {format_names(changed)} have other values or types than in the training of {trial}, and "
         "its checkpoints leave out large and quantized ones. If they come from files, use those of the training"
-    ]
+    )
+    if not inexact:
+        raise RuntimeError(f"{difference}; to load the module with these, pass inexact=True")
+    return [difference]
 
 
 def compare_attributes(trial: str, modules: Mapping[str, nn.Module], facts: Json, advice: str) -> list[str]:

@@ -28,13 +28,13 @@ _LOOP_ADVICE = "load() has run your setup again, so a time or the folder of a lo
 _GPU_ADVICE = 'The CPU has stood in for a GPU, and draws other random numbers; try load(device="cuda")'
 
 
-def load_step(trial: str, loading: Json, device: str | torch.device | None) -> nn.Module:
+def load_step(trial: str, loading: Json, device: str | torch.device | None, inexact: bool = False) -> nn.Module:
     """See `Trial.load`."""
     outline = loading["outline"]
     if device is None:
         default = torch.get_default_device()
         device = "cpu" if default.type == "meta" else default
-    loader = _Loader(str(torch.device(device)))
+    loader = _Loader(str(torch.device(device)), inexact)
     try:
         notices = loader.run(trial, loading)
     except StepError as error:
@@ -54,8 +54,9 @@ def load_step(trial: str, loading: Json, device: str | torch.device | None) -> n
 
 
 class _Loader(LocalWorker):
-    def __init__(self, device: str):
+    def __init__(self, device: str, inexact: bool):
         super().__init__()
+        self._inexact = inexact
         self._device = device
         self._redirection = Redirection(device if device.startswith("cuda") else "cpu")
 
@@ -87,11 +88,10 @@ class _Loader(LocalWorker):
             return notices
 
     def _load_weights(self, trial: str, weights: StoredFile, frozen: dict[str, str]) -> list[str]:
-        """Other frozen tensors are no error, as they are in a worker: this process may round random ones otherwise."""
         stored = [name for name in frozen if name in weights]
         _copy_weights(self.step, weights, stored)
         kept = {name: tensor for name, tensor in self.step.tensors.items() if name in frozen and name not in stored}
-        return comparison.compare_frozen(trial, kept, frozen)
+        return comparison.compare_frozen(trial, kept, frozen, self._inexact)
 
     def _load_found(self, trial: str, stored: StoredValues) -> list[str]:
         """A value that doesn't fit is no error: it may only belong to an object that only exists with the data."""

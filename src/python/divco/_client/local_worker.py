@@ -15,7 +15,7 @@ import torch
 import torch._dynamo
 
 from divco._bundle import bundle, stored_files
-from divco._child.checks.spared_files import sparing_files
+from divco._child.files import sparing
 from divco._child.process.device import Device
 from divco._child.training.exchange import process_group
 from divco._child.training.generators import Generators
@@ -33,6 +33,7 @@ _ATTRIBUTES = [
     (torch.fx.experimental._config, "use_duck_shape"),
     (importlib.machinery.SourceFileLoader, "get_code"),
     *stored_files.REPLACED,
+    *sparing.REPLACED,
     (sys, "stdout"),
     (sys, "stderr"),
 ]
@@ -44,18 +45,14 @@ class LocalWorker(Worker):
 
     Args:
         using: The user's class, function or instance. None for the code that the trial has run.
-
-    Attributes:
-        cleanup: Closing it undoes what the worker has done to the process.
     """
 
     def __init__(self, using: Any = None):
         super().__init__()
         self._using = using
-        self.cleanup = contextlib.ExitStack()
+        self.spare_files()
 
     def _create_device(self, name: messages.ChildDevice) -> Device:
-        self.cleanup.enter_context(sparing_files())
         self.cleanup.enter_context(preserve_process(name))
         self.cleanup.enter_context(_imitate_child(name))
         device = Device(name)

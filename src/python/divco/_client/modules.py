@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from divco._program import InputError, Message, has_arguments, write_notice
+from divco._program import InputError, Message, has_arguments
 
 if TYPE_CHECKING:
     from torch.nn import Module
@@ -80,6 +80,4 @@ def _pack(request: Request, field: str = "trial.module") -> str:
         packed = pack(request)
     except StepError as error:
         raise InputError(str(error), [Message("error", str(error), field)]) from error.__cause__
-    if packed.warning:
-        write_notice(packed.warning)
     return packed.value

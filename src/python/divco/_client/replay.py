@@ -45,6 +45,7 @@ class Replayer(LocalWorker):
         if self._shard not in range(shards):
             raise ValueError(f"shard: expected a number below {shards}, the number of shards, but found {self._shard}")
 
+        self.keeps_new_files = self._using is not None or before is not None
         *setup, training = recorded
         with self.cleanup:
             for message in setup:

@@ -398,12 +398,13 @@ class Trial:
         If its other methods name a GPU, choose that one.
 
         Raises InputError for a built-in task and for code that you don't trust, and any exception of the constructor.
+        Unless you pass `inexact=True`, it also refuses weights that aren't those which the trial has measured.
         """
         from divco._client.loading import load_step
 
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
-            return load_step(self.id, self._use_checkpoint("load", at_step, *options), device)
+            return load_step(self.id, self._use_checkpoint("load", at_step, *options), device, inexact)
 
     @suggest(step="at_step")
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:

@@ -39,13 +39,15 @@ _BUILT_IN_NETWORKS = ("generator", "discriminator")
 _Value = TypeVar("_Value")
 
 
-def load_export(folder: AnyPath, /, *modules: Any, trust_code: bool = False, **networks: Any) -> None:
+def load_export(
+    folder: AnyPath, /, *modules: Any, trust_code: bool = False, inexact: bool = False, **networks: Any
+) -> None:
     """Loads a folder from `Trial.export` into modules that you have built. It imports nothing from there.
 
     For a loop, give the result of `main`, its only network, or networks by their names, as in `G=module`.
     For a built-in task, give its generator; with `ema_decay`, it gets the averaged weights.
-    A module also gets its extra state and its small frozen tensors. You get a warning if its other attributes or its
-    large frozen tensors differ from those of the training.
+    A module also gets its extra state and its small frozen tensors. You get a warning if its other attributes differ
+    from those of the training. If its large frozen tensors differ, you need `inexact=True`.
 
     If somebody else has trained or exported it, the modules only get their tensors, and you get a warning about any
     other state. That state can change what your code calls, so it needs `trust_code=True`.
@@ -53,7 +55,7 @@ def load_export(folder: AnyPath, /, *modules: Any, trust_code: bool = False, **n
     Raises ValueError if the trial has no such network, and RuntimeError if a module has other tensors.
     Your modules then stay as they were.
     """
-    Export(folder, str(folder), trust_code).load(modules, networks)
+    Export(folder, str(folder), trust_code, inexact).load(modules, networks)
 
 
 class Export:
@@ -63,9 +65,10 @@ class Export:
         facts: The content of module.json: see PythonStepExport.cs. Empty for a built-in task.
     """
 
-    def __init__(self, folder: AnyPath, trial: str, trust_code: bool = False):
+    def __init__(self, folder: AnyPath, trial: str, trust_code: bool = False, inexact: bool = False):
         paths = sorted(path for path in pathlib.Path(folder).iterdir() if path.is_file())
         self._trial = trial
+        self._inexact = inexact
         self._files = {file.stem: file for file in paths if file.suffix == ".safetensors"}
         self._is_trusted = trust_code or _STATE not in self._files or _is_marked(self._files[_STATE])
         self._state = read_file(self._files.pop(_STATE)) if _STATE in self._files else {}
@@ -168,7 +171,7 @@ class Export:
                 f"Only in the module: {format_names(missing) or 'none'}. "
                 f"Only in the trial: {format_names(result.unexpected_keys) or 'none'}. {advice}"
             )
-        return comparison.compare_frozen(self._trial, kept, frozen)
+        return comparison.compare_frozen(self._trial, kept, frozen, self._inexact)
 
     def _load_state(self, module: nn.Module, place: str, undo: contextlib.ExitStack) -> list[str]:
         """Loads the buffers that a state_dict leaves out, the declared state and the extra state."""

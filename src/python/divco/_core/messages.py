@@ -33,6 +33,7 @@ Name = Literal[
     "describe_python",
     "expect",
     "join",
+    "list_late_reads",
     "list_reads",
     "observe",
     "open",
@@ -286,8 +287,15 @@ class Observation(TypedDict):
     value: str
 
 
+class DataPart(TypedDict):
+    name: str
+    content: str | None
+    stamp: str | None
+
+
 class ObservedStep(TypedDict):
     items: list[Observation]
+    parts: list[DataPart]
     sampled_rows: int
     has_declared_data: bool
 
@@ -332,7 +340,6 @@ class PythonStepDefinition(TypedDict):
 
 class PackedCode(TypedDict):
     value: str | None
-    warning: str | None
     error: str | None
 
 
@@ -346,6 +353,8 @@ class SetupRole(Protocol):
     def expect(self, *, reads: list[StepRead], results: str | None, refusals: dict[str, str]) -> None: ...
 
     def join(self, *, window_file: File, shard: int, shards: int, shares_device: bool) -> None: ...
+
+    def list_late_reads(self) -> list[StepRead]: ...
 
     def list_reads(self) -> list[StepRead]: ...
 
@@ -529,6 +538,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "describe_python": lambda child: child.describe_python,
     "expect": lambda child: child.expect,
     "join": lambda child: child.join,
+    "list_late_reads": lambda child: child.list_late_reads,
     "list_reads": lambda child: child.list_reads,
     "observe": lambda child: child.observe,
     "open": lambda child: child.open,

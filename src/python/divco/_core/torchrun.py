@@ -35,15 +35,21 @@ NAMES = frozenset(list_variables(rank=0, ranks=1))
 
 
 def find_top_level_read(source: bytes) -> int | None:
-    """Returns the first line outside all functions that assigns a value from a rank or from the number of ranks."""
+    """Returns the first line outside all functions that assigns a value from a rank or from the number of ranks.
+
+    It leaves out a variable that nothing reads.
+    """
     try:
         waiting: list[ast.AST] = [ast.parse(source)]
     except SyntaxError:  # a notebook's cell may have magics
         return None
+    read = {node.id for node in ast.walk(waiting[0]) if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Load)}
     for node in waiting:
         if isinstance(node, (ast.Assign, ast.AnnAssign)) and node.value:
             texts = [part.value for part in ast.walk(node.value) if isinstance(part, ast.Constant)]
-            if any(text in NAMES and str(text).endswith(("RANK", "SIZE")) for text in texts):
+            targets = node.targets if isinstance(node, ast.Assign) else [node.target]
+            is_read = any(not isinstance(target, ast.Name) or target.id in read for target in targets)
+            if is_read and any(text in NAMES and str(text).endswith(("RANK", "SIZE")) for text in texts):
                 return node.lineno
         elif not isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
             waiting += ast.iter_child_nodes(node)

@@ -1,7 +1,8 @@
 """The objects that every new copy of a step has, and the rule for what a state may hold.
 
 A state holds data: numbers, strings, tensors, arrays and plain containers. It can refer to the objects and functions
-that the constructor has created, and change their data. It only creates plain objects of the classes in its links.
+that the constructor has created, and change their data. It only creates plain objects of the classes in its links,
+and layers like those in its links. Any other object comes back as a placeholder.
 """
 
 import collections

@@ -9,10 +9,11 @@ from torch import Tensor, nn
 
 from divco._core import split, tensors
 from divco._core.compiled import respell
+from divco._core.lost import Lost
 from divco._state import objects
 from divco._state.captured import is_same_form
 from divco._state.catalog import Catalog, Names
-from divco._state.encoding import Node, can_create
+from divco._state.encoding import Node, can_copy, can_create
 from divco._state.values import CONVERTERS, NUMBERS
 from divco._state.views import create_view
 
@@ -39,6 +40,8 @@ class Decoder:
     def _decode(self, node: Node) -> Any:
         if "value" in node:
             return _PARSERS[node["value"]](node["content"])
+        if "lost" in node:
+            return Lost(*map(str, node["lost"]))
         if "same" in node:
             return self._packs[node["same"]][node["index"]] if "index" in node else self._by_id[node["same"]]
         if "link" in node:
@@ -84,6 +87,11 @@ class Decoder:
         if "new" in node:
             value = self._create(node)
             kind = type(value)
+        elif "like" in node:
+            kind = type(self._catalog.links.objects[node["like"]])
+            if not can_copy(kind):
+                raise ValueError(f"it creates a layer like {node['like']!r:.100}")
+            value = object.__new__(kind)
         elif value is None or objects.name_class(kind) != node["class"]:
             kind = _find_data_class(node["class"])
             if issubclass(kind, (tuple, frozenset)):

@@ -22,6 +22,7 @@ from divco._core import split, tensors
 from divco._core.compiled import join, unwrap
 from divco._state import objects
 from divco._state.catalog import LAYER_INTERNALS
+from divco._state.library_places import is_of_library
 
 Description = str | list[float]
 """A string, or for a tensor, a weighted sum and the norm of its values. Unlike a checksum, these survive rounding."""
@@ -122,7 +123,12 @@ def _list_parts(value: Any) -> Iterable[tuple[object, object]]:
         return [] if _is_closed(value) else filled
     if _is_closed(type(value)) or isinstance(value, (type, enum.Enum, Tensor, torch.utils.data.Dataset)):
         return []
-    return [] if isinstance(value, types.ModuleType) else _list_parts(objects.read_attributes(value))
+    if isinstance(value, types.ModuleType):
+        return []
+    attributes = objects.read_attributes(value)
+    if attributes and is_of_library(type(value)):  # it may keep a hash or an id for itself
+        attributes = {name: part for name, part in attributes.items() if not name.startswith("_")}
+    return _list_parts(attributes)
 
 
 def _list_defaults(module: nn.Module) -> dict[str, object]:

@@ -10,6 +10,8 @@ None, numbers and strings stand for themselves. Any other value is a node with s
     split             for a DTensor, the link of a weight that's split like it
     class             the name of an object's class. The node has its `keys`, its `items`, and each `.attribute`
     new               for an object that the training has created, the link of its class
+    like              for a layer that the training has created, such as a copy, the link of one of its class
+    lost              the place and the kind of an object that no checkpoint holds, for its placeholder
     is_unwrapped      marks the original of a module that the state otherwise holds in torch.compile's wrapper
     value             the name of an immutable type, with its `content`
 
@@ -17,16 +19,17 @@ Items of one form are packed, so that a long log or a pool costs no Python code 
 """
 
 import collections
+import functools
 import itertools
 import operator
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import numpy
 import torch
 from torch import Tensor, nn
 
-from divco._core import split, tensors
+from divco._core import lost, split, tensors
 from divco._core.compiled import unwrap
 from divco._core.errors import StepError
 from divco._state import objects
@@ -63,6 +66,10 @@ class Encoder:
         originals: The objects to restore in place.
         stacks: True to pack tensors of any size, which copies them. Otherwise, only single numbers are packed.
         views: Finds the tensors that stay views. None to store the values of all.
+
+    Attributes:
+        name_lost: Returns the name for the placeholder of a path. None to raise UnstorableError instead.
+        replaced: The objects that have got a placeholder, by their paths.
     """
 
     def __init__(
@@ -73,6 +80,8 @@ class Encoder:
         stacks: bool = True,
         views: Views | None = None,
     ):
+        self.name_lost: Callable[[str], str] | None = None
+        self.replaced: dict[str, object] = {}
         self._views = views or Views(Names())
         self._catalog = catalog
         self._originals = originals
@@ -106,9 +115,21 @@ class Encoder:
             return {"value": kind.__name__, "content": CONVERTERS[kind][0](value)}
         if kind in NUMBERS.values():
             return {"value": value.dtype.name, "content": value.item()}
+        if kind in (lost.Lost, lost.LostLayer):
+            return {"lost": list(lost.describe(value))}
         if reference := self._find_reference(value):
             return reference
+        try:
+            return self._encode_content(value, path)
+        except UnstorableError as error:
+            if self.name_lost is None or error.value is not value or id(value) in self._originals.by_id:
+                raise
+        self._seen.pop(id(value), None)
+        self.replaced[path] = value
+        return {"lost": [self.name_lost(path), f"a {objects.name_class(kind)}"]}
 
+    def _encode_content(self, value: Any, path: str) -> Node:
+        kind = type(value)
         node: Node = {"origin": None}
         if not isinstance(value, (tuple, frozenset)) or kind not in objects.DATA_CLASSES:
             node["origin"] = self._originals.by_id.get(id(value))
@@ -123,6 +144,8 @@ class Encoder:
 
     def encode_attributes(self, value: object, path: str) -> Node:
         attributes = objects.read_attributes(value, self._catalog.get_hidden(value))
+        if issubclass(type(value), nn.RNNBase) and id(value) not in self._catalog.links.by_id:
+            attributes["_flat_weight_refs"] = [None] * len(attributes["_flat_weights"])  # they only notice swaps
         return {f".{name}": self.encode(part, f"{path}.{name}") for name, part in attributes.items()}
 
     def encode_copy(self, value: Any, path: str) -> Any:
@@ -148,15 +171,24 @@ class Encoder:
             node["id"] = self._ids
         return node["id"]
 
+    @functools.cached_property
+    def _layers(self) -> dict[type, str]:
+        """The link of one layer for each class whose copies a checkpoint may create."""
+        links = reversed(self._catalog.links.objects.items())
+        return {type(one): link for link, one in links if issubclass(type(one), nn.Module) and can_copy(type(one))}
+
     def _encode_object(self, value: Any, path: str) -> Node:
         kind: type = type(value)
         name = objects.name_class(kind)
         node: Node = {"class": name}
         if kind not in objects.DATA_CLASSES and id(value) not in self._originals.by_id:
-            if id(kind) not in self._catalog.links.by_id or not can_create(kind):
+            if self.name_lost and kind in self._layers:
+                node["like"] = self._layers[kind]
+            elif id(kind) in self._catalog.links.by_id and can_create(kind):
+                node["new"] = self._catalog.links.by_id[id(kind)]
+            else:
                 raise UnstorableError(path, f"a {name} that wasn't there before the training", value)
-            node["new"] = self._catalog.links.by_id[id(kind)]
-        if not objects.is_plain(kind):
+        if not objects.is_plain(kind) or (is_opaque(kind) and kind not in objects.DATA_CLASSES):
             raise UnstorableError(path, f"a {name}", value)
         if isinstance(value, collections.deque):
             node["maxlen"] = value.maxlen
@@ -231,7 +263,12 @@ class Encoder:
         return {"tensor": self._keep(torch.from_numpy(array.copy()), path), "is_array": True}
 
     def _keep(self, tensor: Tensor, path: str) -> str:
-        tensors.describe(path, tensor)  # refuses what a file can't hold
+        try:
+            tensors.describe(path, tensor)
+        except StepError as error:
+            if self.name_lost is None:
+                raise
+            raise UnstorableError(path, "a tensor without a form in files", tensor) from error
         return tensors.add_named(self._tensors, PREFIX + path, tensor)
 
 
@@ -241,6 +278,12 @@ def can_create(kind: type) -> bool:
     return (
         objects.is_plain(kind) and not is_pytorchs and not objects.is_standard(kind.__module__) and not is_opaque(kind)
     )
+
+
+def can_copy(kind: type) -> bool:
+    """Returns True for a class of layers that consist of their attributes, unlike the wrappers of a process."""
+    is_wrapper = str(kind.__module__).startswith(("torch.nn.parallel.", "torch.distributed.", "divco."))
+    return not is_wrapper and objects.is_plain(kind) and not is_opaque(kind) and issubclass(kind, nn.Module)
 
 
 def _are_records(items: list[Any]) -> bool:

@@ -18,12 +18,14 @@ from torch import Tensor, nn
 from divco._core import split, tensors
 from divco._core.compiled import join, strip_key
 from divco._core.errors import ChangedError, StepError
+from divco._core.lost import Lost, LostLayer
 from divco._state import objects
 from divco._state.captured import format_tree, parse_tree, refusing_damage
 from divco._state.catalog import HOOKS, Names
 from divco._state.declared import ABSENT_NODE, create_catalog
 from divco._state.decoding import Decoder
 from divco._state.encoding import PREFIX, Encoder, UnstorableError
+from divco._state.library_places import LibraryPlaces
 from divco._state.object_graph import Change, Snapshot
 from divco._state.places import ABSENT
 from divco._state.views import Views
@@ -71,13 +73,16 @@ class Saved:
     Attributes:
         tensors: The tensors of the nodes. Most are live.
         live: The objects whose content it holds.
-        unsaved: For each changed place that it lacks, the object there that isn't data.
+        unsaved: For each changed place that it lacks, the object there that isn't data. These are objects of the
+            setup, such as a queue, so no placeholder can stand for them.
+        replaced: The paths at which it has placeholders, or the values of the setup in place of a library's cache.
     """
 
     nodes: dict[str, Any]
     tensors: dict[str, Tensor]
     live: list[Any]
     unsaved: dict[str, object]
+    replaced: list[str] = dataclasses.field(default_factory=list)
 
     def list_file_tensors(self) -> dict[str, Tensor]:
         """Returns what the optimizer's file gets."""
@@ -98,6 +103,7 @@ class FoundValues:
 
     def __init__(self, module: nn.Module, first: Snapshot, device: str, is_training: bool, inside: str | None = None):
         self._first = first
+        self._libraries = LibraryPlaces(first.reached)
         self._catalog = create_catalog(module, device, () if is_training else None, inside or "", has_state=True)
         self._weights = Names()
         for link, value in self._catalog.links.objects.items():
@@ -123,22 +129,35 @@ class FoundValues:
 
         # The keys of hooks count up in each process.
         layers = [value for _, value in first.reached if issubclass(type(value), nn.Module)]
+        self._layer_tables = {id(layer._modules) for layer in layers}
         self._writable -= {id(vars(layer).get(name)) for layer in layers for name in _HOOK_TABLES}
 
-    def encode(self, changes: Iterable[Change], secrets: Sequence[str]) -> Saved:
-        """Leaves out each place with a value that isn't data, or that has a secret."""
+    def encode(
+        self, changes: Iterable[Change], secrets: Sequence[str], name_lost: Callable[[str], str] | None = None
+    ) -> Saved:
+        """Replaces each secret with a placeholder.
+
+        Args:
+            name_lost: Returns the name for the placeholder of an object that isn't data. None to leave its place out.
+        """
         places = self._list_places(changes)
         unsaved = {name: one.holder for name, one in places.items() if id(one.holder) not in self._writable}
-        left_out = set(unsaved)
+        dispensable = {name for name, one in places.items() if self._libraries.is_dispensable(name, one)}
 
         # Nodes refer to earlier ones, so it begins again without those that have failed.
         while True:
-            saved = self._encode({name: one for name, one in places.items() if name not in left_out})
-            failed = [*saved.unsaved, *(name for name, node in saved.nodes.items() if _holds_any(node, secrets))]
+            kept = {name: one for name, one in places.items() if name not in unsaved}
+            saved = self._encode(kept, dispensable, name_lost)
+            if not saved.unsaved:
+                break
             unsaved |= saved.unsaved
-            left_out.update(failed)
-            if not failed:
-                return dataclasses.replace(saved, unsaved=unsaved)
+        for name, node in saved.nodes.items():
+            if secrets and _holds_any(node, secrets):
+                node[-1] = _hide_secrets(node[-1], secrets, name_lost(name) if name_lost else name)
+        saved.replaced += [name for name in unsaved if name in dispensable]
+        return dataclasses.replace(
+            saved, unsaved={name: one for name, one in unsaved.items() if name not in dispensable}
+        )
 
     def list_missing(self, stored: StoredValues) -> list[str]:
         """Returns the places that these objects lack."""
@@ -155,6 +174,8 @@ class FoundValues:
             for link, key, node in stored.nodes.values():
                 if link in writable.objects and not decoder.is_kept(node):
                     value = ABSENT if node == ABSENT_NODE else decoder.decode(node)
+                    if type(value) is Lost and id(writable.objects[link]) in self._layer_tables:
+                        value = LostLayer(value)
                     if key is not None:
                         self._first.write(writable.objects[link], key, value)
 
@@ -192,7 +213,9 @@ class FoundValues:
                 places[name] = change
         return places
 
-    def _encode(self, places: Mapping[str, Change]) -> Saved:
+    def _encode(
+        self, places: Mapping[str, Change], dispensable: Container[str], name_lost: Callable[[str], str] | None
+    ) -> Saved:
         links = self._catalog.links.by_id
         originals = Names()
         for change in places.values():
@@ -202,6 +225,7 @@ class FoundValues:
         saved = Saved({}, {}, [], {})
         encoder = Encoder(self._catalog, originals, saved.tensors, views=Views(self._weights))
         for name, change in places.items():
+            encoder.name_lost = None if name in dispensable else name_lost
             try:
                 node = ABSENT_NODE if change.new is ABSENT else encoder.encode(change.new, name)
             except (StepError, RecursionError) as error:
@@ -209,6 +233,7 @@ class FoundValues:
             else:
                 saved.nodes[name] = [links[id(change.holder)], change.key, node]
         saved.live = encoder.list_objects()
+        saved.replaced = list(encoder.replaced)
         return saved
 
 
@@ -244,5 +269,15 @@ def _strip(path: str) -> str:
 
 
 def _holds_any(node: object, texts: Sequence[str]) -> bool:
-    encoded = json.dumps(node) if texts else ""
+    encoded = json.dumps(node)
     return any(text in encoded for text in texts)
+
+
+def _hide_secrets(node: Any, secrets: Sequence[str], place: str) -> Any:
+    if not _holds_any(node, secrets):
+        return node
+    if type(node) is list:
+        return [_hide_secrets(part, secrets, place) for part in node]
+    if type(node) is dict and "value" not in node:
+        return {key: _hide_secrets(part, secrets, place) for key, part in node.items()}
+    return {"lost": [place, "a text with the value of a secret environment variable"]}

@@ -27,6 +27,7 @@ ARRAYS = (Tensor, numpy.ndarray)
 
 _ATOMS = frozenset({bool, int, float, complex, str, bytes, type(None)})
 _SEQUENCES = (list, collections.deque, set, bytearray)
+_CONTAINERS = (dict, list, tuple, collections.deque, set, frozenset)
 _MEMO = type(functools.cache(len))
 
 _OPAQUE_PACKAGES = sys.stdlib_module_names - {"argparse", "collections", "types"} | {
@@ -48,17 +49,17 @@ _OPAQUE_MODULES = (
 
 _MOST_ITEMS = 10_000
 _SAMPLED_ITEMS = 100
-"""A larger container holds data, such as a million captions. The walk enters only its first items."""
+"""A larger container usually holds data, such as a million captions. A search only enters its first items."""
 
 _MANY_OBJECTS = 50_000
 _LONG_LIST = 256
-"""Data can also come in many parts. So a walk that has found many objects enters only the first item of long lists."""
+"""Data can come in many parts. So a search that has found many objects only enters the first item of long lists."""
 
 _MOST_COPIED_BYTES = 256 << 20
 """A snapshot copies loose tensors and arrays up to this size in all, the smallest first."""
 
 _MOST_READ_BYTES = 1 << 30
-"""A larger array may be a file with all the data, so `_stamp_each` only reads `_SAMPLED` values of it."""
+"""A larger array may be a file with all the data, so `stamp_each` only reads `_SAMPLED` values of it."""
 
 _SAMPLED = 1024
 _QUEUES: tuple[type, ...] = (queue.Queue, queue.LifoQueue, queue.PriorityQueue)
@@ -76,12 +77,16 @@ def walk(
     the global variables that its code names. It leaves out the loaders of a `divco.Loop`.
 
     Args:
-        is_complete: False to let the first item stand for a long list in a huge graph.
+        is_complete: False for a search, which enters no set, and lets some items stand for a long container.
         enter: Replaces `list_parts`.
     """
     seen: dict[int, object] = {}
     waiting: collections.deque[tuple[str, Any]] = collections.deque(roots.items())
-    while waiting:
+    hashed: collections.deque[tuple[str, Any]] = collections.deque()
+    while waiting or hashed:
+        if not waiting:  # sets come last, because any other path is a better name
+            waiting.extend(_list_hashed(*hashed.popleft(), seen))
+            continue
         path, value = waiting.popleft()
         value = unwrap(value)
         if type(value) not in _ATOMS and id(value) not in seen:
@@ -91,6 +96,33 @@ def walk(
             yield path, value
             is_data = type(value) is list and len(value) > _LONG_LIST and len(seen) + len(waiting) > _MANY_OBJECTS
             waiting.extend((enter or list_parts)(path, value[:1] if is_data and not is_complete else value))
+            if is_complete and not enter and issubclass(type(value), _CONTAINERS):
+                waiting.extend(_list_later_items(path, value))
+                hashed.extend([(path, value)] if issubclass(type(value), (dict, set, frozenset)) else ())
+
+
+def _list_later_items(path: str, container: Any) -> Parts:
+    """Returns the items of a long container that `list_parts` leaves out, except for those that can't change."""
+    kind: type = type(container)
+    base = objects.find_container(kind)
+    if base in (set, frozenset) or base.__len__(container) <= _MOST_ITEMS:
+        return []
+    items = dict.items(container) if issubclass(kind, dict) else enumerate(base.__iter__(container))
+    later = itertools.islice(enumerate(items), _SAMPLED_ITEMS, None)
+    return [(f"{path}.{key if type(key) in _ATOMS else at}", item) for at, (key, item) in later if not _is_fixed(item)]
+
+
+def _list_hashed(path: str, container: Any, seen: Collection[int]) -> Parts:
+    """Returns the members of a set or the keys of a dictionary, in an order that's the same in all processes."""
+    kind: type = type(container)
+    members = [one for one in objects.find_container(kind).__iter__(container) if not _is_fixed(one)]
+    new = [one for one in members if id(one) not in seen]
+    ordered = new if issubclass(kind, dict) else sorted(new, key=objects.describe_content)
+    return [(f"{path}.keys.{at}", one) for at, one in enumerate(ordered)]
+
+
+def _is_fixed(value: Any) -> bool:
+    return type(value) in _ATOMS or (type(value) is tuple and _ATOMS.issuperset(map(type, value)))
 
 
 def list_parts(path: str, value: Any) -> Parts:
@@ -171,6 +203,8 @@ def _list_instance_parts(path: str, value: Any) -> Parts:
         return children if is_scripted else [*children, *registered, (path, vars(value)), (path, kind)]
     if is_opaque(kind):
         return []
+    if str(kind.__module__) == "pandas.core.internals.managers":  # an extension has the columns of a table
+        return _name_parts(path, enumerate(block.values for block in value.blocks))
     slots = _name_parts(path, _read_slots(value).items())
     return [*slots, (path, get_attributes(value)), (path, kind)]
 
@@ -265,7 +299,7 @@ class Snapshot:
         ignored: Tensors whose memory the snapshot leaves alone, even through a view such as spectral_norm keeps.
         seeded: Generators whose states another part of the state has.
         list_needed: Returns the tensors and arrays that get a copy, whatever their size.
-        enter: See `walk`.
+        enter: See `walk`. Without it, the walk is complete.
         copies_arrays: False to only notice the changes of tensors and arrays.
 
     Attributes:
@@ -285,7 +319,7 @@ class Snapshot:
     ):
         taken = list_storages(ignored)
         skipped = set(map(id, seeded))
-        self.reached = list(walk(roots, enter=enter))
+        self.reached = list(walk(roots, is_complete=enter is None, enter=enter))
         self.owners = {id(table): value for _, value in self.reached for table in list_tables(value)}
         self.uncopied: Parts = []
         self._copies: dict[int, _Copy] = {}
@@ -308,17 +342,17 @@ class Snapshot:
                 self._arrays.append(_copy_array(path, array))
             else:
                 self.uncopied.append((path, array))
-        self._stamps = _stamp_each(self.list_arrays())
-        self._uncopied_stamps = _stamp_each([value for _, value in self.uncopied])
+        self._stamps = stamp_each(self.list_arrays())
+        self._uncopied_stamps = stamp_each([value for _, value in self.uncopied])
 
     def list_changes(self) -> list[Change]:
-        stamps = zip(self._arrays, self._stamps, _stamp_each(self.list_arrays()))
+        stamps = zip(self._arrays, self._stamps, stamp_each(self.list_arrays()))
         arrays = [change for change, old, new in stamps if old != new]
         return [change for copy in self._copies.values() if copy.may_differ() for change in copy.compare()] + arrays
 
     def list_irreversible(self) -> Parts:
         """Returns those of `uncopied` that have changed."""
-        stamps = zip(self.uncopied, self._uncopied_stamps, _stamp_each([value for _, value in self.uncopied]))
+        stamps = zip(self.uncopied, self._uncopied_stamps, stamp_each([value for _, value in self.uncopied]))
         return [named for named, old, new in stamps if old != new]
 
     def restore(self) -> None:
@@ -335,13 +369,6 @@ class Snapshot:
     def list_arrays(self) -> list[object]:
         """Returns the tensors and arrays of which it has a copy."""
         return [change.holder for change in self._arrays]
-
-    def list_sampled(self) -> Parts:
-        """Returns the long containers of which the walk has only entered the first items."""
-        long = [(path, one) for path, one in self.reached if type(one) in (dict, list) and len(one) > _LONG_LIST]
-        known = {id(value) for _, value in self.reached} if long else set()
-        lasts = [next(reversed(one.values() if type(one) is dict else one)) for _, one in long]
-        return [named for named, last in zip(long, lasts) if type(last) not in _ATOMS and id(last) not in known]
 
 
 def list_tables(value: Any) -> list[object]:
@@ -394,7 +421,7 @@ def _copy_array(path: str, array: Any) -> Change:
     return Change(path, array, functools.partial(numpy.copyto, array, array.copy()))
 
 
-def _stamp_each(values: list[Any]) -> list[str]:
+def stamp_each(values: list[Any]) -> list[str]:
     """Returns a text for each tensor, array or queue, which changes with its content. A GPU waits only once."""
     contents = dict(enumerate(_choose_content(split.get_part(value)) for value in values))
     checksums = tensors.checksum_each({key: one for key, one in contents.items() if isinstance(one, Tensor)})

@@ -64,6 +64,7 @@ VALIDATION_LOADERS = "_divco_validation_loaders"
 
 _PLAIN_BASES = (object, types.SimpleNamespace, collections.defaultdict, torch.Size, *CONTAINERS)
 _HEAP_TYPE = 1 << 9
+_DESCRIBED_ITEMS = 64
 
 
 def is_standard(module: object) -> bool:
@@ -225,8 +226,33 @@ def read_items(value: Any) -> tuple[list[Any] | None, list[Any]]:
     if isinstance(value, dict):
         return list(base.keys(value)), list(base.values(value))
     if isinstance(value, (set, frozenset)):
-        return None, sorted(value, key=repr)
+        return None, sorted(value, key=describe_content)
     return None, list(base.__iter__(value))
+
+
+def describe_content(value: Any, depth: int = 4) -> str:
+    """Returns a text without addresses, by which the members of a set get the same order in all processes."""
+    kind: type = type(value)
+    base = find_container(kind)
+    if kind in ATOMS or kind is bytes or issubclass(kind, (enum.Enum, pathlib.PurePath)):
+        return repr(value)
+    if issubclass(kind, CODE):
+        return str(getattr(value, "__qualname__", kind.__name__))
+    if issubclass(kind, (torch.Tensor, numpy.ndarray)):
+        with contextlib.suppress(RuntimeError, TypeError, ValueError):  # it may have no values
+            return repr(value.reshape(-1)[:_DESCRIBED_ITEMS].tolist())
+    if depth == 0:
+        return kind.__qualname__
+    describe = functools.partial(describe_content, depth=depth - 1)
+    items = (dict.items(value) if issubclass(kind, dict) else base.__iter__(value)) if base else ()
+    if base in (set, frozenset):
+        texts = sorted(map(describe, items))
+    else:
+        texts = list(map(describe, itertools.islice(items, _DESCRIBED_ITEMS)))
+    if kind is tuple:
+        return f"({', '.join(texts)}{',' * (len(texts) == 1)})"
+    texts += [f"{name}={describe(part)}" for name, part in read_attributes(value).items()]
+    return f"{kind.__qualname__}({', '.join(texts)})"
 
 
 def write_items(value: Any, keys: list[Any] | None, items: list[Any]) -> None:

@@ -14,20 +14,18 @@ a third rehearsal, and looks for the cause alone.
 import contextlib
 import dataclasses
 
-from divco._child.checks.rehearsals import Rehearsals, muting
-from divco._child.checks.spared_files import sparing_files
+from divco._child.checks.rehearsals import Rehearsals, muting, undoing
+from divco._child.files.sparing import sparing_files
 from divco._child.process import spans
 from divco._child.process.device import Device
 from divco._child.training.exchange.collectives import Collectives, RollCall
 from divco._child.training.results import Record, download_records
 from divco._core import messages
 from divco._core.errors import StepError, format_names, format_traceback, summarize
+from divco._core.lost import LostError
 from divco._script.loop import Loop
 
 _WAY_OUT = "To train on without the promise of equal bits, set exact: false"
-_LOGS = ("tqdm.", "torch.utils.tensorboard.")
-"""No checkpoint holds the objects of these modules, also if the setup creates them. So a trial loses nothing there."""
-
 _ADVICE = "Create such objects before the training, and keep what changes as numbers, tensors or containers of those"
 
 
@@ -59,7 +57,9 @@ class Audit:
         self._device = device
         self._step = step
         self._savepoint = rehearsals.save()
-        self._unsaved = self._found.capture().unsaved
+        saved = self._found.capture()
+        self._unsaved = saved.unsaved
+        self._replaced = saved.replaced
         self._memos = self._found.list_memos()
 
     def run(self, may_train: bool, expected: messages.StateProof | None) -> messages.AuditResult:
@@ -78,7 +78,7 @@ class Audit:
                     return result
         elif may_train and not has_memo:
             return self._train(expected)
-        with muting(), sparing_files():
+        with muting():
             old = self._rehearse(is_new=False)
             if old.error:
                 raise old.error
@@ -95,7 +95,7 @@ class Audit:
         with muting() as output, contextlib.ExitStack() as undo:
             undo.callback(self._savepoint.restore)
             try:
-                with muting(), sparing_files():
+                with muting():
                     new = self._rehearse(is_new=True)
                 # The server only ends a span while all shards wait for it.
                 if roll_call.agree("has rehearsed"):
@@ -155,15 +155,20 @@ class Audit:
     def _list_lost(self, old: _Result, new: _Result) -> list[str]:
         """Returns the places with an object that isn't data, that lasts through the step, and that loading lacks."""
         lasting = [name for name, value in self._unsaved.items() if old.unsaved.get(name) is value]
-        logs = [name for name in lasting if type(self._unsaved[name]).__module__.startswith(_LOGS)]
-        return [name for name in lasting if name not in new.renewed and name not in logs]
+        return [name for name in lasting if name not in new.renewed]
 
     def _rehearse(self, is_new: bool) -> _Result:
         """Calls `_run_step`, and undoes it."""
+        result = _Result()
         try:
-            return self._run_step(is_new)
-        finally:
-            self._savepoint.restore()
+            with undoing(self._savepoint):
+                result = self._run_step(is_new)
+                if result.error:
+                    raise result.error  # so that the files stay which may explain it
+        except Exception as error:
+            if error is not result.error:
+                raise
+        return result
 
     def _run_step(self, is_new: bool) -> _Result:
         result = _Result()
@@ -176,7 +181,8 @@ class Audit:
         try:
             result.proof, result.record = self._rehearsals.run(self._step, lambda _: None, prepare)
         except Exception as error:
-            if isinstance(error, (StepError, OSError)) or self._device.explain(error):
+            is_own = isinstance(error, (StepError, OSError)) and not isinstance(error, LostError)
+            if is_own or self._device.explain(error):
                 raise
             result.error = error
         else:
@@ -190,8 +196,11 @@ class Audit:
         if isinstance(step.module, Loop) and old.record and old.record.validation is not None:
             start += " or validate()"
 
+        if isinstance(new.error, LostError):
+            return StepError(f"{start} would fail in a new worker: {new.error}\n{format_traceback(new.error)}")
+
         first, second = (self._checksum_each() for _ in range(2))
-        lacking = self._list_lost(old, new) or list(self._unsaved) or self._memos
+        lacking = self._list_lost(old, new) or [*self._unsaved, *self._replaced] or self._memos
         advice = _ADVICE
         if differing := [name for name in first if first[name] != second.get(name)]:
             cause = (
@@ -218,8 +227,6 @@ class Audit:
 
     def _checksum_each(self) -> dict[str, str]:
         """Rehearses the step as this child, and returns the checksum of each part of its proof."""
-        try:
+        with undoing(self._savepoint):
             self._run_step(is_new=False)
             return self._state.checksum_each()
-        finally:
-            self._savepoint.restore()

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from torch import Tensor
 
 from divco._child.data.batch_values import checksum_batch
+from divco._child.files.sparing import sparing_files
 from divco._child.stepping.runner import Runner
 from divco._child.training.results import Record
 from divco._core import messages, tensors
@@ -41,11 +42,8 @@ class Rehearsals:
     def experiment(self) -> Iterator[None]:
         """Undoes and mutes a block that runs the user's code."""
         savepoint = self.save()
-        try:
-            with contextlib.redirect_stdout(MutedOutput()):
-                yield
-        finally:
-            savepoint.restore()
+        with undoing(savepoint), contextlib.redirect_stdout(MutedOutput()):
+            yield
 
     def rehearse(
         self, step: int, observe: Observe = lambda _: None, prepare: Callable[[], None] = lambda: None
@@ -57,12 +55,8 @@ class Rehearsals:
             observe: Runs after the step.
             prepare: Runs before the step.
         """
-        with muting():
-            savepoint = self.save()
-            try:
-                proof, _ = self.run(step, observe, prepare)
-            finally:
-                savepoint.restore()
+        with muting(), undoing(self.save()):
+            proof, _ = self.run(step, observe, prepare)
         return proof
 
     def prove_trained(self) -> messages.StateProof:
@@ -108,6 +102,16 @@ class Rehearsals:
         """Copies each of `_originals` only for the first rehearsal, and drops those that the training has changed."""
         unchanged = self.list_originals().items()
         self._originals = {name: self._originals.get(name) or TensorCopy(weight) for name, weight in unchanged}
+
+
+@contextlib.contextmanager
+def undoing(savepoint: Savepoint) -> Iterator[None]:
+    """Surrounds an extra call. The savepoint comes back first, which closes the files that the call has opened."""
+    with sparing_files():
+        try:
+            yield
+        finally:
+            savepoint.restore()
 
 
 class MutedOutput(io.TextIOBase):

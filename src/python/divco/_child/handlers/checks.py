@@ -11,8 +11,7 @@ from divco._child.checks.audit import Audit
 from divco._child.checks.made_up_steps import MadeUpSteps
 from divco._child.checks.nan_experiments import Experiment, examine_step
 from divco._child.checks.nan_tracing import TimeLimitError
-from divco._child.checks.rehearsals import Rehearsals
-from divco._child.checks.spared_files import sparing_files
+from divco._child.checks.rehearsals import Rehearsals, undoing
 from divco._child.data.loader_length import LengthCalls
 from divco._child.handlers.training import Trainer
 from divco._child.process import breakpoints, forks, host_memory, interruption
@@ -91,7 +90,7 @@ class Checks(messages.ChecksRole):
             idle[:] = made_up.list_idle()
 
         training.peek(0)
-        with sparing_files(), self.length_calls.watching():
+        with self.length_calls.watching():
             with self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
                 proof = self.rehearsals.rehearse(0, observe, prepare)
@@ -124,7 +123,7 @@ class Checks(messages.ChecksRole):
         self.state.found.check_sources()
         self.trainer.check_steps()
         self.trainer.training.peek(step)
-        with self.device.checking(), sparing_files():
+        with self.device.checking():
             return self.rehearsals.rehearse(step)
 
     def prove_trained(self) -> messages.StateProof:
@@ -137,6 +136,8 @@ class Checks(messages.ChecksRole):
         expected = self.first_proof if step == 0 else None
         may_train = may_train and self._has_valid_rates(step)
         collectives = self.trainer.collectives
+        if may_train:
+            self.trainer.setup.accept()
         self.trainer.training.peek(step)
         with noting_step(step), collectives.connected():
             difference = data_audit.find_difference(self.state.feed, step)
@@ -156,12 +157,14 @@ class Checks(messages.ChecksRole):
         feed = self.state.feed
         with self.trainer.collectives.connected():
             epoch = feed.locate(step).last_epoch
-        savepoint = self.rehearsals.save()
-        try:
-            with self.device.checking(), self.trainer.collectives.connected(), interruption.allowed(), feed.drawing():
-                return self.trainer.training.validation.run(step, epoch)
-        finally:
-            savepoint.restore()
+        with (
+            undoing(self.rehearsals.save()),
+            self.device.checking(),
+            self.trainer.collectives.connected(),
+            interruption.allowed(),
+            feed.drawing(),
+        ):
+            return self.trainer.training.validation.run(step, epoch)
 
     def examine(
         self,
@@ -187,7 +190,7 @@ class Checks(messages.ChecksRole):
         def compute(limit: float | None) -> messages.ChildFinding | None:
             return examine_step(self.rehearsals, experiment, limit, checks_gradients)
 
-        with self.device.checking(), trainer.collectives.rehearsing() as transcript, sparing_files():
+        with self.device.checking(), trainer.collectives.rehearsing() as transcript:
             try:
                 if seconds is not None and not transcript.is_complete:
                     compute(limit=None)  # the time limit must not leave other shards waiting

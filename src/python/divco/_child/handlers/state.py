@@ -36,12 +36,14 @@ class StateFiles(messages.StateRole):
         weights, optimizer, _ = self.live.list_files()
         if self._collectives.link:
             return self._inspect_shards(weights, optimizer)
+        non_finite = self.live.list_non_finite(weights | optimizer)
+
         # Each worker may have its own times there.
         optimizer = {name: tensor for name, tensor in optimizer.items() if not name.startswith((FOUND, FEED))}
         named = [pair for file in (weights, optimizer) for pair in sorted(tensors.hash_each(file).items())]
         return {
             "checksum": tensors.combine(f"{name} {checksum}" for name, checksum in named),
-            "non_finite": self.live.list_non_finite(weights | optimizer),
+            "non_finite": non_finite,
         }
 
     def check_finite(self) -> messages.CheckedState:
@@ -106,6 +108,7 @@ class StateFiles(messages.StateRole):
         self._device.release_host_memory()
 
     def load(self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> None:
+        self._trainer.setup.undo()
         self.live.found.first.restore()
         files = StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"])
         weights, optimizer = StoredFile.select_shard(*files, self._collectives.shard)

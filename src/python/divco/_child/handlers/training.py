@@ -1,5 +1,6 @@
 """Answers the messages that train: see TrainingRole.cs."""
 
+from divco._child.files.sparing import Setup
 from divco._child.process import breakpoints, spans
 from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
@@ -16,7 +17,8 @@ class Trainer(messages.TrainingRole):
         route: None while the collectives travel through the server.
     """
 
-    def __init__(self, training: Runner, device: Device):
+    def __init__(self, training: Runner, device: Device, setup: Setup):
+        self.setup = setup
         self.collectives = training.collectives
         self.training = training
         self.route: Route | None = None
@@ -25,6 +27,7 @@ class Trainer(messages.TrainingRole):
         self._has_unchecked_steps = False
 
     def train(self, *, step: int, end: int, span_file: int) -> messages.TrainedSteps:
+        self.setup.accept()
         self._has_unchecked_steps = True
         feed = self.training.feed
         waited = feed.wait_seconds

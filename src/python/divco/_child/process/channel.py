@@ -4,7 +4,6 @@ import json
 import os
 import socket
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
 from divco._child.process import user_warnings
@@ -36,14 +35,12 @@ def serve(
     connection: socket.socket,
     child: messages.Child,
     explain: Callable[[BaseException], StepError],
-    answering: Callable[[], AbstractContextManager[None]] = nullcontext,
 ) -> None:
-    """Answers each request, until the server closes the socket. `answering` surrounds each call."""
+    """Answers each request, until the server closes the socket."""
     while received := _receive(connection):
         request, files = received
         try:
-            with answering():
-                result = call(child, request["name"], request["fields"], dict(zip(request["files"], files)))
+            result = call(child, request["name"], request["fields"], dict(zip(request["files"], files)))
             answer: messages.Reply = {**_EMPTY, "result": result, "warnings": user_warnings.take()}
         except BaseException as error:  # a step may call sys.exit
             answer = _describe(explain(error))

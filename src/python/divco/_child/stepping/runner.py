@@ -38,6 +38,7 @@ class Runner:
     Attributes:
         common: The result of `take_first_weights`.
         check_inputs: Raises StepError if the training has changed a value that the data read.
+        noting_reads: Surrounds the body and the validation.
     """
 
     step: Step
@@ -50,6 +51,7 @@ class Runner:
     common: list[str]
     check_inputs: Callable[[], None]
     validation: Validation
+    noting_reads: Callable[[], contextlib.AbstractContextManager[None]]
 
     def __post_init__(self) -> None:
         self.recent = RecentBatches(self.feed)
@@ -114,13 +116,15 @@ class Runner:
         return steps.create_record(self._call_body(batch, self.positions.select(step, taken), steps))
 
     def _validate(self, step: int, taken: Taken, record: Record) -> None:
-        record.validation = self.validation.follow(step + 1, taken)
+        with self.noting_reads():
+            record.validation = self.validation.follow(step + 1, taken)
         if record.validation is not None:
             self._broadcast.end_validation()
 
     def _call_body(self, batch: Any, position: Mapping[str, int], on_step: OnStep) -> Curves:
         with (
             self.step.split.settling(self.step.body),
+            self.noting_reads(),
             torch.enable_grad(),
             self._fixed_sampler.checking(self.step.body),
             self._mean.following_passes(),

@@ -5,6 +5,7 @@ import importlib.metadata
 import inspect
 import platform
 import sys
+from collections.abc import Iterator
 from typing import Any
 
 from torch import nn
@@ -17,6 +18,7 @@ from divco._child.training.exchange import process_group
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.training_setup import TrainingSetup
 from divco._core import messages
+from divco._core.arguments import decode_all
 from divco._core.compiled import unwrap
 from divco._core.errors import (
     MissingError,
@@ -36,7 +38,11 @@ from divco.data import Data
 
 @dataclasses.dataclass(frozen=True)
 class Constructor:
-    """All that a trial has constructed its step with."""
+    """All that a trial has constructed its step with.
+
+    Attributes:
+        refusals: The reasons why the step would train something else than its script. Valid after `create_module`.
+    """
 
     source: bundle.Bundle
     arguments: dict[str, Any]
@@ -44,6 +50,7 @@ class Constructor:
     switches: Switches
     redirection: Redirection
     length: Length
+    refusals: list[str] = dataclasses.field(default_factory=list)
 
     def create_module(self, group: Collectives) -> nn.Module:
         """Imports and constructs the user's module.
@@ -63,7 +70,7 @@ class Constructor:
             module = _unwrap_step(self.source.create(self.arguments, self.redirection.device, prepare))
             bundle.refuse_plain_module(module, self.source.name)
             module = adapt(module, self.source.fit, self.source.data, self.length, self.device)
-        self._compare_length(setup.target)
+        self.refusals.extend([*self.source.list_refusals(), *self._compare_length(setup.target)])
         return module
 
     def load_data(self, module: nn.Module) -> Any:
@@ -95,14 +102,24 @@ class Constructor:
             )
         return lines
 
-    def _compare_length(self, called: object) -> None:
+    def _compare_length(self, called: Any) -> Iterator[str]:
         """A script's schedule usually follows its own option for the length of the training."""
         for name, length in dataclasses.asdict(self.length).items():
-            if length is not None and (own := read_field(called, name)) not in (None, length):
-                user_warnings.add(
-                    f"trains with {name}={length}, but the script's own argument {name} is {own}, so a schedule that "
-                    f"follows it has another length; give both one value, as in divco.run({name}=args.{name})"
+            own = read_field(called, name) or self._read_keyword(called, name)
+            if length is not None and type(own) is int and own > 0 and own != length:
+                yield (
+                    f"trial.{name}: is {length}, but the script's own argument {name} is {own}, so a schedule that "
+                    f"follows it would have another length; give both one value, as in divco.run({name}=args.{name}) "
+                    f'or arguments={{"{name}": {length}}}. If yours means something else, rename it'
                 )
+
+    def _read_keyword(self, called: Any, name: str) -> object:
+        """A user who sets both `steps` knows of both, and may mean those of a diffusion."""
+        if name not in bundle.list_arguments(called):
+            return None
+        if name in self.arguments:
+            return decode_all(self.arguments)[name] if name == "epochs" else None
+        return inspect.signature(called).parameters[name].default
 
 
 def _unwrap_step(module: nn.Module) -> nn.Module:

@@ -16,6 +16,7 @@ from torch.optim import Optimizer
 from torch.utils.data import DataLoader
 
 from divco._bundle import environment
+from divco._child.training import finite
 from divco._child.training.step import Step, is_inside
 from divco._core import split
 from divco._core.errors import StepError, format_names
@@ -23,7 +24,7 @@ from divco._lightning.step import LightningStep
 from divco._script.variables import find_iterators
 from divco._state import object_graph, objects
 from divco._state.catalog import HOOKS
-from divco._state.found import ROOT, FoundValues, Saved, StoredValues
+from divco._state.found import FOUND, ROOT, FoundValues, Saved, StoredValues
 from divco._state.object_graph import Change, Snapshot
 from divco._state.places import ABSENT
 
@@ -52,19 +53,38 @@ class FoundState:
         self._list_saved = list_saved
         self.first = Snapshot({ROOT: step.module}, step.tensors.values(), seeded)
         self._values = FoundValues(step.module, self.first, step.device, is_training=True)
-        self._sampled = self.first.list_sampled()
         self._held = _find_held(step)
 
         # Nothing could undo the first rehearsal that changes a huge average, so such tensors count from the start.
         shapes = {split.get_part(weight).shape for weight in step.trained.values()}
         huge = [(path, one) for path, one in self.first.uncopied if isinstance(one, Tensor)]
         self._averages = [(path, one) for path, one in huge if one.shape in shapes]
+        self._weight_shapes = {weight.shape for weight in step.trained.values()} | shapes
+        loose = [one for one in [*self.first.list_arrays(), *(one for _, one in huge)] if isinstance(one, Tensor)]
+        self._first_grades = {id(one): finite.FINITE for one in loose}
+        spoiled = finite.read_grades({str(at): one for at, one in enumerate(loose)})
+        self._first_grades |= {id(loose[int(at)]): grade for at, grade in spoiled.items()}
 
     def capture(self) -> Saved:
         """Returns what a checkpoint would hold now."""
         changes = self._list_changes()
         secrets = [json.dumps(secret)[1:-1] for secret in environment.list_secrets()] if changes else []
-        return self._values.encode(changes, secrets)
+        return self._values.encode(changes, secrets, lambda path: self.spell([path])[0])
+
+    def find_spoiled(self, saved: Mapping[str, Tensor]) -> dict[str, Tensor]:
+        """Returns those of some found tensors that have got a NaN or an infinity, by the names that the user knows.
+
+        Only the tensors of the setup count, and those with a weight's shape. A single number or any other tensor may
+        be the loss or the output of a step that the loop has discarded.
+        """
+        lasting = {
+            name: one
+            for name, one in saved.items()
+            if one.dim() and (id(one) in self._first_grades or one.shape in self._weight_shapes)
+        }
+        grades = finite.read_grades(lasting).items()
+        names = [name for name, grade in grades if grade > self._first_grades.get(id(lasting[name]), finite.INFINITE)]
+        return {self.spell([name.removeprefix(f"{FOUND}.")])[0]: lasting[name] for name in names}
 
     def install(self, stored: StoredValues) -> None:
         """Raises ChangedError if the values don't fit. All objects must be as the setup has left them."""
@@ -82,10 +102,7 @@ class FoundState:
     def take_snapshot(self, ignored: list[Tensor]) -> Snapshot:
         """Returns a snapshot that can also undo `renew`. It has all of the found state, however large that is."""
         skipped = [*ignored, *self._list_saved().values()]
-        roots: dict[str, object] = {ROOT: self._step.module}
-        for path, container in self._list_long(self.first.list_changes()) if self._sampled else ():
-            items = container.items() if isinstance(container, dict) else enumerate(container)
-            roots |= {f"{path}.{key}": item for key, item in items}
+        roots = {ROOT: self._step.module}
         return Snapshot(roots, skipped, self._seeded, lambda: [*self.first.list_arrays(), *self.capture().live])
 
     def is_as_constructed(self) -> bool:
@@ -124,7 +141,7 @@ class FoundState:
     def _list_changes(self) -> list[Change]:
         """Returns the changes that no other part of the state has."""
         changes = [change for change in self.first.list_changes() if not self._is_held(change)]
-        wholes = [*self._list_long(changes), *self._averages, *self.first.list_irreversible()]
+        wholes = [*self._averages, *self.first.list_irreversible()]
         changes += [Change(path, one, undo=lambda: None) for path, one in wholes]
         if changes and self._step.declared:
             declared = self._step.declared
@@ -134,10 +151,6 @@ class FoundState:
             changes = [one for one in changes if not any(is_inside(one.name, path) for path in paths)]
         has_tensors = any(isinstance(change.holder, Tensor) for change in changes)
         return _leave_out(changes, self._list_saved().values()) if has_tensors else changes
-
-    def _list_long(self, changes: list[Change]) -> list[tuple[str, Any]]:
-        """Returns the long containers that count as a whole, because one of their first items has changed."""
-        return [(path, one) for path, one in self._sampled if any(is_inside(own.name, path) for own in changes)]
 
     def _is_held(self, change: Change) -> bool:
         keys = self._held.get(id(change.holder), ())

@@ -27,7 +27,7 @@ from divco._lightning.step import LightningStep
 from divco._script.variables import OWNER
 from divco._state import descriptions
 from divco._state.captured import Captured, format_tree, parse_tree
-from divco._state.found import FEED, FOUND, StoredValues
+from divco._state.found import FEED, FOUND, StoredValues, name_in_file
 from divco._state.live import serialization, shard_parts
 from divco._state.live.found_state import FoundState
 from divco._state.live.leftovers import GRADIENTS
@@ -175,17 +175,21 @@ class State:
         """Returns the tensors of `list_files` that have a NaN or an infinity, unless they were created with one.
 
         Pending gradients don't count, because a GradScaler or the loop itself may discard them.
-        Nor does the found state, which may have the loss of such a step.
         """
-        pending = (f"{LEFTOVERS}.{GRADIENTS}.", FOUND, FEED)
-        changing = {name: one for name, one in stored.items() if not name.startswith(pending)}
-        grades = finite.read_grades(changing).items()
-        return [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
+        return list(self._select_spoiled(stored))
 
     def find_spoiled(self) -> dict[str, Tensor]:
         """Like `list_non_finite`, but with the tensors, and without the cost of `list_files`."""
-        live = self.mutable | self.capture().tensors
-        return {name: live[name] for name in self.list_non_finite(live)}
+        found = {name_in_file(name): one for name, one in self.found.capture().tensors.items()}
+        return self._select_spoiled(self.mutable | self.capture().tensors | found)
+
+    def _select_spoiled(self, stored: Mapping[str, Tensor]) -> dict[str, Tensor]:
+        pending = (f"{LEFTOVERS}.{GRADIENTS}.", FOUND, FEED)
+        changing = {name: one for name, one in stored.items() if not name.startswith(pending)}
+        grades = finite.read_grades(changing).items()
+        names = [name for name, grade in grades if grade > self._first_grades.get(name.removesuffix(AVERAGE), 0)]
+        found = {name: one for name, one in stored.items() if name.startswith(f"{FOUND}.")}
+        return {name: stored[name] for name in names} | self.found.find_spoiled(found)
 
     def list_frozen(self) -> dict[str, str]:
         """Returns the checksums of the tensors that still have the values that the step's code has given them.
