@@ -101,8 +101,7 @@ class Planner:
         self.samples.source = dataclasses.replace(self.source, **changes)
 
     def _check_ranks(self) -> None:
-        """Only a sampler gets a refusal. Such attributes of a stream may belong to a config that it doesn't follow."""
-        for holder, ranks in _list_ranked(self.source):
+        for holder, ranks in list_ranked(self.source):
             name = type(holder).__name__
             if ranks != self._shards and self.source.is_indexed:
                 raise StepError(
@@ -110,9 +109,10 @@ class Planner:
                     f'shards={{"data": {ranks}}}, or remove that sampler, and divco deals the batches out to the shards'
                 )
             if ranks != self._shards:
-                user_warnings.add(
-                    f"has a {name} for {ranks} ranks in its data, but shards.data is {self._shards}. If that splits "
-                    "the examples, those of the other ranks never come; give both one value"
+                raise StepError(
+                    f"train: {name} splits the examples for {ranks} ranks, but shards.data is {self._shards}, so some "
+                    f'would never come, or come twice; set shards={{"data": {ranks}}}, or give it the rank and the '
+                    'number of ranks from os.environ["RANK"] and os.environ["WORLD_SIZE"]'
                 )
 
     def _check_batch_size(self) -> None:
@@ -160,7 +160,7 @@ class Planner:
         source = self.source
         if source.is_only_rank:
             return True
-        if source.is_indexed and _list_ranked(source):
+        if source.is_indexed and list_ranked(source):
             return False
 
         # Only divco knows that a LightningModule has several ranks. It can split a Dataset, but no stream.
@@ -300,7 +300,7 @@ def _count_rows(sampler: Any, ranks: int) -> int:
     return len(sampler) * ranks
 
 
-def _list_ranked(source: Source) -> list[tuple[object, int]]:
+def list_ranked(source: Source) -> list[tuple[object, int]]:
     """Returns each sampler or stream that has noted its rank among several, with their number."""
     ranked = []
     for part in objects.list_iterables(source.sampler if source.is_indexed else source.loader):

@@ -70,7 +70,7 @@ class Samples:
     @functools.cached_property
     def length(self) -> int | None:
         """The batches of the first epoch. None if the loader has no length."""
-        with self._starting():
+        with self.starting():
             return self.source.count_batches()
 
     @property
@@ -137,7 +137,7 @@ class Samples:
         found: list[Any] = []
         rows = 0
         least = 2 * self.source.count_workers()
-        with self._starting(epoch) as iteration:
+        with self.starting(epoch) as iteration:
             while iteration.has(len(found)):
                 value = iteration.take(len(found))
                 found.append(value if self.source.is_indexed else copy_batch(value))
@@ -159,12 +159,12 @@ class Samples:
             Reader(loader).read_here(task)
             return self.generators.read() != before
 
-        with self._starting():
+        with self.starting():
             return draws() and not draws()
 
     def count_by_reading(self, most: int) -> int | None:
         """Returns the batches of the first epoch. None if it has more than `most`."""
-        with self._starting() as iteration:
+        with self.starting() as iteration:
             for number in range(most + 1):
                 if not iteration.has(number):
                     return number
@@ -173,7 +173,7 @@ class Samples:
         return None
 
     @contextlib.contextmanager
-    def _starting(self, epoch: int = 0) -> Iterator[Iteration]:
+    def starting(self, epoch: int = 0) -> Iterator[Iteration]:
         """Starts an epoch without reading a Dataset's examples, and undoes all that afterwards."""
         passes = create_passes(self.source, self.generators)
         with self.generators.preserving(), contextlib.ExitStack() as undo:
@@ -199,7 +199,7 @@ class Samples:
                     return checksum_batch(read([task])[0])
             return "unreadable"
 
-        with self._starting():
+        with self.starting():
             try:
                 return list(map(checksum_batch, read(tasks)))
             except RowError:
@@ -207,12 +207,18 @@ class Samples:
                     raise
                 return list(map(read_one, tasks))
 
-    def _list_drawn(self) -> Sequence[Any]:
-        """Returns all indexes, or those of the first batches if the sampler may never draw the others."""
+    @property
+    def draws_all(self) -> bool:
+        """True if the sampler of a Dataset with indexes is one of PyTorch's over that whole Dataset."""
         loader = self.source.loader
         sampler: Any = loader.batch_sampler.sampler if type(loader.batch_sampler) is BatchSampler else None
         drawn = getattr(sampler, "dataset" if type(sampler) is DistributedSampler else "data_source", None)
-        if isinstance(sampler, (DistributedSampler, RandomSampler, SequentialSampler)) and drawn is loader.dataset:
+        return isinstance(sampler, (DistributedSampler, RandomSampler, SequentialSampler)) and drawn is loader.dataset
+
+    def _list_drawn(self) -> Sequence[Any]:
+        """Returns all indexes, or those of the first batches if the sampler may never draw the others."""
+        loader = self.source.loader
+        if self.draws_all:
             return range(self.count)
         return list(itertools.chain(*self.first_batches)) if loader._auto_collation else self.first_batches
 
