@@ -164,7 +164,9 @@ def test_extra_state_can_stand_for_what_is_no_data():
     assert_as_in_pytorch(create_kind(lambda s: LazyTotal(), lambda s, x: s.kept(x)))
 
 
-@pytest.mark.parametrize(("create", "use"), [(nn.Tanh, lambda kept, x: kept(x)), (random.Random, lambda kept, _: kept.random())])
+@pytest.mark.parametrize(
+    ("create", "use"), [(nn.Softsign, lambda kept, x: kept(torch.tensor(x))), (random.Random, lambda kept, _: kept.VERSION)]
+)
 def test_an_object_that_the_training_creates_and_reads_later_is_refused_by_name(create, use):
     with pytest.raises(StepError, match="self.kept.*no checkpoint"):
         Trial(create_kind(lambda s: [], lambda s, x: use(append(s, create())[0], x)).main).train(3)

@@ -1,12 +1,16 @@
 """Tests that state in awkward places is saved, and that other objects return as placeholders that fail by name."""
 
+import array
 import collections
 import copy
 import dataclasses
+import io
 import os
+import queue
 import threading
 
 import divco
+import numpy
 import pytest
 import torch
 from assertions import assert_mentions
@@ -81,6 +85,18 @@ class TestContainers:
         monkeypatch.setattr("divco._state.object_graph._MOST_ITEMS", 200)
         assert resume(loop_with(create, lambda kept, _, step: kept[key].append(step)))[key] == list(range(6))
 
+    @pytest.mark.parametrize(
+        ("create", "change", "read"),
+        [
+            (lambda: array.array("i"), lambda kept, step: kept.append(step), sum),
+            (io.StringIO, lambda kept, step: kept.write("x" * step), lambda kept: len(kept.getvalue())),
+            (lambda: numpy.zeros(2, object), lambda kept, step: kept.put(1, kept[1] + step), sum),
+            (lambda: numpy.array([{}]), lambda kept, step: kept[0].update({step: 0}), lambda kept: sum(kept[0])),
+        ],
+    )
+    def test_one_of_an_extension_is_saved(self, create, change, read):
+        assert read(resume(loop_with(create, lambda kept, _, step: change(kept, step)))) == 15
+
     @pytest.mark.long
     @pytest.mark.needs("pandas")
     def test_a_table_keeps_its_numbers(self):
@@ -115,6 +131,12 @@ class TestCopies:
 
 
 class TestPlaceholders:
+    @pytest.mark.parametrize("create", [queue.Queue, queue.SimpleQueue])
+    def test_none_can_stand_for_a_queue_of_the_setup_so_its_items_get_a_warning(self, create):
+        trial = Trial(loop_with(create, lambda kept, _, step: kept.put(1) if step == 3 else 1)).train(6)
+        trial.audit()
+        assert_mentions(trial.warning, "carries kept")
+
     def test_an_object_that_no_step_reads_keeps_the_trial_exact_and_its_neighbours_saved(self):
         def note(kept, model, step):
             if step == 1:
@@ -125,6 +147,8 @@ class TestPlaceholders:
         with pytest.raises(LostError) as raised:
             lock.acquire()
         assert_mentions(raised.value, "kept.0.0", "lock", "main")
+        with pytest.raises(LostError):
+            isinstance(lock, int)
 
     def test_a_step_that_an_audit_misses_fails_by_name_after_a_resume(self):
         def read_late(kept, model, step):

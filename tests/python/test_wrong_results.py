@@ -229,10 +229,15 @@ LOSSES = {}
 def configure(width):
     global WIDTH
     WIDTH = width
+NAMES = []
+def override(**values):
+    globals().update(values)
+def scale(factor=1):
+    return factor
 def register(function):
     LOSSES[function.__name__] = 1
 def read():
-    return WIDTH, STAMP, MEAN, OPTIONS, LOSSES, globals().get("EXTRA")
+    return WIDTH, STAMP, MEAN, OPTIONS, LOSSES, NAMES, scale(), globals().get("EXTRA")
 """
 
 
@@ -249,6 +254,10 @@ class TestImportedModules:
         [
             ("settings.WIDTH = 64", "settings.WIDTH is 64"),
             ("settings.configure(64)", "settings.WIDTH is 64"),
+            ("settings.override(WIDTH=64)", "settings.WIDTH is 64"),
+            ("settings.__dict__.update(WIDTH=64)", "settings.WIDTH is 64"),
+            ("names = settings.NAMES\nnames += [1]", "settings.NAMES"),
+            ("settings.scale.__defaults__ = (2,)", "settings.scale.defaults"),
             ("import overrides", "settings.WIDTH is 3"),
             ("settings.EXTRA = 1", "settings.EXTRA is 1"),
             ("settings.MEAN += 1", "settings.MEAN"),

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import itertools
 import linecache
 import sys
 import traceback
@@ -17,6 +18,8 @@ from typing import Any
 
 from divco._bundle.own_modules import parse
 from divco._bundle.sources import is_own
+
+ANY = "*"
 
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 
@@ -31,7 +34,7 @@ class CallerChanges:
     Attributes:
         assigned: The names of the variables, attributes and keys that get a value.
         used: The names of the objects that get a member, or whose methods are called.
-        opened: The names of the objects that get attributes with computed names.
+        opened: The names of the objects that get attributes with computed names. `ANY` for a use of `globals`.
         libraries: The present value of each attribute of a library that gets one, by its module and its path there.
     """
 
@@ -43,6 +46,7 @@ class CallerChanges:
         self._functions: dict[str, list[tuple[ast.AST, Mapping[str, Any]]]] = {}
         self._waiting: list[tuple[ast.AST, Mapping[str, Any]]] = []
         self._aliases: dict[str, str] = {}
+        self._sources: dict[str, set[str]] = {}
         self._called = {step}
         for text in texts.values():
             self._add_definitions(parse(text), {})
@@ -52,8 +56,9 @@ class CallerChanges:
         for scope, variables in self._waiting:
             for node in _list_running(scope):
                 self._add_node(node, variables)
-        for names in (self.used, self.opened):
-            names.update([self._aliases[name] for name in names & self._aliases.keys()])
+        while new := {one for name in self.used for one in self._sources.get(name, ())} - self.used:
+            self.used.update(new)
+        self.opened.update([self._aliases[name] for name in self.opened & self._aliases.keys()])
 
     def _add_frame(self, frame: types.FrameType, bundled: Collection[str]) -> None:
         code = frame.f_code
@@ -80,10 +85,17 @@ class CallerChanges:
                 self._functions.setdefault(node.name, []).extend((one, variables) for one in starts)
             elif isinstance(node, ast.alias) and node.asname:
                 self._aliases[node.asname] = node.name
+                self._sources.setdefault(node.asname, set()).add(node.name)
 
     def _add_node(self, node: ast.AST, variables: Mapping[str, Any]) -> None:
         if isinstance(node, ast.Global):
             self.assigned.update(node.names)
+        elif isinstance(node, ast.AugAssign):
+            self.used.update(_list_names(node.target))
+        elif isinstance(node, (ast.Assign, ast.For)):
+            targets, value = (node.targets, node.value) if isinstance(node, ast.Assign) else ([node.target], node.iter)
+            for name in (one.id for target in targets for one in ast.walk(target) if isinstance(one, ast.Name)):
+                self._sources.setdefault(name, set()).update(_list_sources(value))
         elif isinstance(node, (ast.Attribute, ast.Subscript)) and not isinstance(node.ctx, ast.Load):
             self._add_assignment(_list_names(node), variables if isinstance(node, ast.Attribute) else {})
         elif isinstance(node, (*_FUNCTIONS, ast.ClassDef)):
@@ -97,9 +109,12 @@ class CallerChanges:
                 case ast.Call(ast.Name("setattr" | "vars"), [holder, *_]):
                     self.used.update(_list_names(holder))
                     self.opened.update(_list_names(holder)[-1:])
+                case ast.Call(ast.Attribute(ast.Call(ast.Name("globals")), "update")):
+                    self.opened.add(ANY)
 
     def _add_call(self, names: list[str], arguments: Iterable[ast.AST]) -> None:
         self.used.update(names[:-1])
+        self.opened.update(holder for holder, key in itertools.pairwise(names) if key == "__dict__")
         name = self._aliases.get(names[-1], names[-1]) if names else ""
         if name in self._functions:
             self.used.update(one for argument in arguments for one in _list_names(argument)[-1:])
@@ -110,7 +125,9 @@ class CallerChanges:
                 self._waiting += [(node, variables) for node in inner]
 
     def _add_assignment(self, names: list[str], variables: Mapping[str, Any]) -> None:
-        self.assigned.update(names[-1:])
+        self.assigned.update(names[-2:] if names[-1] in ("__defaults__", "__kwdefaults__") else names[-1:])
+        self.opened.update(holder for holder, key in itertools.pairwise(names) if key == "__dict__")
+        self.opened.update([ANY] if names[0] == "globals" else [])
         self.used.update(names[:-1])
         with contextlib.suppress(LookupError, AttributeError):  # that line may not have run
             holder = variables[names[0]]
@@ -140,6 +157,13 @@ def _list_names(node: ast.AST) -> list[str]:
         case ast.Call(function):
             return _list_names(function)
     return []
+
+
+def _list_sources(node: ast.AST) -> list[str]:
+    """Returns the names of the objects that an expression's value may be a part of."""
+    if isinstance(node, (ast.Tuple, ast.List)):
+        return [name for part in node.elts for name in _list_sources(part)]
+    return _list_names(node)
 
 
 def _locate_in_library(holder: object, key: str) -> tuple[str, str] | None:

@@ -19,7 +19,7 @@ import numpy
 import torch
 
 from divco._bundle import stored_names
-from divco._bundle.caller_changes import CallerChanges
+from divco._bundle.caller_changes import ANY, CallerChanges
 from divco._bundle.sources import is_own
 
 _ATOMS = (type(None), bool, int, float, complex, enum.Enum, pathlib.PurePath, torch.dtype, torch.device)
@@ -39,7 +39,7 @@ def pack_variables(modules: Collection[str], names: Collection[str], changes: Ca
     values: dict[str, str] = {}
     touched: dict[str, list[str]] = {}
     for module in sorted(modules):
-        is_open = module.rpartition(".")[2] in changes.opened
+        is_open = module.rpartition(".")[2] in changes.opened or (ANY in changes.opened and _names_globals(module))
         for path, value in _list_variables(module, names):
             described = _describe(path, value)
             name = path.rpartition(".")[2]
@@ -117,6 +117,12 @@ def _explain(changes: list[str], advice: str) -> list[str]:
     ]
 
 
+def _names_globals(module: str) -> bool:
+    members = getattr(sys.modules.get(module), "__dict__", {}).values()
+    functions = [one for one in members if type(one) is types.FunctionType and one.__module__ == module]
+    return any("globals" in one.__code__.co_names for one in functions)
+
+
 def _split(path: str) -> set[str]:
     return set(re.findall(r"[^.\[\]']+", path))
 
@@ -161,6 +167,9 @@ def _describe(path: str, root: object) -> dict[str, str]:
             found[path] = _hash(value)
         elif isinstance(value, (type, types.FunctionType)):
             found[path] = stored_names.format_name(value)
+            if type(value) is types.FunctionType and is_own(value.__code__.co_filename):
+                defaults = [*(value.__defaults__ or ()), *(value.__kwdefaults__ or {}).values()]
+                found |= {f"{path}.defaults": _describe_other(defaults)} if defaults else {}
         elif (members := _list_members(value)) is not None and len(pending) + len(members) <= _MOST_VALUES:
             found[path] = f"a {type(value).__name__} with {len(members)} entries"
             pending += [(path + key, member) for key, member in members]

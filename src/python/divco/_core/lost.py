@@ -1,5 +1,6 @@
 """The placeholder for an object that no checkpoint can hold."""
 
+import sys
 from typing import Any, NoReturn
 
 from torch import nn
@@ -35,6 +36,14 @@ class Lost:
             raise AttributeError(_explain(self))
         _refuse(self)
 
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """`isinstance` asks for it, and would silently give another answer than for the lost object."""
+        package = str(sys._getframe(1).f_globals.get("__name__")).partition(".")[0]
+        if "isinstance" in sys._getframe(1).f_code.co_names and not _is_library(package):
+            _refuse(self)
+        return Lost
+
     def __setattr__(self, name: str, value: object) -> NoReturn:
         _refuse(self)
 
@@ -61,6 +70,11 @@ def describe(placeholder: Lost | LostLayer) -> tuple[str, str]:
     """Returns the arguments of a placeholder."""
     facts: tuple[str, str] = placeholder._divco_facts
     return facts
+
+
+def _is_library(package: str) -> bool:
+    file = getattr(sys.modules.get(package), "__file__", None) or ""
+    return package == "divco" or package in sys.stdlib_module_names or "-packages/" in file
 
 
 def _explain(placeholder: Lost) -> str:

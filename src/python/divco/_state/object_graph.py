@@ -3,12 +3,14 @@
 import collections
 import dataclasses
 import functools
+import io
 import itertools
 import operator
 import queue
 import random
 import sys
 import types
+from array import ArrayType
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -62,7 +64,7 @@ _MOST_READ_BYTES = 1 << 30
 """A larger array may be a file with all the data, so `stamp_each` only reads `_SAMPLED` values of it."""
 
 _SAMPLED = 1024
-_QUEUES: tuple[type, ...] = (queue.Queue, queue.LifoQueue, queue.PriorityQueue)
+_QUEUES: tuple[type, ...] = (queue.Queue, queue.LifoQueue, queue.PriorityQueue, queue.SimpleQueue)
 """Another thread may use these, so they are never rewound."""
 
 Parts = list[tuple[str, Any]]
@@ -121,6 +123,10 @@ def _list_hashed(path: str, container: Any, seen: Collection[int]) -> Parts:
     return [(f"{path}.keys.{at}", one) for at, one in enumerate(ordered)]
 
 
+def _holds_objects(value: Any) -> bool:
+    return type(value) is numpy.ndarray and value.dtype == object
+
+
 def _is_fixed(value: Any) -> bool:
     return type(value) in _ATOMS or (type(value) is tuple and _ATOMS.issuperset(map(type, value)))
 
@@ -132,6 +138,8 @@ def list_parts(path: str, value: Any) -> Parts:
         return [] if split.is_flat(value) else [(path, vars(value))]
     if split.is_split(value):
         return [(path, split.get_part(value))]
+    if _holds_objects(value):
+        return _name_parts(path, enumerate(value.flat))
     if issubclass(kind, (*GENERATORS, *ARRAYS)):
         return [(path, vars(value))] if tensors.is_wrapper(value) and not value.is_nested else []
     if issubclass(kind, dict):
@@ -325,7 +333,7 @@ class Snapshot:
         self._copies: dict[int, _Copy] = {}
         arrays = []
         for path, value in self.reached:
-            if issubclass(type(value), ARRAYS):
+            if issubclass(type(value), ARRAYS) and not _holds_objects(value):
                 arrays += [(path, value)] if _can_rewind(value, taken) else []
             elif type(value) in _QUEUES:
                 self.uncopied.append((path, value))
@@ -430,7 +438,7 @@ def stamp_each(values: list[Any]) -> list[str]:
 
 def _choose_content(value: Any) -> Tensor | str:
     if type(value) in _QUEUES:
-        return repr(list(map(id, value.queue)))
+        return repr([value.qsize(), *map(id, getattr(value, "queue", ()))])
     if isinstance(value, Tensor):
         if not _is_plain(value):
             return "a special tensor"
@@ -471,6 +479,10 @@ def _find_copy(value: Any) -> "type[_Copy] | None":
         return _DictionaryCopy
     if issubclass(kind, _SEQUENCES):
         return _SequenceCopy
+    if kind is ArrayType or _holds_objects(value):
+        return _ArrayCopy
+    if kind in (io.StringIO, io.BytesIO):
+        return _StreamCopy
     if issubclass(kind, GENERATORS):
         return None if issubclass(kind, random.SystemRandom) else _GeneratorCopy
     if issubclass(kind, type):
@@ -619,6 +631,45 @@ class _SequenceCopy(_Copy):
             self.holder.extend(value)
 
 
+class _ArrayCopy(_SequenceCopy):
+    """An array of Python's module `array`, or one of NumPy with objects. Its items count as one attribute."""
+
+    def read(self) -> dict[str, object]:
+        return {"items": list(getattr(self.holder, "flat", self.holder))}
+
+    def may_differ(self) -> bool:
+        return True
+
+    def is_same(self, old: list[object], new: list[object]) -> bool:
+        if type(self.holder) is ArrayType:  # each reading creates its numbers anew, and a NaN equals nothing
+            return ArrayType(self.holder.typecode, old).tobytes() == self.holder.tobytes()
+        return _are_identical(old, new) or super().is_same(old, new)
+
+    def write(self, key: str, value: Any) -> None:
+        if type(self.holder) is ArrayType:
+            self.holder[:] = ArrayType(self.holder.typecode, value)
+            return
+        for at, item in zip(numpy.ndindex(self.holder.shape), value, strict=True):
+            self.holder[at] = item
+
+
+class _StreamCopy(_Copy):
+    """A file in memory."""
+
+    def read(self) -> dict[str, object]:
+        return {"content": None if self.holder.closed else (self.holder.getvalue(), self.holder.tell())}
+
+    def is_same(self, old: object, new: object) -> bool:
+        return old == new or new is None
+
+    def write(self, key: str, value: Any) -> None:
+        content, position = value
+        self.holder.seek(0)
+        self.holder.truncate()
+        self.holder.write(content)
+        self.holder.seek(position)
+
+
 class _MemoCopy(_Copy):
     """A function with functools.cache. Its results can't be read, so it can only be rewound to an empty cache."""
 
@@ -627,6 +678,10 @@ class _MemoCopy(_Copy):
 
     def write(self, key: str, value: object) -> None:
         self.holder.cache_clear()
+
+
+def is_queue(value: object) -> bool:
+    return type(value) in _QUEUES
 
 
 def is_memo(holder: object) -> bool:

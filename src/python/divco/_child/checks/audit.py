@@ -24,6 +24,7 @@ from divco._core import messages
 from divco._core.errors import StepError, format_names, format_traceback, summarize
 from divco._core.lost import LostError
 from divco._script.loop import Loop
+from divco._state.object_graph import is_queue
 
 _WAY_OUT = "To train on without the promise of equal bits, set exact: false"
 _ADVICE = "Create such objects before the training, and keep what changes as numbers, tensors or containers of those"
@@ -155,7 +156,7 @@ class Audit:
     def _list_lost(self, old: _Result, new: _Result) -> list[str]:
         """Returns the places with an object that isn't data, that lasts through the step, and that loading lacks."""
         lasting = [name for name, value in self._unsaved.items() if old.unsaved.get(name) is value]
-        return [name for name in lasting if name not in new.renewed]
+        return [name for name in lasting if name not in new.renewed or is_queue(self._unsaved[name])]
 
     def _rehearse(self, is_new: bool) -> _Result:
         """Calls `_run_step`, and undoes it."""
