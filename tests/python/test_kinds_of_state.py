@@ -165,7 +165,8 @@ def test_extra_state_can_stand_for_what_is_no_data():
 
 
 @pytest.mark.parametrize(
-    ("create", "use"), [(nn.Softsign, lambda kept, x: kept(torch.tensor(x))), (random.Random, lambda kept, _: kept.VERSION)]
+    ("create", "use"),
+    [(nn.Softsign, lambda kept, x: kept(torch.tensor(x))), (random.Random, lambda kept, _: kept.VERSION)],
 )
 def test_an_object_that_the_training_creates_and_reads_later_is_refused_by_name(create, use):
     with pytest.raises(StepError, match="self.kept.*no checkpoint"):

@@ -524,6 +524,14 @@ class TestRefusals:
         for hook in ("on_fit_start", "on_train_start", "on_train_epoch_start", "on_train_epoch_end"):
             self.refuse(modules, hook, "TensorDataset.tensors", steps=5, **{hook: double})
 
+    def test_a_loader_that_reads_what_on_fit_start_sets(self, modules):
+        members = {
+            "setup": lambda self, stage: setattr(self, "size", 4),
+            "on_fit_start": lambda self: setattr(self, "size", 8),
+            "train_dataloader": lambda self: DataLoader(modules.create_examples(16, seed=1), self.size),
+        }
+        self.refuse(modules, "self.size", "on_fit_start", "setup", **members)
+
     def test_callbacks_get_the_exception_of_a_step(self, modules, capsys):
         callback = modules.L.pytorch.callbacks.LambdaCallback(on_exception=lambda *given: print(repr(given[-1])))
         create = type("Changed", (modules.Gan,), {"on_train_epoch_end": lambda _: 1 / 0})

@@ -285,16 +285,24 @@ class TestBlocks:
             assert main().train_step(torch.ones(4)).dtype == torch.bfloat16
 
 
-def test_a_seed_outside_main_gets_a_warning_unless_the_call_has_one(monkeypatch):
+@pytest.mark.parametrize(
+    ("settings", "draws", "advice"),
+    [
+        ({}, 0, ["seed=7"]),
+        ({"seed": 7}, 0, []),
+        ({"seed": 7}, 1, ["before you create"]),
+        ({"parameters": {"seed": [1, 2]}}, 1, []),
+    ],
+)
+def test_a_seed_outside_main_gets_a_warning_if_the_workers_would_miss_it(monkeypatch, settings, draws, advice):
     monkeypatch.setattr("divco._client.run.pack_step", lambda *_: 1 / 0)
     torch.manual_seed(7)
-    with warnings.catch_warnings(record=True) as warned:
-        for settings in ({}, {"seed": 7}, {"parameters": {"seed": [1, 2]}}):
-            with pytest.raises(ZeroDivisionError):
-                divco.run(lambda: None, steps=1, **settings)
-    [warning] = warned
-    assert_mentions(warning.message, "seed=7", "inside main")
-    assert warning.filename == __file__
+    torch.rand(draws)
+    with warnings.catch_warnings(record=True) as warned, pytest.raises(ZeroDivisionError):
+        divco.run(lambda: None, steps=1, **settings)
+    for warning, words in zip(warned, advice, strict=True):
+        assert_mentions(warning.message, words)
+        assert warning.filename == __file__
 
 
 def fit(steps):

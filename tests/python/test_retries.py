@@ -83,14 +83,13 @@ class TestProgram:
         """Returns an undisturbed trial, and one for each fault."""
         sweep = divco.run(
             STEP,
-            goal={"error": "minimize"},
             shards={"data": workers},
             method="grid",
             parameters={"arguments.fault": ["nowhere raise 0", *faults]},
             devices="cpu:4",
             resources={"workers": workers},
             limits={"max_concurrent": 4, "max_failed": 4},
-            **SETTINGS,
+            **SETTINGS | {"goal": {"error": "minimize"}},
         )
         assert [fault for fault in faults if not list(pathlib.Path().glob(f"{fault} at *"))] == []
         trials = list_trials(sweep)

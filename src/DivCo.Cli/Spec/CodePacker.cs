@@ -1,7 +1,6 @@
 using System.CommandLine;
 using DivCo.Children;
 using DivCo.Cli.Connection;
-using DivCo.Cli.LocalCluster;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
@@ -97,7 +96,7 @@ internal static class CodePacker
             folder,
             Trust.UserFolder
         );
-        return await Computation.RunAsync(() => PackInChild(request, cancel), cancel);
+        return await Task.Run(() => PackInChild(request, cancel), cancel);
     }
 
     /// <summary>Returns true for a field whose errors may vanish once the step's attribute <c>goal</c> is known.</summary>

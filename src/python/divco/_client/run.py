@@ -167,8 +167,8 @@ def run(
     keywords = settings | {"parameters": parameters, "goal": goal, "devices": devices, "metrics": metrics or None}
     keywords["arguments"] = None if has_config else arguments
     check_call(main, _drop_none(keywords), inspect.signature(run).parameters.keys() - {"settings"})
-    if callable(module) and spec is None and not {"seed", "trial.seed"} & {*settings, *(parameters or {})}:
-        _warn_of_own_seed()
+    if callable(module) and spec is None and "seed" not in (parameters or {}):
+        _warn_of_own_seed(settings.get("seed", settings.get("trial.seed")))
     if has_config:
         module = bind_arguments(module, arguments, parameters or {})
         arguments = None
@@ -237,12 +237,17 @@ def _check_sources(module: object, data: object, spec: object) -> None:
         )
 
 
-def _warn_of_own_seed() -> None:
+def _warn_of_own_seed(given: object) -> None:
+    """Only a seed that the call repeats, and from which nothing has drawn, gives the workers the script's numbers."""
     torch = sys.modules.get("torch")
-    if torch and 0 < (seed := torch.initial_seed()) < _LEAST_RANDOM_SEED:
+    if torch is None or not 0 < (seed := torch.initial_seed()) < _LEAST_RANDOM_SEED:
+        return
+    is_fresh = torch.equal(torch.get_rng_state(), torch.Generator().manual_seed(seed).get_state())
+    if given is None or (given == seed and not is_fresh):
+        other = f", or pass seed={seed}" if is_fresh else ", before you create networks and data there"
         warnings.warn(
-            f"your script has set PyTorch's seed to {seed}, but workers only run main, and start with the seed 0; "
-            f"pass seed={seed}, or set the seed inside main",
+            f"your script has set PyTorch's seed to {seed}, but workers start from the trial's seed, so they draw "
+            f"other numbers. For the same ones, set the seed inside the function that divco.run gets{other}",
             stacklevel=3,
         )
 

@@ -41,6 +41,8 @@ class Sweep:
     as ConnectionError if the cluster doesn't answer, and otherwise as RuntimeError.
     """
 
+    _end: tuple[list[int], Json] | None
+
     def __init__(self, sweep: AnyPath, *, server: str | None = None, devices: str | None = None, progress: bool = True):
         """Opens a sweep by its folder, such as "results/photos-3fa9c1", or with `server` by its id.
 
@@ -71,7 +73,7 @@ class Sweep:
         self._devices = devices
         self._progress = progress
         self._callback: Callback | None = None
-        self._end: tuple[list[int], Json] | None = None
+        self._end = None
         self._place = to_options(server=server) or to_options(results=self._folder.parent)
         self.id = self._folder.name
 

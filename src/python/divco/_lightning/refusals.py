@@ -1,5 +1,6 @@
 """Finds the parts of a Lightning training that divco can't run as the Trainer would."""
 
+import contextlib
 import inspect
 from collections.abc import Iterator
 from typing import Any
@@ -107,3 +108,16 @@ def _list_used_names(lightning: Any, kind: type) -> Iterator[tuple[str, set[str]
         if inspect.isfunction(function) and not function.__module__.startswith(f"{lightning.__name__}."):
             code = getattr(inspect.unwrap(function), "__code__", function.__code__)
             yield name, set(code.co_names)
+
+
+@contextlib.contextmanager
+def checking_loader_inputs(module: Any) -> Iterator[None]:
+    """Surrounds `on_fit_start`, which Lightning calls before `train_dataloader`, but divco after it."""
+    names = inspect.unwrap(type(module).train_dataloader).__code__.co_names
+    before = {name: vars(module)[name] for name in names if name in vars(module)}
+    yield
+    if changed := [name for name, value in before.items() if vars(module).get(name) is not value]:
+        raise StepError(
+            f"train_dataloader reads self.{changed[0]}, which on_fit_start sets, but divco creates the loader before "
+            "that hook; set it in setup instead"
+        )

@@ -111,7 +111,8 @@ class LightningStep(nn.Module):
         ):
             self._lightning.trainer.call._call_configure_model(self.trainer)
             self.trainer.strategy.setup(self.trainer)
-            self._call_hooks("on_fit_start")
+            with refusals.checking_loader_inputs(self.module):
+                self._call_hooks("on_fit_start")
 
     def start(self) -> None:
         """Runs the sanity check and `on_train_start`. Each new worker repeats them before it loads a state.

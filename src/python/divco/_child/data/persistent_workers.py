@@ -43,7 +43,7 @@ def select(parts: Iterable[object]) -> list[DataLoader[Any]]:
 def prepare(loaders: Sequence[DataLoader[Any]], kept: Sequence[Kept | None]) -> None:
     """Lets the next pass over each loader go on from a result of `collect`, or start anew if that's empty."""
     for loader, own in itertools.zip_longest(loaders, kept[: len(loaders)]):
-        loader._iterator = _Launcher(own)  # type: ignore[assignment]
+        loader._iterator = _Launcher(own)
 
 
 def collect(loaders: Sequence[DataLoader[Any]]) -> tuple[Kept | None, ...]:
@@ -157,7 +157,7 @@ def _answer() -> _Answer:
     answer.states = find_generators().read()
     if _stream and (saved := _stream.capture()).nodes:
         answer.states |= {_NODES: format_tree(saved.nodes), _TENSORS: safetensors.torch.save(saved.tensors)}
-    _DatasetKind.create_fetcher = lambda *_: None  # type: ignore[method-assign, assignment]  # no other pass follows
+    _DatasetKind.create_fetcher = lambda *_: None  # type: ignore[method-assign]  # no other pass follows
     return answer
 
 
