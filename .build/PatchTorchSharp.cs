@@ -50,14 +50,18 @@ public class PatchTorchSharp : Task
     private static void InitialiseGroupNorm(ModuleDefinition module)
     {
         var constructor = module.GetType("TorchSharp.Modules.GroupNorm").Methods.Single(method => method.IsConstructor);
-        var calls = constructor.Body.Instructions.Where(one => one.Operand is MethodDefinition { Name: "empty" }).ToList();
+        var calls = constructor
+            .Body.Instructions.Where(one => one.Operand is MethodDefinition { Name: "empty" })
+            .ToList();
         Redirect(calls[0], "ones");
         Redirect(calls[1], "zeros");
 
         static void Redirect(Instruction call, string name)
         {
             var empty = (MethodDefinition)call.Operand;
-            call.Operand = empty.DeclaringType.Methods.Single(method => method.FullName == empty.FullName.Replace("::empty(", $"::{name}("));
+            call.Operand = empty.DeclaringType.Methods.Single(method =>
+                method.FullName == empty.FullName.Replace("::empty(", $"::{name}(")
+            );
         }
     }
 
@@ -90,7 +94,12 @@ public class PatchTorchSharp : Task
     private static FieldDefinition AddThreadStatic(TypeDefinition owner, string name, TypeReference type)
     {
         var module = owner.Module;
-        var attribute = new TypeReference("System", nameof(ThreadStaticAttribute), module, module.TypeSystem.CoreLibrary);
+        var attribute = new TypeReference(
+            "System",
+            nameof(ThreadStaticAttribute),
+            module,
+            module.TypeSystem.CoreLibrary
+        );
         var constructor = new MethodReference(".ctor", module.TypeSystem.Void, attribute) { HasThis = true };
         var field = new FieldDefinition(name, FieldAttributes.Private | FieldAttributes.Static, type);
         field.CustomAttributes.Add(new CustomAttribute(constructor));

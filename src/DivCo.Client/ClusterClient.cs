@@ -194,7 +194,12 @@ public sealed class ClusterClient : IDisposable
             : download;
     }
 
-    private static async Task<Download> ExportCheckpointAsync(ClusterApi api, string id, string to, CancellationToken cancel)
+    private static async Task<Download> ExportCheckpointAsync(
+        ClusterApi api,
+        string id,
+        string to,
+        CancellationToken cancel
+    )
     {
         var address = CheckpointAddress.Parse(id)
             ?? throw new ClientException(

@@ -256,7 +256,7 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
             else if (isResult || !IsIntact(Path.Combine(results, header.File), header.Sha256))
             {
                 var part = Path.Combine(parts, HashName(header.File));
-                await ReceiveFileAsync(call, header, part, isPrivate: isUpload || isReads);
+                await ReceiveFileAsync(call, header, part, isPrivate: isUpload || isReads || SweepFolder.IsLog(header.File.Split('/', 2)[1]));
                 received.Paths.Add(header.File);
             }
 

@@ -121,7 +121,9 @@ public static partial class ArgumentValue
             { HasStringValue: true } => value.StringValue,
             { HasBoolValue: true } => value.BoolValue,
             { HasNullValue: true } => null,
-            _ when (Unwrap(value, Tuple) ?? value).ListValue is { } list => new JsonArray([.. list.Values.Select(ToJson)]),
+            _ when (Unwrap(value, Tuple) ?? value).ListValue is { } list => new JsonArray([
+                .. list.Values.Select(ToJson),
+            ]),
             _ when ListEntries(value) is { } entries => new JsonObject(
                 entries.Select(entry => KeyValuePair.Create(ToJson(entry.Key)!.ToString(), ToJson(entry.Value)))
             ),

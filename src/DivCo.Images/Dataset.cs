@@ -1,6 +1,6 @@
 using DivCo.Formats;
-using DivCo.Sweeps.Settings;
 using DivCo.Images.Packs;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Images;
 

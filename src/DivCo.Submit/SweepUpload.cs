@@ -20,7 +20,14 @@ internal sealed class SweepUpload(ClusterApi cluster, ClusterFiles files, Cancel
 
     /// <summary>Returns the image folders at absolute paths that this machine has.</summary>
     public static List<string> ListLocalFolders(SweepSpec given) =>
-        [.. DatasetFields.PathsIn(given).Select(one => one.Path).Distinct().Where(Path.IsPathRooted).Where(ImageFolder.Exists)];
+        [
+            .. DatasetFields
+                .PathsIn(given)
+                .Select(one => one.Path)
+                .Distinct()
+                .Where(Path.IsPathRooted)
+                .Where(ImageFolder.Exists),
+        ];
 
     /// <summary>Returns those of <see cref="ListLocalFolders"/> that the cluster doesn't see.</summary>
     public async Task<List<string>> ListUnseenFoldersAsync(SweepSpec given)
@@ -78,7 +85,11 @@ internal sealed class SweepUpload(ClusterApi cluster, ClusterFiles files, Cancel
                 }
             }
             catch (Exception e)
-                when (e is IOException or UnauthorizedAccessException or RpcException { StatusCode: StatusCode.FailedPrecondition })
+                when (e
+                        is IOException
+                            or UnauthorizedAccessException
+                            or RpcException { StatusCode: StatusCode.FailedPrecondition }
+                )
             {
                 var reason = (e as RpcException)?.Status.Detail ?? e.Message;
                 throw new ClientException(StatusCode.InvalidArgument, $"{field}: {reason}");
@@ -109,7 +120,11 @@ internal sealed class SweepUpload(ClusterApi cluster, ClusterFiles files, Cancel
             await using var file = File.OpenRead(pack);
             try
             {
-                await files.UploadAsync(file, $"{name}-{number + 1}-of-{packs.Count}{UploadedImages.PackEnding}", sha256);
+                await files.UploadAsync(
+                    file,
+                    $"{name}-{number + 1}-of-{packs.Count}{UploadedImages.PackEnding}",
+                    sha256
+                );
                 size += file.Length;
             }
             catch (RpcException damaged) when (damaged.StatusCode == StatusCode.DataLoss)

@@ -26,7 +26,8 @@ public sealed class Painter : Module<Tensor, Tensor, Tensor>
         RegisterComponents();
     }
 
-    public override Tensor forward(Tensor z, Tensor y) => main.call(cat([z, labels.call(y)], 1).unsqueeze(2).unsqueeze(3));
+    public override Tensor forward(Tensor z, Tensor y) =>
+        main.call(cat([z, labels.call(y)], 1).unsqueeze(2).unsqueeze(3));
 }
 
 /// <summary>Its discriminator, which gets the label as one more channel.</summary>

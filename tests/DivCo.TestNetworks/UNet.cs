@@ -12,7 +12,14 @@ public sealed class Skips : Module<Tensor, Tensor, Tensor>
         down.Add(Sequential(Conv2d(inputChannels + latentDim, width, 4, 2, 1), LeakyReLU(0.2)));
         down.Add(Sequential(Conv2d(width, 2 * width, 4, 2, 1), InstanceNorm2d(2 * width), LeakyReLU(0.2)));
         down.Add(Sequential(Conv2d(2 * width, 4 * width, 4, 2, 1), InstanceNorm2d(4 * width, affine: true), ReLU()));
-        up.Add(Sequential(ConvTranspose2d(4 * width, 2 * width, 4, 2, 1), GroupNorm(2, 2 * width), Dropout(dropout), ReLU()));
+        up.Add(
+            Sequential(
+                ConvTranspose2d(4 * width, 2 * width, 4, 2, 1),
+                GroupNorm(2, 2 * width),
+                Dropout(dropout),
+                ReLU()
+            )
+        );
         up.Add(Sequential(ConvTranspose2d(4 * width, width, 4, 2, 1), InstanceNorm2d(width), ReLU()));
         up.Add(Sequential(ConvTranspose2d(2 * width, channels, 4, 2, 1), Tanh()));
         RegisterComponents();

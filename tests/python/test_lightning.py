@@ -524,6 +524,14 @@ class TestRefusals:
         for hook in ("on_fit_start", "on_train_start", "on_train_epoch_start", "on_train_epoch_end"):
             self.refuse(modules, hook, "TensorDataset.tensors", steps=5, **{hook: double})
 
+    def test_a_loader_that_reads_what_on_fit_start_sets(self, modules):
+        members = {
+            "setup": lambda self, stage: setattr(self, "size", 4),
+            "on_fit_start": lambda self: setattr(self, "size", 8),
+            "train_dataloader": lambda self: DataLoader(modules.create_examples(16, seed=1), self.size),
+        }
+        self.refuse(modules, "self.size", "on_fit_start", "setup", **members)
+
     def test_callbacks_get_the_exception_of_a_step(self, modules, capsys):
         callback = modules.L.pytorch.callbacks.LambdaCallback(on_exception=lambda *given: print(repr(given[-1])))
         create = type("Changed", (modules.Gan,), {"on_train_epoch_end": lambda _: 1 / 0})
@@ -588,10 +596,12 @@ class TestProgram:
             assert validate_with_lightning(modules, "swapping", weights) == {"loss": value}
 
     @pytest.mark.long
-    def test_all_ways_to_the_weights_warn_if_others_were_validated(self, modules):
+    def test_all_ways_to_the_weights_refuse_if_others_were_validated(self, modules):
         trainer = {"callbacks": [modules.Swapping()]}
         trial = divco.run(modules.Scored, data=modules.Points(), trainer=trainer, epochs=1, devices="cpu:1")[0]
-        for read in (trial.load, trial.state_dict, lambda: trial.export("exported")):
-            with pytest.warns(UserWarning, match="validates other weights"):
+        for read in (trial.load, trial.state_dict, lambda **options: trial.export("exported", **options)):
+            with pytest.raises(divco.InputError, match="validates other weights.*inexact=True"):
                 read()
+            with pytest.warns(UserWarning, match="validates other weights"):
+                read(inexact=True)
         assert "validates other weights" in pathlib.Path("exported/README.md").read_text()

@@ -11,9 +11,12 @@ internal sealed record InputFormat(int Channels, int Height, int Width, bool Cro
     public const int MaxSide = 4096;
 
     public static InputFormat Read(JsonNode model) =>
-        (model["input"], (int?)model["input_channels"]) is ({ } input, int channels and (1 or 3)) && (string?)input["resize"] == "bicubic"
+        (model["input"], (int?)model["input_channels"]) is ({ } input, int channels and (1 or 3))
+        && (string?)input["resize"] == "bicubic"
             ? new(channels, (int)input["size"]![0]!, (int)input["size"]![1]!, (string?)input["crop"] == "center")
-            : throw new ArgumentException($"expected a model whose inputs are resized grey or RGB images, found {model}");
+            : throw new ArgumentException(
+                $"expected a model whose inputs are resized grey or RGB images, found {model}"
+            );
 
     /// <summary>Returns [1, channels, height, width], with values in [-1, 1]. Null if the file is no image, or too large.</summary>
     public DenseTensor<float>? Prepare(byte[] file)
@@ -31,7 +34,10 @@ internal sealed record InputFormat(int Channels, int Height, int Width, bool Cro
         var result = new DenseTensor<float>([1, Channels, Height, Width]);
         for (var channel = 0; channel < Channels; channel++)
         {
-            var lines = pixels.Chunk(image.Width).Select(line => Resize(columns, x => GetLevel(line[x], channel))).ToArray();
+            var lines = pixels
+                .Chunk(image.Width)
+                .Select(line => Resize(columns, x => GetLevel(line[x], channel)))
+                .ToArray();
             for (var x = 0; x < Width; x++)
             {
                 foreach (var (y, level) in Resize(rows, row => lines[row][x]).Index())
@@ -53,20 +59,24 @@ internal sealed record InputFormat(int Channels, int Height, int Width, bool Cro
         return
         [
             .. from index in Enumerable.Range(0, size)
-            let weights =
-                from pixel in Enumerable.Range(0, part)
-                let distance = Math.Abs(pixel + 0.5 - ((index + 0.5) * scale)) / Math.Max(scale, 1)
-                where distance < 2
-                select (pixel + ((length - part) / 2), Cubic(distance))
+            let weights = from pixel in Enumerable.Range(0, part)
+            let distance = Math.Abs(pixel + 0.5 - ((index + 0.5) * scale)) / Math.Max(scale, 1)
+            where distance < 2
+            select (pixel + ((length - part) / 2), Cubic(distance))
             select weights.ToArray(),
         ];
 
-        static double Cubic(double x) => x < 1 ? (((1.5 * x) - 2.5) * x * x) + 1 : (((((-0.5 * x) + 2.5) * x) - 4) * x) + 2;
+        static double Cubic(double x) =>
+            x < 1 ? (((1.5 * x) - 2.5) * x * x) + 1 : (((((-0.5 * x) + 2.5) * x) - 4) * x) + 2;
     }
 
     private static double[] Resize((int Pixel, double Weight)[][] filters, Func<int, double> levelAt) =>
         Array.ConvertAll(filters, filter =>
-            Math.Clamp(Math.Round(filter.Sum(one => one.Weight * levelAt(one.Pixel)) / filter.Sum(one => one.Weight)), 0, 255)
+            Math.Clamp(
+                Math.Round(filter.Sum(one => one.Weight * levelAt(one.Pixel)) / filter.Sum(one => one.Weight)),
+                0,
+                255
+            )
         );
 
     /// <summary>Returns one channel of a pixel on a white background.</summary>

@@ -12,7 +12,9 @@ var folder = app.Configuration["model"] ?? throw new ArgumentException("name an 
 var model = JsonNode.Parse(File.ReadAllText(Path.Combine(folder, "model.json")))!;
 if ((string?)model["task"] == "unpaired" || (int?)model["channels"] is not (1 or 3) || model["labels"] is not null)
 {
-    throw new ArgumentException($"expected a generator of classes or pairs that draws grey or RGB images, found {model}");
+    throw new ArgumentException(
+        $"expected a generator of classes or pairs that draws grey or RGB images, found {model}"
+    );
 }
 
 // One session serves all requests, also at the same time.
@@ -23,7 +25,8 @@ if ((int?)model["classes"] is { } classes)
     app.MapGet("/images/{label}", (long label, int seed = 0) =>
         label >= 0 && label < classes
             ? Generate(NamedOnnxValue.CreateFromTensor("labels", new DenseTensor<long>(new[] { label }, [1])), seed)
-            : Results.BadRequest($"expected a class from 0 to {classes - 1}, found {label}"));
+            : Results.BadRequest($"expected a class from 0 to {classes - 1}, found {label}")
+    );
 }
 else
 {

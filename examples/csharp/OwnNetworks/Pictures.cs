@@ -36,7 +36,12 @@ public static class Pictures
         var levels = image.Pixels.SelectMany(pixel => (byte[])[pixel.Red, pixel.Green, pixel.Blue, pixel.Alpha]);
         var rgba = tensor(levels.ToArray(), [1, image.Height, image.Width, 4]).permute(0, 3, 1, 2) / 255f;
         var onWhite = 1 - ((1 - rgba.narrow(1, 0, 3)) * rgba.narrow(1, 3, 1));
-        var resized = nn.functional.interpolate(onWhite, [Size, Size], mode: InterpolationMode.Bicubic, antialias: true);
+        var resized = nn.functional.interpolate(
+            onWhite,
+            [Size, Size],
+            mode: InterpolationMode.Bicubic,
+            antialias: true
+        );
         return (2 * resized.clamp(0, 1)) - 1;
     }
 

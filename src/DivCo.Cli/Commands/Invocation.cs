@@ -91,7 +91,10 @@ internal sealed class Invocation(Terminal terminal)
         {
             var path = Directory.Exists(folder)
                 ? Path.GetFullPath(folder)
-                : throw new CommandException(ExitCode.Usage, $"{Arguments.Networks.Name} {folder}: expected the folder that has the .dll of your project");
+                : throw new CommandException(
+                    ExitCode.Usage,
+                    $"{Arguments.Networks.Name} {folder}: expected the folder that has the .dll of your project"
+                );
             Environment.SetEnvironmentVariable(NetworkFolder.Variable, path);
         }
     }

@@ -7,9 +7,9 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
+using DivCo.Images.Folders;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Images.Folders;
 
 namespace DivCo.Cli.Commands;
 

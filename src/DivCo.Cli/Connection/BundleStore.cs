@@ -1,8 +1,8 @@
 using DivCo.Children;
 using DivCo.Cli.Output;
 using DivCo.Formats;
-using DivCo.Sweeps.Settings;
 using DivCo.Images.Packs;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Connection;
 

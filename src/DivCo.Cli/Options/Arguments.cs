@@ -104,7 +104,8 @@ internal static class Arguments
     };
     public static readonly Option<string?> Networks = new("--networks")
     {
-        Description = "Folder with the assembly of your own TorchSharp networks, whose code then runs in divco (default: DIVCO_NETWORKS)",
+        Description =
+            "Folder with the assembly of your own TorchSharp networks, whose code then runs in divco (default: DIVCO_NETWORKS)",
         HelpName = "folder",
     };
     public static readonly Option<bool> Confirm = new("--confirm")

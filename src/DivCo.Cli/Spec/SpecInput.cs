@@ -55,7 +55,8 @@ internal static class SpecInput
     /// a cluster if the user chose a server on another machine.
     /// </summary>
     public static bool IsForCluster(ParseResult arguments) =>
-        arguments.CommandResult.Command.Name is var command && (command == "submit" || (command != "run" && NamesOtherMachine(arguments)));
+        arguments.CommandResult.Command.Name is var command
+        && (command == "submit" || (command != "run" && NamesOtherMachine(arguments)));
 
     /// <summary>Reports image folders that this machine doesn't have, unless a cluster trains the sweep.</summary>
     public static SweepFile RequireFolders(SweepFile file, ParseResult arguments)

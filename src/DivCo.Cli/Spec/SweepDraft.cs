@@ -138,7 +138,9 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         var bare = BareNames.Qualify(Given!, BareNames.ListArguments(Given!, PackedSteps));
         var merged = suggested.Merge(bare.Settings);
         var settings = merged.WithoutAll(value => value.IsNull() && value.Place.Kind != PlaceKind.File);
-        var misspelledRemovals = SweepFileReader.FindUnknownKeys(merged).Except(SweepFileReader.FindUnknownKeys(settings));
+        var misspelledRemovals = SweepFileReader
+            .FindUnknownKeys(merged)
+            .Except(SweepFileReader.FindUnknownKeys(settings));
         List<Finding> errors = [.. Errors, .. misspelledRemovals];
         while (true)
         {

@@ -14,7 +14,11 @@ internal static class CheckpointExport
 
     /// <summary>Writes the export to an existing folder, and returns the names of its files.</summary>
     /// <exception cref="CheckpointException">The checkpoint is missing or damaged, of another version, or that of a user's module.</exception>
-    public static async Task<IReadOnlyList<string>> WriteAsync(string checkpoint, string folder, CancellationToken cancel)
+    public static async Task<IReadOnlyList<string>> WriteAsync(
+        string checkpoint,
+        string folder,
+        CancellationToken cancel
+    )
     {
         await _turn.WaitAsync(cancel);
         try

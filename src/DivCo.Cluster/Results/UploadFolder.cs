@@ -2,9 +2,9 @@ using System.Text.RegularExpressions;
 using DivCo.Api.V1;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
-using DivCo.Sweeps.Settings;
 using DivCo.Images.Folders;
 using DivCo.Images.Packs;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Results;
 

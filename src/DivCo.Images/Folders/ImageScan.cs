@@ -3,8 +3,8 @@ using System.IO.Hashing;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using DivCo.Formats;
-using DivCo.Sweeps.Settings;
 using DivCo.Images.Packs;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Images.Folders;
 

@@ -25,7 +25,8 @@ internal static class SweepFileReader
     {
         if (path.EndsWith(".py", StringComparison.Ordinal))
         {
-            return Unreadable($"is Python, not a sweep file; if it calls divco.run, start it with python, or name its class in a sweep file: module: {path}:CLASS"
+            return Unreadable(
+                $"is Python, not a sweep file; if it calls divco.run, start it with python, or name its class in a sweep file: module: {path}:CLASS"
             );
         }
 

@@ -49,7 +49,10 @@ public sealed class BuiltInReplica : Replica
     public TrialMemory Memory =>
         StateDict is null
             ? TrialMemory.Estimate(Config)
-            : TrialMemory.Estimate(Config, [_state.Task.Generating[0].Layout.Parameters, _state.Task.Updates[0].Trained[0].Layout.Parameters]);
+            : TrialMemory.Estimate(
+                Config,
+                [_state.Task.Generating[0].Layout.Parameters, _state.Task.Updates[0].Trained[0].Layout.Parameters]
+            );
 
     public override IReadOnlyList<StateDictEntry>? StateDict => _state.Task.StateDict;
 

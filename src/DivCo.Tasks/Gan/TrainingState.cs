@@ -40,7 +40,13 @@ internal sealed class TrainingState : IDisposable
     public TrainingState(GanTask task)
     {
         Task = task;
-        _unused = [.. task.State.SelectMany(tensors => tensors.Layout.Tensors).Where(one => one.IsUnused).Select(one => one.Name)];
+        _unused =
+        [
+            .. task
+                .State.SelectMany(tensors => tensors.Layout.Tensors)
+                .Where(one => one.IsUnused)
+                .Select(one => one.Name),
+        ];
         foreach (var tensors in task.Updates.SelectMany(update => update.Trained).Distinct())
         {
             _optimizers.Add(tensors, new Adam(GetOptimizer(tensors), tensors));
@@ -305,7 +311,10 @@ internal sealed class TrainingState : IDisposable
             from part in Split(tensors)
             let settings = network.StartAt(_timeline.Starts.GetValueOrDefault(part.First))
             let decay = _unused.Contains(part.First) ? 0 : settings.WeightDecay
-            group (Tensors: tensors, Part: part) by settings with { WeightDecay = decay } into alike
+            group (Tensors: tensors, Part: part) by settings with
+            {
+                WeightDecay = decay,
+            } into alike
             select new Group(
                 alike.Key,
                 [.. alike.Select(one => one.Tensors).Distinct()],

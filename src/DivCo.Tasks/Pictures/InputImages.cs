@@ -98,7 +98,11 @@ public sealed record InputImages(IReadOnlyList<InputImage> Images, IReadOnlyList
 
     /// <summary>Returns how <see cref="Read"/> crops and resizes an image.</summary>
     internal static ImageForm GetForm(PixelFormat format, TrainingConfig config, bool isScaled) =>
-        new([format], isScaled && !config.Dataset.HasPatches ? config.Model.ImageSize : default(ImageSize?), config.Dataset.Crop ?? true);
+        new(
+            [format],
+            isScaled && !config.Dataset.HasPatches ? config.Model.ImageSize : default(ImageSize?),
+            config.Dataset.Crop ?? true
+        );
 
     /// <summary>Reads an image as training does.</summary>
     /// <param name="isScaled">True to bring it to the model's size. If the model was trained on patches, that's the middle patch.</param>

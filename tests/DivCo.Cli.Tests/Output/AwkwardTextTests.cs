@@ -154,10 +154,7 @@ public sealed class AwkwardTextTests
     {
         using var folder = new TemporaryFolder();
         var photos = Directory.CreateDirectory(Path.Combine(folder.Path, "my photos")).FullName;
-        Assert.EndsWith(
-            $"divco init '{photos}'",
-            Assert.Throws<ClientException>(() => SweepFile.Read(photos)).Message
-        );
+        Assert.EndsWith($"divco init '{photos}'", Assert.Throws<ClientException>(() => SweepFile.Read(photos)).Message);
     }
 
     private static string[] CreateTexts()

@@ -32,18 +32,33 @@ public sealed class OwnNetworkTests
         WritePairs(Path.Combine(scenario.Folder, "pairs", "train"));
         var north = await scenario.Server("north", options: options);
         using var cluster = new ClusterClient(north.Address);
-        await cluster.SubmitFileAsync("alone", scenario.Write("alone.yaml", Describe(trial, workers: "1")), cancellationToken: Cancel);
+        await cluster.SubmitFileAsync(
+            "alone",
+            scenario.Write("alone.yaml", Describe(trial, workers: "1")),
+            cancellationToken: Cancel
+        );
         var alone = await scenario.Sweep("alone").WaitForSuccess();
 
-        var south = await scenario.Server("south", kill: "device=south/cpu0,update=15,phase=after_first_chunk", options: options);
-        await cluster.SubmitFileAsync("killed", scenario.Write("killed.yaml", Describe(trial, workers: "[1, 2]")), cancellationToken: Cancel);
+        var south = await scenario.Server(
+            "south",
+            kill: "device=south/cpu0,update=15,phase=after_first_chunk",
+            options: options
+        );
+        await cluster.SubmitFileAsync(
+            "killed",
+            scenario.Write("killed.yaml", Describe(trial, workers: "[1, 2]")),
+            cancellationToken: Cancel
+        );
         Assert.Equal(Hashes.From(alone), Hashes.From(await scenario.Sweep("killed").WaitForSuccess()));
         Assert.NotEqual(0, await south.Process.WaitForExit());
 
         var export = await cluster.ExportAsync("killed", Path.Combine(scenario.Folder, "by-call"), Cancel);
         (await scenario.Run(["export", "killed", "--output-dir", "by-command"])).MustSucceed();
         Assert.All((string[])["generator.dat", "model.json"], name =>
-            Assert.Equal(File.ReadAllBytes(Path.Combine(scenario.Folder, "by-command", name)), File.ReadAllBytes(Path.Combine(export.Path, name)))
+            Assert.Equal(
+                File.ReadAllBytes(Path.Combine(scenario.Folder, "by-command", name)),
+                File.ReadAllBytes(Path.Combine(export.Path, name))
+            )
         );
     }
 
@@ -64,26 +79,30 @@ public sealed class OwnNetworkTests
         Task<Sweep> Submit(string fault)
         {
             var trial = $"{Classes.Replace("Painter", "Faulty, channels: 1")}\narguments: {{fault: {fault}}}";
-            return cluster.SubmitFileAsync(fault.ToLowerInvariant(), scenario.Write("faulty.yaml", Describe(trial, workers: "1")), cancellationToken: Cancel);
+            return cluster.SubmitFileAsync(
+                fault.ToLowerInvariant(),
+                scenario.Write("faulty.yaml", Describe(trial, workers: "1")),
+                cancellationToken: Cancel
+            );
         }
     }
 
     private static string Describe(string trial, string workers) =>
         $$"""
-        apiVersion: divco/v1
-        kind: Sweep
-        metadata: {name: own}
-        spec:
-          seed: 1
-          resources: {workers: {{workers}}}
-          trial:
-            {{trial.ReplaceLineEndings("\n    ")}}
-            batch_size: 4
-            negatives: 2
-            steps: 20
-            shards: {data: 2}
-            checkpoint: {every: 10}
-        """;
+            apiVersion: divco/v1
+            kind: Sweep
+            metadata: {name: own}
+            spec:
+              seed: 1
+              resources: {workers: {{workers}}}
+              trial:
+                {{trial.ReplaceLineEndings("\n    ")}}
+                batch_size: 4
+                negatives: 2
+                steps: 20
+                shards: {data: 2}
+                checkpoint: {every: 10}
+            """;
 
     /// <summary>Returns a new folder with only the assembly and its symbols.</summary>
     private static string CopyNetworks(Scenario scenario)
@@ -102,7 +121,9 @@ public sealed class OwnNetworkTests
         Directory.CreateDirectory(folder);
         foreach (var index in Enumerable.Range(1, 12))
         {
-            var png = ImagePng.Draw(width: 64, height: 32, channels: 1, bits: 8, (_, x, y) => ((x * index) + (y * 5)) % 256);
+            var png = ImagePng.Draw(width: 64, height: 32, channels: 1, bits: 8, (_, x, y) =>
+                ((x * index) + (y * 5)) % 256
+            );
             File.WriteAllBytes(Path.Combine(folder, $"{index}.png"), png);
         }
     }

@@ -390,10 +390,18 @@ public sealed class SweepSpecRulesTests
     [InlineData(""" "architecture": "modulated_unet" """, 1)]
     [InlineData(""" "architecture": "pix2pix" """, 0)]
     [InlineData(""" "discriminator": "Mine" """, 0)]
-    public void Pairs_without_the_L1_loss_get_a_warning_unless_the_discriminator_sees_the_input(string model, int warnings)
+    public void Pairs_without_the_L1_loss_get_a_warning_unless_the_discriminator_sees_the_input(
+        string model,
+        int warnings
+    )
     {
-        var spec = Specs.Of($$"""{"name": "n", "trial": {"task": "paired", "lambda_l1": 0, "model": { {{model}} } } }""");
-        Assert.Equal(warnings, SweepSpecRules.Warnings(ResolvedSpec.Of(spec)).Count(warning => warning.Field == "trial.lambda_l1"));
+        var spec = Specs.Of(
+            $$"""{"name": "n", "trial": {"task": "paired", "lambda_l1": 0, "model": { {{model}} } } }"""
+        );
+        Assert.Equal(
+            warnings,
+            SweepSpecRules.Warnings(ResolvedSpec.Of(spec)).Count(warning => warning.Field == "trial.lambda_l1")
+        );
     }
 
     [Fact]
@@ -438,14 +446,14 @@ public sealed class SweepSpecRulesTests
     }
 
     [Fact]
-    public void Batch_norm_over_shards_of_negatives_warns_and_names_instance_norm()
+    public void Batch_norm_over_shards_of_negatives_refuses_a_new_sweep_and_names_instance_norm()
     {
         var spec = Specs.Of("""{"name": "n", "trial": {"shards": {"negatives": 2}}}""");
 
         Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
-        var warning = Assert.Single(SweepSpecRules.Warnings(ResolvedSpec.Of(spec)));
-        Assert.Equal("trial.model.norm", warning.Field);
-        Assert.Contains("norm: instance", warning.Description);
+        var refusal = Assert.Single(SweepSpecRules.Refusals(ResolvedSpec.Of(spec)));
+        Assert.Equal("trial.model.norm", refusal.Field);
+        Assert.Contains("norm: instance", refusal.Description);
     }
 
     [Theory]

@@ -10,7 +10,11 @@ public sealed class GpuOwnNetworkTests : NullGpuTest
     [InlineData("Painter", "Judge", "bf16")]
     [InlineData("Skips", "Patches", "float32")]
     [InlineData("Unusual", "Spectral", "float32")]
-    public async Task A_trial_has_one_hash_on_any_number_of_GPUs(string generator, string discriminator, string precision)
+    public async Task A_trial_has_one_hash_on_any_number_of_GPUs(
+        string generator,
+        string discriminator,
+        string precision
+    )
     {
         var config = OwnTrials.Config(generator, discriminator, $"\"precision\": \"{precision}\"");
         var trial = new GpuTrial(config, OwnTrials.DataOf(config));

@@ -27,7 +27,11 @@ internal static class OwnNetworkCheck
                 suggestions[OwnNetworkFields.Assembly] = resolved.Given.Trial.Model.Assembly;
             }
 
-            return file with { Resolved = resolved, Suggestions = suggestions };
+            return file with
+            {
+                Resolved = resolved,
+                Suggestions = suggestions,
+            };
         }
         catch (TrainingConfigException e)
         {
@@ -42,7 +46,11 @@ internal static class OwnNetworkCheck
         {
             if (IsDue(file))
             {
-                NetworkCheck.Probe(file.Resolved, Environment.GetEnvironmentVariable(KnownDataset.RootVariable), config => config);
+                NetworkCheck.Probe(
+                    file.Resolved,
+                    Environment.GetEnvironmentVariable(KnownDataset.RootVariable),
+                    config => config
+                );
             }
 
             return file;

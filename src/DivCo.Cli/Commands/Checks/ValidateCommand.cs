@@ -35,7 +35,9 @@ internal static class ValidateCommand
         var tested = await check.RunAsync(written);
         tested = tested.With(tested.Refusals, []);
         var (estimated, memory) =
-            TrainingWay.Of(written.Spec) == TrainingWay.Python ? (tested, null) : EstimateMemory(OwnNetworkCheck.Probe(tested));
+            TrainingWay.Of(written.Spec) == TrainingWay.Python
+                ? (tested, null)
+                : EstimateMemory(OwnNetworkCheck.Probe(tested));
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
         if (!terminal.Json)
         {

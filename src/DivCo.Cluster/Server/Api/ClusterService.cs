@@ -3,8 +3,8 @@ using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Storage;
 using DivCo.Formats;
-using DivCo.Sweeps.Settings;
 using DivCo.Images.Packs;
+using DivCo.Sweeps.Settings;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

@@ -274,7 +274,10 @@ internal sealed class SweepAdmission(
 
         TrainingConfig Locate(TrainingConfig config)
         {
-            var path = new DatasetPlaces(folder).Locate(DatasetRequest.For(config, Split.Train, options.DataRoot), sha256: null);
+            var path = new DatasetPlaces(folder).Locate(
+                DatasetRequest.For(config, Split.Train, options.DataRoot),
+                sha256: null
+            );
             return config with { Dataset = config.Dataset with { Path = path } };
         }
     }

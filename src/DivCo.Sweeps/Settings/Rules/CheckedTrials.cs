@@ -30,7 +30,9 @@ public static class CheckedTrials
     {
         var sweep = spec.Complete;
         var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => ListValues(drawn.Key, drawn.Value)[0]);
-        string[] deciding = OwnNetworkFields.AreSet(sweep) ? [.. _deciding, "arguments.NAME", "shards.negatives"] : _deciding;
+        string[] deciding = OwnNetworkFields.AreSet(sweep)
+            ? [.. _deciding, "arguments.NAME", "shards.negatives"]
+            : _deciding;
         var others =
             from path in ParameterPath.In(sweep)
             where sweep.Parameters.ContainsKey(path) && deciding.Contains(ParameterPath.Declared(path))

@@ -112,7 +112,8 @@ internal static class FieldConditions
 
     public static readonly FieldCondition BuiltInNetworkOfClasses = new(
         "with task: class_conditional and a built-in network",
-        trial => trial is { Task: TaskKinds.ClassConditional, Model: not { HasGenerator: true, HasDiscriminator: true } },
+        trial =>
+            trial is { Task: TaskKinds.ClassConditional, Model: not { HasGenerator: true, HasDiscriminator: true } },
         "belongs to task: class_conditional and its built-in networks; remove it"
     );
 

@@ -34,7 +34,9 @@ public static class OwnNetworkFields
 
     /// <summary>Returns a spec with the assembly of a stored sweep, if it needs one and names none.</summary>
     public static SweepSpec KeepAssembly(SweepSpec spec, SweepSpec stored) =>
-        AreSet(spec) && spec.Trial?.Model is not { HasAssembly: true } && stored.Trial?.Model is { HasAssembly: true } old
+        AreSet(spec)
+        && spec.Trial?.Model is not { HasAssembly: true }
+        && stored.Trial?.Model is { HasAssembly: true } old
             ? WithAssembly(spec, old.Assembly)
             : spec;
 
@@ -45,7 +47,10 @@ public static class OwnNetworkFields
             yield return new($"parameters.{Assembly}", $"can't be searched; search {Generator} or {Discriminator}");
         }
 
-        if (space.Corners.FirstOrDefault(trial => AreSet(trial) && !FieldConditions.IsTrainedInTurns(trial)) is { } other)
+        if (
+            space.Corners.FirstOrDefault(trial => AreSet(trial) && !FieldConditions.IsTrainedInTurns(trial)) is
+            { } other
+        )
         {
             yield return new(
                 space.FieldOf("model.architecture"),

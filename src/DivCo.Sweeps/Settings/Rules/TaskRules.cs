@@ -48,7 +48,10 @@ internal static class TaskRules
 
     private static string? FindMisfit(TrialSpec trial, ImageSize size)
     {
-        if (BuiltInGan.FindNearest(trial) is not { } gan || trial.Model is { HasGenerator: true, HasDiscriminator: true })
+        if (
+            BuiltInGan.FindNearest(trial) is not { } gan
+            || trial.Model is { HasGenerator: true, HasDiscriminator: true }
+        )
         {
             return null;
         }

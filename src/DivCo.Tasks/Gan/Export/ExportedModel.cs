@@ -59,7 +59,11 @@ internal sealed record ExportedModel(
     }
 
     private static JsonObject ListArguments(TrainingConfig config) =>
-        new(config.Spec.Arguments.OrderBy(one => one.Key, StringComparer.Ordinal).Select(one => KeyValuePair.Create(one.Key, ArgumentValue.ToJson(one.Value))));
+        new(
+            config
+                .Spec.Arguments.OrderBy(one => one.Key, StringComparer.Ordinal)
+                .Select(one => KeyValuePair.Create(one.Key, ArgumentValue.ToJson(one.Value)))
+        );
 }
 
 /// <summary>The class of a user's own generator.</summary>

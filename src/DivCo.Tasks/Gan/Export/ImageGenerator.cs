@@ -16,7 +16,9 @@ namespace DivCo.Tasks.Gan;
 /// <param name="seed">Seed of the latents. With the trial's own seed, the first sixteen random latents are those of its sample pictures.</param>
 public sealed class ImageGenerator(TrainedModel model, ulong seed)
 {
-    private readonly Lazy<(int Least, int Multiple)> _inputSides = new(() => TaskCatalog.FindInputSides(model.Task.Config));
+    private readonly Lazy<(int Least, int Multiple)> _inputSides = new(() =>
+        TaskCatalog.FindInputSides(model.Task.Config)
+    );
 
     /// <summary>Number of conditions. They are numbered from 0.</summary>
     public int Conditions => model.Task.Conditions;

@@ -66,9 +66,10 @@ internal static class ModelCard
         List<string> steps = [Decode(model, input)];
         if (input.Size is [var height, var width])
         {
-            var part = input.Crop == InputPreparation.Center
-                ? $"Crop the largest middle part with the proportions {width} : {height}, and resize it"
-                : "Resize the whole image, even if that distorts it,";
+            var part =
+                input.Crop == InputPreparation.Center
+                    ? $"Crop the largest middle part with the proportions {width} : {height}, and resize it"
+                    : "Resize the whole image, even if that distorts it,";
             var method = input.Labels is null ? "as Pillow's `BICUBIC` does" : "with each pixel from the nearest one";
             steps.Add($"{part} to a width of {width} and a height of {height}, {method}.");
         }
@@ -92,8 +93,10 @@ internal static class ModelCard
     private static string Decode(ExportedModel model, InputPreparation input) =>
         (input.Labels, model.InputChannels) switch
         {
-            (null, 1) => "Turn the image upright, blend transparent pixels with white, and make it grey: `0.299 R + 0.587 G + 0.114 B`.",
-            (null, 3) => "Turn the image upright, blend transparent pixels with white, and take its channels R, G and B.",
+            (null, 1) =>
+                "Turn the image upright, blend transparent pixels with white, and make it grey: `0.299 R + 0.587 G + 0.114 B`.",
+            (null, 3) =>
+                "Turn the image upright, blend transparent pixels with white, and take its channels R, G and B.",
             _ => "Turn the image upright, and take its values as the file stores them.",
         };
 
@@ -114,7 +117,9 @@ internal static class ModelCard
 
             ## ONNX
 
-            `python -m divco.onnx .` writes `{Onnx(model)}`, with DivCo.Cluster's Python package. That file runs without PyTorch:
+            `python -m divco.onnx .` writes `{Onnx(
+                model
+            )}`, with DivCo.Cluster's Python package. That file runs without PyTorch:
 
             ```python
             import numpy, onnxruntime

@@ -17,7 +17,12 @@ public static class ModelExport
     /// <param name="config">The trial's settings, after <see cref="CheckpointManifest.KeepPreparation"/>.</param>
     /// <exception cref="CheckpointException">The checkpoint is damaged, or belongs to another task.</exception>
     /// <returns>Names of the files written.</returns>
-    public static IReadOnlyList<string> Write(TrainingConfig config, string checkpoint, CheckpointManifest manifest, string folder)
+    public static IReadOnlyList<string> Write(
+        TrainingConfig config,
+        string checkpoint,
+        CheckpointManifest manifest,
+        string folder
+    )
     {
         var snapshot = CheckpointFolder.LoadWeights(checkpoint, manifest);
 
@@ -28,7 +33,9 @@ public static class ModelExport
             : [.. WriteDescription(ExportedModel.Create(config, snapshot.Step, classNames?.Count, classNames), folder)];
         foreach (var role in NetworkRole.All.Where(role => role.FindClass(config.Model) is not null))
         {
-            var entries = (manifest.StateDict ?? []).Where(entry => entry.Name.StartsWith($"{role.Name}.", StringComparison.Ordinal));
+            var entries = (manifest.StateDict ?? []).Where(entry =>
+                entry.Name.StartsWith($"{role.Name}.", StringComparison.Ordinal)
+            );
             written.Add(role.Name + TorchSharpWeights.Ending);
             TorchSharpWeights.Write(Path.Combine(folder, written[^1]), [.. entries], snapshot.AveragedWeights);
         }

@@ -36,7 +36,11 @@ public static partial class PyTorchExport
 
         var facts = ExportedModel.Create(config, snapshot.Step, ClassesOf(config, snapshot), classNames);
         ModelExport.WriteJson(folder, Added(ExportedModel.File), facts);
-        ModelExport.WriteJson(folder, Added("config.json"), new { ModelType = "divco", Architectures = (string[])[config.Task] });
+        ModelExport.WriteJson(
+            folder,
+            Added("config.json"),
+            new { ModelType = "divco", Architectures = (string[])[config.Task] }
+        );
         File.WriteAllText(Path.Combine(folder, Added("generator.py")), module);
         File.WriteAllText(Path.Combine(folder, Added(ModelCard.File)), ModelCard.Create(facts));
         return written;

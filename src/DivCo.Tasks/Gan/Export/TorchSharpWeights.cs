@@ -31,7 +31,11 @@ internal static class TorchSharpWeights
         file.Write7BitEncodedInt(entries.Count);
         foreach (var entry in entries)
         {
-            if (!Enum.TryParse<ScalarType>(entry.Type, out var type) || !CanWrite(type) || !tensors.TryGetValue(entry.SharedWith ?? entry.Name, out var tensor))
+            if (
+                !Enum.TryParse<ScalarType>(entry.Type, out var type)
+                || !CanWrite(type)
+                || !tensors.TryGetValue(entry.SharedWith ?? entry.Name, out var tensor)
+            )
             {
                 throw new CheckpointException(
                     CheckpointFault.Foreign,

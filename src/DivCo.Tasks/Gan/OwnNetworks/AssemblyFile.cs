@@ -48,5 +48,7 @@ internal sealed record AssemblyFile(
 
     /// <summary>Returns the full names of the classes that a name may mean: itself, or else those with this name in any namespace.</summary>
     public List<string> Match(string name) =>
-        Classes.Contains(name) ? [name] : [.. Classes.Where(full => full.EndsWith($".{name}", StringComparison.Ordinal))];
+        Classes.Contains(name)
+            ? [name]
+            : [.. Classes.Where(full => full.EndsWith($".{name}", StringComparison.Ordinal))];
 }

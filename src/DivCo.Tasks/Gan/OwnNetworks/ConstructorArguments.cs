@@ -23,7 +23,10 @@ internal sealed class ConstructorArguments(NetworkClass network, TrainingConfig 
 
     /// <summary>Returns true if the trial's argument with this name reaches a parameter of a network.</summary>
     public static bool Reaches(NetworkClass network, string argument) =>
-        network.Constructor.GetParameters().SelectMany(one => ListNames(network, one)).Any(name => AreAlike(name, argument));
+        network
+            .Constructor.GetParameters()
+            .SelectMany(one => ListNames(network, one))
+            .Any(name => AreAlike(name, argument));
 
     /// <summary>Returns new values for all parameters.</summary>
     /// <param name="device">The value of a parameter of its type. Null to only check the others.</param>
@@ -74,7 +77,9 @@ internal sealed class ConstructorArguments(NetworkClass network, TrainingConfig 
             ("imageHeight", height),
             ("imageWidth", width),
         ];
-        return sizes.Where(one => one.Size is not null).ToDictionary(one => one.Name, one => Value.ForNumber(one.Size!.Value));
+        return sizes
+            .Where(one => one.Size is not null)
+            .ToDictionary(one => one.Name, one => Value.ForNumber(one.Size!.Value));
     }
 
     private object? Convert(Value value, ParameterInfo parameter)
@@ -86,7 +91,9 @@ internal sealed class ConstructorArguments(NetworkClass network, TrainingConfig 
         }
         catch (Exception e) when (e is JsonException or NotSupportedException or InvalidOperationException)
         {
-            var expected = type.IsEnum ? $"one of {string.Join(", ", Enum.GetNames(type))}" : $"a value of type {type.Name}";
+            var expected = type.IsEnum
+                ? $"one of {string.Join(", ", Enum.GetNames(type))}"
+                : $"a value of type {type.Name}";
             throw network.Refuse(
                 $"expects {expected} for the parameter {parameter.Name} of its constructor, but gets {Violation.Shorten(ArgumentValue.Format(value))}; "
                     + $"change trial.arguments.{parameter.Name}"

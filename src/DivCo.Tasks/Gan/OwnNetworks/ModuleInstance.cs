@@ -32,7 +32,9 @@ internal sealed class ModuleInstance : IDisposable
         // The module may keep any tensor that it creates, even in a static field, so none may belong to the caller's scope.
         using (var scope = NewDisposeScope())
         {
-            _module = SeededNoise.Run(seed, device, () => Class.Run(device, () => "in its constructor", () => Class.Create(arguments)));
+            _module = SeededNoise.Run(seed, device, () =>
+                Class.Run(device, () => "in its constructor", () => Class.Create(arguments))
+            );
             scope.Detach(scope.DisposablesView);
         }
 
@@ -104,15 +106,20 @@ internal sealed class ModuleInstance : IDisposable
         // The module may change its inputs in place, or dispose them.
         var first = values.contiguous().clone();
         var second = _recipe.HasClasses ? conditions.argmax(1) : conditions.contiguous().clone();
-        var results = Class.Run(_device, () => $"for {DescribeInputs(values, conditions)}", () =>
-            _module switch
-            {
-                nn.Module<Tensor, Tensor, Tensor> generator => (Tensor?[])[generator.call(first, second)],
-                _ => ToArray(((nn.Module<Tensor, Tensor, (Tensor, Tensor)>)_module).call(first, second)),
-            }
+        var results = Class.Run(
+            _device,
+            () => $"for {DescribeInputs(values, conditions)}",
+            () =>
+                _module switch
+                {
+                    nn.Module<Tensor, Tensor, Tensor> generator => (Tensor?[])[generator.call(first, second)],
+                    _ => ToArray(((nn.Module<Tensor, Tensor, (Tensor, Tensor)>)_module).call(first, second)),
+                }
         );
         return FindMisfit(results, conditions) is { } expected
-            ? throw Class.Refuse($"returns {string.Join(" and ", results.Select(Format))} for {DescribeInputs(values, conditions)}; expected {expected}")
+            ? throw Class.Refuse(
+                $"returns {string.Join(" and ", results.Select(Format))} for {DescribeInputs(values, conditions)}; expected {expected}"
+            )
             : Array.ConvertAll(results, result => result!.contiguous().MoveToOuterDisposeScope());
 
         static Tensor?[] ToArray((Tensor Logits, Tensor Features) pair) => [pair.Logits, pair.Features];
@@ -133,7 +140,9 @@ internal sealed class ModuleInstance : IDisposable
         (tensor.NumberOfElements > 0 ? LibTorch.Pointer(tensor) : tensor.Handle, tensor.NumberOfElements);
 
     private static string Format(Tensor? tensor) =>
-        tensor is { IsInvalid: false } ? $"{tensor.dtype} [{string.Join(", ", tensor.shape)}]" : "a null or disposed tensor";
+        tensor is { IsInvalid: false }
+            ? $"{tensor.dtype} [{string.Join(", ", tensor.shape)}]"
+            : "a null or disposed tensor";
 
     private string Qualify(string name) => $"{Class.Role.Name}.{name}";
 
@@ -148,16 +157,23 @@ internal sealed class ModuleInstance : IDisposable
     private string? FindMisfit(Tensor?[] results, Tensor conditions)
     {
         var rows = conditions.shape[0];
-        var areNumbers = Array.TrueForAll(results, result => result is { IsInvalid: false } && result.is_floating_point());
+        var areNumbers = Array.TrueForAll(results, result =>
+            result is { IsInvalid: false } && result.is_floating_point()
+        );
         if (Class.Role == NetworkRole.Generator)
         {
             var model = _recipe.Config.Model;
-            long[] shape = _recipe.HasClasses ? [rows, .. model.ImageSize.Shape(model.Channels)] : [rows, model.Channels, .. conditions.shape[2..]];
-            return areNumbers && results[0]!.shape.SequenceEqual(shape) ? null : $"images Float32 [{string.Join(", ", shape)}]";
+            long[] shape = _recipe.HasClasses
+                ? [rows, .. model.ImageSize.Shape(model.Channels)]
+                : [rows, model.Channels, .. conditions.shape[2..]];
+            return areNumbers && results[0]!.shape.SequenceEqual(shape)
+                ? null
+                : $"images Float32 [{string.Join(", ", shape)}]";
         }
 
         // With one row, squeeze() leaves no dimension for it.
-        var haveRows = areNumbers && Array.TrueForAll(results, result => rows == 1 || result!.shape.FirstOrDefault() == rows);
+        var haveRows =
+            areNumbers && Array.TrueForAll(results, result => rows == 1 || result!.shape.FirstOrDefault() == rows);
         return haveRows ? null : $"logits and features, both Float32 [{rows}, ...]";
     }
 }

@@ -45,10 +45,13 @@ internal sealed class ModuleProbe
         return new ModuleProbe(recipe, module).Examine();
     }
 
-    private static Tensor Draw(ulong seed, long[] shape) => SeededNoise.Run(seed, Cpu, () => Cpu.Empty(shape).normal_());
+    private static Tensor Draw(ulong seed, long[] shape) =>
+        SeededNoise.Run(seed, Cpu, () => Cpu.Empty(shape).normal_());
 
-    private static TensorLayout CreateLayout(IEnumerable<KeyValuePair<string, Tensor>> tensors, Func<TensorSpec, TensorSpec> complete) =>
-        new(tensors.Select(one => complete(new(one.Key, one.Value.shape, InitialValue.Constant(0)))));
+    private static TensorLayout CreateLayout(
+        IEnumerable<KeyValuePair<string, Tensor>> tensors,
+        Func<TensorSpec, TensorSpec> complete
+    ) => new(tensors.Select(one => complete(new(one.Key, one.Value.shape, InitialValue.Constant(0)))));
 
     private ModuleOutline Examine()
     {
@@ -70,7 +73,9 @@ internal sealed class ModuleProbe
 
         // 3. A call in evaluation mode, which only a generator gets.
         _module.Evaluate();
-        hasNoise |= IsGenerator && SeededNoise.IsDrawnBy(() => _module.Call(values.narrow(0, 0, 1), conditions.narrow(0, 0, 1)));
+        hasNoise |=
+            IsGenerator
+            && SeededNoise.IsDrawnBy(() => _module.Call(values.narrow(0, 0, 1), conditions.narrow(0, 0, 1)));
         var outline = new ModuleOutline
         {
             Trained = CreateLayout(parameters[true], spec => spec with { IsUnused = !reached.Contains(spec.Name) }),
@@ -157,17 +162,25 @@ internal sealed class ModuleProbe
         }
 
         Backpropagate(results[0]);
-        HashSet<string> reached = [.. _module.Parameters.Where(one => one.Value.grad is not null).Select(one => one.Key)];
+        HashSet<string> reached =
+        [
+            .. _module.Parameters.Where(one => one.Value.grad is not null).Select(one => one.Key),
+        ];
         Array.ForEach(results[1..], Backpropagate);
         return reached.Count > 0
             ? reached
             : throw Class.Refuse("has no parameter to train; call RegisterComponents() at the end of its constructor");
 
-        void Backpropagate(Tensor result) => Class.Run(Cpu, () => "in the backward pass", () =>
-            {
-                autograd.backward(result.sum(), retain_graph: true);
-                return true;
-            });
+        void Backpropagate(Tensor result) =>
+            Class.Run(
+                Cpu,
+                () => "in the backward pass",
+                () =>
+                {
+                    autograd.backward(result.sum(), retain_graph: true);
+                    return true;
+                }
+            );
     }
 
     /// <summary>Without its known parameters, nothing in a module may require a gradient. They stay frozen from here on.</summary>
@@ -193,7 +206,9 @@ internal sealed class ModuleProbe
         var results = Call();
         if (FindChanged(_module.Parameters) is { } name)
         {
-            throw Class.Refuse($"changes its parameter {name} in forward, as max_norm does; only the optimizer may change parameters");
+            throw Class.Refuse(
+                $"changes its parameter {name} in forward, as max_norm does; only the optimizer may change parameters"
+            );
         }
 
         if (!results.Zip(Call()).All(pair => AreSame(pair.First, pair.Second)))
@@ -231,7 +246,10 @@ internal sealed class ModuleProbe
     }
 
     private string? FindChanged(IReadOnlyDictionary<string, Tensor> tensors) =>
-        tensors.Keys.FirstOrDefault(name => !_start.TryGetValue(name, out var before) || !AreSame(before, tensors[name]));
+        tensors.Keys.FirstOrDefault(name =>
+            !_start.TryGetValue(name, out var before) || !AreSame(before, tensors[name])
+        );
 
-    private static bool AreSame(Tensor one, Tensor other) => one.detach().nan_to_num().Equals(other.detach().nan_to_num());
+    private static bool AreSame(Tensor one, Tensor other) =>
+        one.detach().nan_to_num().Equals(other.detach().nan_to_num());
 }

@@ -39,7 +39,8 @@ internal sealed class NetworkAssembly
 
     /// <summary>Loads the classes that a name may mean.</summary>
     /// <remarks>It throws whatever .NET throws if it can't load one, such as a <see cref="FileNotFoundException"/> for a missing dependency.</remarks>
-    public List<Type> Load(string name) => _main.Match(name).ConvertAll(full => _loaded.Value.GetType(full, throwOnError: true)!);
+    public List<Type> Load(string name) =>
+        _main.Match(name).ConvertAll(full => _loaded.Value.GetType(full, throwOnError: true)!);
 
     private static string Hash(byte[] bytes) => Convert.ToHexStringLower(SHA256.HashData(bytes));
 
@@ -47,7 +48,10 @@ internal sealed class NetworkAssembly
     {
         protected override Assembly? Load(AssemblyName assemblyName) =>
             files.TryGetValue(assemblyName.Name!, out var file)
-                ? LoadFromStream(new MemoryStream(file.Image), file.Symbols is null ? null : new MemoryStream(file.Symbols))
+                ? LoadFromStream(
+                    new MemoryStream(file.Image),
+                    file.Symbols is null ? null : new MemoryStream(file.Symbols)
+                )
                 : null;
     }
 }

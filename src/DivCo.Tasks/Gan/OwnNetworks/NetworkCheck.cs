@@ -19,15 +19,25 @@ public static class NetworkCheck
             return spec;
         }
 
-        var assembly = NetworkFolder.Open(spec.Complete.Trial.Model is { HasAssembly: true } model ? model.Assembly : null, names);
-        var classes = names.ConvertAll(one => new NetworkClass(assembly, NetworkRole.All.Single(role => role.Path == one.Path), one.Name));
+        var assembly = NetworkFolder.Open(
+            spec.Complete.Trial.Model is { HasAssembly: true } model ? model.Assembly : null,
+            names
+        );
+        var classes = names.ConvertAll(one => new NetworkClass(
+            assembly,
+            NetworkRole.All.Single(role => role.Path == one.Path),
+            one.Name
+        ));
         RequireReached(spec.Complete, classes);
         var resolved = ResolvedSpec.Of(OwnNetworkFields.WithAssembly(spec.Given, assembly.Build));
         foreach (var config in ListConfigs(resolved))
         {
             // The number of classes isn't known before the images are read, but it has no effect on this check.
             long? count = config.Task == TaskKinds.ClassConditional ? 1 : null;
-            NetworkClass.List(config.Model).ToList().ForEach(one => new ConstructorArguments(one, config, count).Create(device: null));
+            NetworkClass
+                .List(config.Model)
+                .ToList()
+                .ForEach(one => new ConstructorArguments(one, config, count).Create(device: null));
         }
 
         return resolved;
@@ -54,7 +64,11 @@ public static class NetworkCheck
 
     private static void RequireReached(SweepSpec spec, List<NetworkClass> classes)
     {
-        var parameters = classes.SelectMany(one => one.Constructor.GetParameters()).Select(one => one.Name!).Distinct().ToList();
+        var parameters = classes
+            .SelectMany(one => one.Constructor.GetParameters())
+            .Select(one => one.Name!)
+            .Distinct()
+            .ToList();
         foreach (var path in ParameterPath.In(spec).Where(ArgumentValue.IsAt))
         {
             var name = ParameterPath.NameIn(path)!;

@@ -23,7 +23,9 @@ internal sealed class NetworkClass
         }
         catch (Exception e) when (e is IOException or TypeLoadException or BadImageFormatException)
         {
-            throw Refuse($"can't be loaded ({e.Message.Trim()}); build it for .NET 10 and TorchSharp 0.107 or earlier, and put its dependencies beside it");
+            throw Refuse(
+                $"can't be loaded ({e.Message.Trim()}); build it for .NET 10 and TorchSharp 0.107 or earlier, and put its dependencies beside it"
+            );
         }
     }
 
@@ -59,8 +61,11 @@ internal sealed class NetworkClass
         {
             device.ThrowIfLost();
             var cause = e is TypeInitializationException { InnerException: { } inner } ? inner : e;
-            var frames = (cause.StackTrace ?? "").Split('\n').TakeWhile(frame => !frame.Contains($" {typeof(NetworkClass).Namespace}.", StringComparison.Ordinal));
-            var headline = $"trial.{Role.Path}: {_name} threw {cause.GetType().Name} {describe()}: {TorchError.Describe(cause)}";
+            var frames = (cause.StackTrace ?? "")
+                .Split('\n')
+                .TakeWhile(frame => !frame.Contains($" {typeof(NetworkClass).Namespace}.", StringComparison.Ordinal));
+            var headline =
+                $"trial.{Role.Path}: {_name} threw {cause.GetType().Name} {describe()}: {TorchError.Describe(cause)}";
             throw new TrainingConfigException(string.Join('\n', frames.Prepend(headline)));
         }
     }
@@ -81,7 +86,9 @@ internal sealed class NetworkClass
 
         if (!type.IsAssignableTo(Role.Base))
         {
-            throw Refuse($"derives from {Format(type.BaseType ?? typeof(object))}; a {Role.Name} must be a {Role.Signature}");
+            throw Refuse(
+                $"derives from {Format(type.BaseType ?? typeof(object))}; a {Role.Name} must be a {Role.Signature}"
+            );
         }
 
         return type.GetConstructors().Where(_ => !type.IsAbstract).MaxBy(one => one.GetParameters().Length)

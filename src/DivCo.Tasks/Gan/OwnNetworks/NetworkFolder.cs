@@ -73,16 +73,25 @@ public static class NetworkFolder
     /// <summary>Reads the folder's assemblies, except TorchSharp and .NET itself. The networks must use those of this process.</summary>
     private static List<AssemblyFile> ReadFiles((string Path, string Name) wanted)
     {
-        var root = Root ?? throw Refuse(wanted.Path, $"{wanted.Name} is a class of your own, but divco on {Environment.MachineName} has no folder of networks; "
-                    + $"start it with --networks FOLDER, or set {Variable}");
+        var root = Root
+            ?? throw Refuse(
+                wanted.Path,
+                $"{wanted.Name} is a class of your own, but divco on {Environment.MachineName} has no folder of networks; "
+                    + $"start it with --networks FOLDER, or set {Variable}"
+            );
         try
         {
-            var paths = Directory.GetFiles(root, "*.dll").Where(path => Path.GetFileName(path).Split('.')[0] is not (TorchSharp or "System"));
+            var paths = Directory
+                .GetFiles(root, "*.dll")
+                .Where(path => Path.GetFileName(path).Split('.')[0] is not (TorchSharp or "System"));
             return [.. paths.Order(StringComparer.Ordinal).Select(AssemblyFile.Read).OfType<AssemblyFile>()];
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw Refuse(wanted.Path, $"can't read the folder of networks on {Environment.MachineName}: {e.Message.TrimEnd('.')}");
+            throw Refuse(
+                wanted.Path,
+                $"can't read the folder of networks on {Environment.MachineName}: {e.Message.TrimEnd('.')}"
+            );
         }
     }
 
@@ -91,8 +100,13 @@ public static class NetworkFolder
         var candidates = files.FindAll(file => file.References.Contains(TorchSharp));
         foreach (var (path, name) in classes.Where(one => !candidates.Exists(file => file.Match(one.Name).Count > 0)))
         {
-            var similar = candidates.SelectMany(file => file.Classes).Select(full => name.Contains('.') ? full : full.Split('.')[^1]);
-            var advice = candidates.Count == 0 ? "; put the .dll of your project directly into that folder" : NearestKey.Suggest(name, similar);
+            var similar = candidates
+                .SelectMany(file => file.Classes)
+                .Select(full => name.Contains('.') ? full : full.Split('.')[^1]);
+            var advice =
+                candidates.Count == 0
+                    ? "; put the .dll of your project directly into that folder"
+                    : NearestKey.Suggest(name, similar);
             throw Refuse(path, $"no assembly in {Root} on {Environment.MachineName} has a class {name}{advice}");
         }
 

@@ -42,7 +42,9 @@ internal static class TaskCatalog
     public static (int Least, int Multiple) FindInputSides(TrainingConfig config) =>
         BuiltInGan.Of(config).Scheme switch
         {
-            GanScheme.Alternating when config.Model.Generator is not null => ModuleGenerator.FindInputSides(config.Model),
+            GanScheme.Alternating when config.Model.Generator is not null => ModuleGenerator.FindInputSides(
+                config.Model
+            ),
             GanScheme.Alternating => new ModulatedUNet(config.Model).InputSides,
             GanScheme.BicycleGan or GanScheme.Pix2Pix => new UNet(config.Model).InputSides,
             GanScheme.Drit => UnpairedTask.InputSides,

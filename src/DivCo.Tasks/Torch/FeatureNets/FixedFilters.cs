@@ -114,7 +114,8 @@ internal sealed class FixedFilters : ILayoutNet
     }
 
     /// <summary>Scales features, so that their share of a distance doesn't depend on their number. They stay near 1, as the kernel distance expects.</summary>
-    private Tensor Weigh(Tensor features, double weight) => features * (weight * Math.Sqrt((double)Length / features.shape[1]) / TextureWeight);
+    private Tensor Weigh(Tensor features, double weight) =>
+        features * (weight * Math.Sqrt((double)Length / features.shape[1]) / TextureWeight);
 
     /// <summary>Returns the magnitudes of each layer's responses, [patches, filters, h, w].</summary>
     private List<Tensor> Respond(Tensor maps)

@@ -106,7 +106,6 @@ internal sealed class ResNet18 : IDisposable
 
     private sealed record Block(Layer? Shortcut, Layer First, Layer Second)
     {
-        public Tensor Apply(Tensor x) =>
-            Second.Apply(First.Apply(x).relu_()).add_(Shortcut?.Apply(x) ?? x).relu_();
+        public Tensor Apply(Tensor x) => Second.Apply(First.Apply(x).relu_()).add_(Shortcut?.Apply(x) ?? x).relu_();
     }
 }

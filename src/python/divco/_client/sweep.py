@@ -41,6 +41,8 @@ class Sweep:
     as ConnectionError if the cluster doesn't answer, and otherwise as RuntimeError.
     """
 
+    _end: tuple[list[int], Json] | None
+
     def __init__(self, sweep: AnyPath, *, server: str | None = None, devices: str | None = None, progress: bool = True):
         """Opens a sweep by its folder, such as "results/photos-3fa9c1", or with `server` by its id.
 
@@ -71,7 +73,7 @@ class Sweep:
         self._devices = devices
         self._progress = progress
         self._callback: Callback | None = None
-        self._end: tuple[list[int], Json] | None = None
+        self._end = None
         self._place = to_options(server=server) or to_options(results=self._folder.parent)
         self.id = self._folder.name
 
@@ -398,12 +400,13 @@ class Trial:
         If its other methods name a GPU, choose that one.
 
         Raises InputError for a built-in task and for code that you don't trust, and any exception of the constructor.
+        Unless you pass `inexact=True`, it also refuses weights that aren't those which the trial has measured.
         """
         from divco._client.loading import load_step
 
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
-            return load_step(self.id, self._use_checkpoint("load", at_step, *options), device)
+            return load_step(self.id, self._use_checkpoint("load", at_step, *options), device, inexact)
 
     @suggest(step="at_step")
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:

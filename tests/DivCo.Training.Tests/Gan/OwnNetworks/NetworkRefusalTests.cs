@@ -14,7 +14,11 @@ public sealed class NetworkRefusalTests
     [InlineData("Faulty", """ "fault": "typo" """, "expects one of Nothing, ThrowsInConstructor", "typo")]
     [InlineData("Painter", """ "width": 2.5 """, "expects a value of type Int64", "2.5")]
     [InlineData("Painter", """ "depth": 2 """, "trial.arguments.depth: no constructor", "width")]
-    public void A_class_or_an_argument_that_does_not_fit_is_refused_before_any_code_runs(string generator, string arguments, params string[] parts)
+    public void A_class_or_an_argument_that_does_not_fit_is_refused_before_any_code_runs(
+        string generator,
+        string arguments,
+        params string[] parts
+    )
     {
         var error = Assert.Throws<TrainingConfigException>(() => Config(generator, arguments));
         Assert.Mentions(error.Message, parts);
@@ -52,7 +56,10 @@ public sealed class NetworkRefusalTests
     [Fact]
     public void Arguments_of_any_type_reach_the_constructor()
     {
-        var config = Config("Unusual", """ "sizes": [2, 3], "noise": 0, "generator.bias": false, "bend": "soft_plus", "title": "mine" """);
+        var config = Config(
+            "Unusual",
+            """ "sizes": [2, 3], "noise": 0, "generator.bias": false, "bend": "soft_plus", "title": "mine" """
+        );
         Assert.Equal(
             ["generator", 4, 10, 1, 32, 32, (int[])[2, 3], 0.0, false, "SoftPlus", "mine"],
             Recipe(config).Arguments.Create(device: null).Select(value => value is Enum ? $"{value}" : value)
@@ -63,7 +70,11 @@ public sealed class NetworkRefusalTests
     public void Another_build_is_refused()
     {
         var error = Assert.Throws<TrainingConfigException>(() =>
-            OwnTrials.Config("Painter", "Judge", $$""" "model": {"assembly": "DivCo.TestNetworks@sha256:{{new string('0', 64)}}"} """)
+            OwnTrials.Config(
+                "Painter",
+                "Judge",
+                $$""" "model": {"assembly": "DivCo.TestNetworks@sha256:{{new string('0', 64)}}"} """
+            )
         );
         Assert.Mentions(error.Message, "trial.model.assembly", "restore the earlier build");
     }
@@ -71,7 +82,8 @@ public sealed class NetworkRefusalTests
     private static TrainingConfig Config(string generator, string arguments) =>
         OwnTrials.Config(generator, "Spectral", $$""" "arguments": { {{arguments}} } """);
 
-    private static ModuleRecipe Recipe(TrainingConfig config) => new(NetworkClass.Open(config.Model, NetworkRole.Generator), config, Condition: [10]);
+    private static ModuleRecipe Recipe(TrainingConfig config) =>
+        new(NetworkClass.Open(config.Model, NetworkRole.Generator), config, Condition: [10]);
 
     private static void Probe(TrainingConfig config) => ModuleProbe.Run(Recipe(config));
 }

@@ -18,8 +18,11 @@ public sealed class OwnTrainingTests
     [InlineData("Painter", "Judge", "")]
     [InlineData("Skips", "Patches", """ "arguments": {"dropout": 0.5} """)]
     [InlineData("Unusual", "Spectral", Decay)]
-    public void A_trial_has_one_hash_on_any_number_of_workers_and_after_a_restart(string generator, string discriminator, string fields) =>
-        AssertOneHash(OwnTrials.Config(generator, discriminator, fields));
+    public void A_trial_has_one_hash_on_any_number_of_workers_and_after_a_restart(
+        string generator,
+        string discriminator,
+        string fields
+    ) => AssertOneHash(OwnTrials.Config(generator, discriminator, fields));
 
     [Theory]
     [InlineData("Painter", null, "")]
@@ -29,8 +32,11 @@ public sealed class OwnTrainingTests
     [InlineData("Painter", "Judge", """ "diversity_loss": "latent_regression", "negatives": null """)]
     [InlineData("Skips", "Patches", """ "shards": {"negatives": 2}, "contrast_every": 4 """)]
     [Trait("speed", "long")]
-    public void It_also_has_beside_a_built_in_network_and_with_other_losses(string? generator, string? discriminator, string fields) =>
-        AssertOneHash(OwnTrials.Config(generator, discriminator, fields));
+    public void It_also_has_beside_a_built_in_network_and_with_other_losses(
+        string? generator,
+        string? discriminator,
+        string fields
+    ) => AssertOneHash(OwnTrials.Config(generator, discriminator, fields));
 
     [Theory]
     [InlineData("Painter", "Judge")]
@@ -61,7 +67,9 @@ public sealed class OwnTrainingTests
         {
             using var export = new TemporaryFolder();
             ModelExport.Write(config, written.Path, written.Manifest, export);
-            new Spectral(classes: TestTrials.Modes.Conditions, channels: 1, imageSize: 32).load(Path.Combine(export, "discriminator.dat"));
+            new Spectral(classes: TestTrials.Modes.Conditions, channels: 1, imageSize: 32).load(
+                Path.Combine(export, "discriminator.dat")
+            );
             var generator = new Unusual("", latent_dim: 4, TestTrials.Modes.Conditions, channels: 1, 32, 32);
             return generator.load(Path.Combine(export, "generator.dat")).state_dict();
         }
@@ -87,7 +95,11 @@ public sealed class OwnTrainingTests
         Assert.Equal(expected, generator.call(tensor(latents).unsqueeze(0), tensor([3L])).data<float>());
     }
 
-    private static string Train(TrainingConfig config, int workers, ActivationMemory memory = ActivationMemory.AllShards)
+    private static string Train(
+        TrainingConfig config,
+        int workers,
+        ActivationMemory memory = ActivationMemory.AllShards
+    )
     {
         using var folder = new TrainingFolder { Data = OwnTrials.DataOf(config) };
         folder.Run(config, workers, memory: memory);

@@ -1,9 +1,9 @@
+using DivCo.Api.V1;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Gan;
 using DivCo.Training.Tests.Gan.Paired;
-using DivCo.Api.V1;
 using Google.Protobuf;
 
 namespace DivCo.Training.Tests.Gan.OwnNetworks;
@@ -35,12 +35,20 @@ public static class OwnTrials
         }
 
         trial.Model.MergeFrom(generator is null ? new ModelSpec { Width = 4 } : new() { Generator = generator });
-        trial.Model.MergeFrom(discriminator is null ? new ModelSpec { Width = 4 } : new() { Discriminator = discriminator });
+        trial.Model.MergeFrom(
+            discriminator is null ? new ModelSpec { Width = 4 } : new() { Discriminator = discriminator }
+        );
         trial.MergeFrom(JsonParser.Default.Parse<TrialSpec>($"{{{fields}}}"));
-        var spec = new SweepSpec { Name = "own", Seed = 7, Trial = trial };
+        var spec = new SweepSpec
+        {
+            Name = "own",
+            Seed = 7,
+            Trial = trial,
+        };
         var resolved = NetworkCheck.Resolve(ResolvedSpec.Of(spec));
         return TrainingConfig.Parse(CheckedTrials.Select(resolved).First(), path => path);
     }
 
-    internal static ConditionedImages DataOf(TrainingConfig config) => config.Paired is null ? TestTrials.Modes : PairedTrials.Waves;
+    internal static ConditionedImages DataOf(TrainingConfig config) =>
+        config.Paired is null ? TestTrials.Modes : PairedTrials.Waves;
 }

@@ -33,8 +33,12 @@ public sealed class PlainLoopTests
         var classes = TestTrials.Modes.Conditions;
         var isPaired = config.Paired is not null;
         nn.Module<Tensor, Tensor, Tensor> generator = isPaired ? new Skips(4, 1, 1) : new Painter(4, classes, 1);
-        nn.Module<Tensor, Tensor, (Tensor Logits, Tensor Features)> discriminator = isPaired ? new Patches(1, 1) : new Judge(classes, 1, 32);
-        var parameters = TakeWeights(task, generator, "generator").Concat(TakeWeights(task, discriminator, "discriminator")).ToDictionary();
+        nn.Module<Tensor, Tensor, (Tensor Logits, Tensor Features)> discriminator = isPaired
+            ? new Patches(1, 1)
+            : new Judge(classes, 1, 32);
+        var parameters = TakeWeights(task, generator, "generator")
+            .Concat(TakeWeights(task, discriminator, "discriminator"))
+            .ToDictionary();
         var inputs = task.Cache<ShardTensors>(shard: 0, name: 0, () => throw new InvalidOperationException());
         var (reals, y) = (inputs.Reals, isPaired ? inputs.Conditions : inputs.Conditions.argmax(1));
 
@@ -42,9 +46,12 @@ public sealed class PlainLoopTests
         var all = cat([y, y, y, y]);
         var images = generator.call(inputs.Latents, all);
         var fakes = images.narrow(0, 0, config.BatchSize);
-        var lossD = softplus(-discriminator.call(reals, y).Logits).mean() + softplus(discriminator.call(fakes.detach(), y).Logits).mean();
+        var lossD =
+            softplus(-discriminator.call(reals, y).Logits).mean()
+            + softplus(discriminator.call(fakes.detach(), y).Logits).mean();
         var (logits, features) = discriminator.call(images, all);
-        var lossG = softplus(-logits.narrow(0, 0, config.BatchSize)).mean()
+        var lossG =
+            softplus(-logits.narrow(0, 0, config.BatchSize)).mean()
             + (0.7 * new Contrastive(tau: 0.5, radius: 0.3, negatives: 2).Compare(features).mean())
             + ((config.Paired?.LambdaL1 ?? 0) * l1_loss(fakes, reals));
 
@@ -59,10 +66,15 @@ public sealed class PlainLoopTests
     {
         var state = task.State.SelectMany(tensors => tensors.Constants).ToDictionary();
         using var _ = no_grad();
-        return module.named_parameters().ToDictionary(one => $"{network}.{one.name}", one =>
-            {
-                one.parameter.copy_(state[$"{network}.{one.name}"]);
-                return (Tensor)one.parameter;
-            });
+        return module
+            .named_parameters()
+            .ToDictionary(
+                one => $"{network}.{one.name}",
+                one =>
+                {
+                    one.parameter.copy_(state[$"{network}.{one.name}"]);
+                    return (Tensor)one.parameter;
+                }
+            );
     }
 }

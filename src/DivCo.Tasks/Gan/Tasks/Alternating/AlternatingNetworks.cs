@@ -72,7 +72,9 @@ internal sealed class AlternatingNetworks
         var model = task.Config.Model;
         var classes = (int)task.Dataset.ConditionShape[0];
         Generator = model.Generator is null ? CreateGenerator(model, classes) : task.Own(new ModuleGenerator(task));
-        Discriminator = model.Discriminator is null ? CreateDiscriminator(model, classes) : task.Own(new ModuleDiscriminator(task));
+        Discriminator = model.Discriminator is null
+            ? CreateDiscriminator(model, classes)
+            : task.Own(new ModuleDiscriminator(task));
         Heads = new FeatureHeads(model, Discriminator.TrunkShape, task.Config.EncoderHead);
         GeneratorParameters = Generator.AllocateParameters(task);
         GeneratorStatistics = task.AllocateIfAny(Generator.Statistics);

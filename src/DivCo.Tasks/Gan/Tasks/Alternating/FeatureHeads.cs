@@ -37,7 +37,8 @@ internal sealed class FeatureHeads(ModelConfig model, long[] trunk, EncoderHead 
 
     /// <summary>Returns true for the name of a tensor of these heads.</summary>
     public static bool Owns(string tensor) =>
-        tensor.StartsWith($"{Projection}.", StringComparison.Ordinal) || tensor.StartsWith($"{LatentHead}.", StringComparison.Ordinal);
+        tensor.StartsWith($"{Projection}.", StringComparison.Ordinal)
+        || tensor.StartsWith($"{LatentHead}.", StringComparison.Ordinal);
 
     /// <summary>Returns the features that the contrastive term compares.</summary>
     /// <param name="frozen">The projection's weights, in the layout of <see cref="Frozen"/>.</param>

@@ -76,7 +76,12 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
 
     /// <inheritdoc cref="ModuleInstance.Call"/>
     /// <param name="parameters">The weights in evaluation. In training, the module has those of its task.</param>
-    protected Tensor[] Call(IReadOnlyDictionary<string, Tensor> parameters, CallBuffers buffers, Tensor values, Tensor conditions)
+    protected Tensor[] Call(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        CallBuffers buffers,
+        Tensor values,
+        Tensor conditions
+    )
     {
         var results = buffers.TrainingSeed is { } seed
             ? Train(buffers, seed, values, conditions)
@@ -102,7 +107,12 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
         return results;
     }
 
-    private Tensor[] Evaluate(IReadOnlyDictionary<string, Tensor> parameters, CallBuffers buffers, Tensor values, Tensor conditions)
+    private Tensor[] Evaluate(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        CallBuffers buffers,
+        Tensor values,
+        Tensor conditions
+    )
     {
         if (!_idle.TryPop(out var instance))
         {
@@ -137,7 +147,12 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
     }
 
     private ulong DeriveSeed(ulong seed) =>
-        new PhiloxSequence(seed, StreamPurpose.ModuleWeights).Bits(time: 0, _recipe.Class.Role.Number, index: 0, element: 0);
+        new PhiloxSequence(seed, StreamPurpose.ModuleWeights).Bits(
+            time: 0,
+            _recipe.Class.Role.Number,
+            index: 0,
+            element: 0
+        );
 }
 
 /// <summary>A user's own generator.</summary>
@@ -164,7 +179,9 @@ internal sealed class ModuleDiscriminator(GanTask task) : ModuleNetwork(task, Ne
 {
     /// <summary>Features that aren't maps become the channels of one pixel.</summary>
     public long[] TrunkShape =>
-        Outline.RowShape is [_, _, _] maps ? maps : [Outline.RowShape.Aggregate(1L, (product, size) => product * size), 1, 1];
+        Outline.RowShape is [_, _, _] maps
+            ? maps
+            : [Outline.RowShape.Aggregate(1L, (product, size) => product * size), 1, 1];
 
     public DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,

@@ -110,7 +110,10 @@ internal sealed class ShardTensors : IDisposable
         _images = generator
             .Forward(
                 _networks.GeneratorParameters.Leaves,
-                new CallBuffers(_networks.GeneratorStatistics, GeneratorStatistics) { TrainingSeed = DrawSeed(NetworkCall.Generate) },
+                new CallBuffers(_networks.GeneratorStatistics, GeneratorStatistics)
+                {
+                    TrainingSeed = DrawSeed(NetworkCall.Generate),
+                },
                 Latents,
                 Conditions,
                 Rows

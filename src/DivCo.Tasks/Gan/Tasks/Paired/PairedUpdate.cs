@@ -63,11 +63,7 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
         [
             new("loss_adv", 1, Sum(Quantity.EncodedCost, Quantity.RandomCost)),
             new("loss_l1", Config.Paired!.LambdaL1, means[Quantity.TargetDistance]),
-            new(
-                DiscriminatorLoss,
-                1,
-                Sum(Quantity.Real, Quantity.OtherReal) + Sum(Quantity.Fake, Quantity.RandomFake)
-            )
+            new(DiscriminatorLoss, 1, Sum(Quantity.Real, Quantity.OtherReal) + Sum(Quantity.Fake, Quantity.RandomFake))
             {
                 Loss = DiscriminatorLoss,
             },
@@ -80,9 +76,7 @@ internal sealed class PairedUpdate(GanTask task, PairedNetworks networks, ShardB
         return [.. losses, .. Task.Terms.Losses(means)];
 
         Tensor Sum(string first, string ofSecondDiscriminator) =>
-            networks.RandomDiscriminator is null
-                ? means[first]
-                : means[first] + means[ofSecondDiscriminator];
+            networks.RandomDiscriminator is null ? means[first] : means[first] + means[ofSecondDiscriminator];
     }
 
     /// <summary>Estimates the latents of images. The encoder's parameters are constants here, so the encoder gets no gradient.</summary>

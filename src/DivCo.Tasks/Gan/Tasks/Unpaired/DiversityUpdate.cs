@@ -95,7 +95,9 @@ internal sealed class DiversityUpdate(GanTask task, UnpairedNetworks networks, S
             sums.Add(new(Cycle, distance.div(elements), inputs.Samples));
         }
 
-        var judged = AdversarialLossSum(shard, Domain.A, images[0], order) + AdversarialLossSum(shard, Domain.B, images[1], order);
+        var judged =
+            AdversarialLossSum(shard, Domain.A, images[0], order)
+            + AdversarialLossSum(shard, Domain.B, images[1], order);
         sums.Add(new(Adversarial, judged, inputs.Samples));
         return [.. sums, .. Shown(Domain.A), .. Shown(Domain.B)];
 
