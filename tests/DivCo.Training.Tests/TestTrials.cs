@@ -1,6 +1,5 @@
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests;
 

@@ -6,7 +6,6 @@ using DivCo.Formats;
 using DivCo.Images.Packs;
 using DivCo.Loops;
 using DivCo.Submit;
-using DivCo.Sweeps.Settings;
 using Google.Protobuf;
 using Grpc.Core;
 

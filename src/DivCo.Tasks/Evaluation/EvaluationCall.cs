@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using DivCo.Formats;
-using DivCo.Images;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Sampling;
 

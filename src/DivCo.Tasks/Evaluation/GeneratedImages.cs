@@ -1,4 +1,3 @@
-using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation.Metrics;

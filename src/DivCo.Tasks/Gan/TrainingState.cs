@@ -3,7 +3,6 @@ using DivCo.Engine.Diagnosis;
 using DivCo.Engine.Training;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan;

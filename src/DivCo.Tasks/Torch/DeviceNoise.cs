@@ -1,5 +1,4 @@
 using DivCo.Engine.RandomNumbers;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Torch;

@@ -1,5 +1,4 @@
 using DivCo.Platform;
-using TorchSharp;
 using static TorchSharp.torch;
 using TensorPrimitives = System.Numerics.Tensors.TensorPrimitives;
 

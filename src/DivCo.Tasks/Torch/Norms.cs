@@ -1,5 +1,4 @@
 using DivCo.Tasks.Kernels;
-using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 

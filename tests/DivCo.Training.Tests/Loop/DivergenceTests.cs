@@ -1,7 +1,6 @@
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;
 using DivCo.Tasks.Gan;
-using DivCo.Tasks.Torch;
 using TorchSharp;
 
 namespace DivCo.Training.Tests.Loop;

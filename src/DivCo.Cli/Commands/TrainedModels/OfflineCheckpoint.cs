@@ -11,7 +11,6 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Images.Folders;
 using DivCo.Loops;
-using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;

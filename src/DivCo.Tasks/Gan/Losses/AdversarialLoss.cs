@@ -1,5 +1,4 @@
 using DivCo.Sweeps.Settings;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan;

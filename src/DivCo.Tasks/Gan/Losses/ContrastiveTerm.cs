@@ -1,6 +1,5 @@
 using DivCo.Losses;
 using DivCo.Sweeps.Settings;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan;

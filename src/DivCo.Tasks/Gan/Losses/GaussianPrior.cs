@@ -1,4 +1,3 @@
-using DivCo.Tasks.Torch;
 using TorchSharp;
 using static TorchSharp.torch;
 

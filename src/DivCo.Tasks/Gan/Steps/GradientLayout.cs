@@ -1,5 +1,4 @@
 using DivCo.Tasks.Torch;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan;

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Runtime.ExceptionServices;
 using DivCo.Collectives.Shards;
 using DivCo.Tasks.Torch;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan;

@@ -1,5 +1,4 @@
 using DivCo.Formats;
-using TorchSharp;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;
 

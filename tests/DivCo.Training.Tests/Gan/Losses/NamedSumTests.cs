@@ -1,5 +1,4 @@
 using DivCo.Tasks.Gan;
-using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan;

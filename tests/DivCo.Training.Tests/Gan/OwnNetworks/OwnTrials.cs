@@ -1,5 +1,4 @@
 using DivCo.Api.V1;
-using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Gan;

@@ -1,6 +1,5 @@
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan.Unpaired;

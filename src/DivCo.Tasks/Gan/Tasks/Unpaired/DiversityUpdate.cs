@@ -1,7 +1,6 @@
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
-using TorchSharp;
 using static TorchSharp.torch;
 
 namespace DivCo.Tasks.Gan.Unpaired;
