@@ -255,7 +255,7 @@ class TestWithServer:
 
         stopped_at = sweep.stop()[0].step
         assert stopped_at in BRAKED
-        rehearsed = [stopped_at] * 2  # by the checkpoint's audit
+        rehearsed = [stopped_at]  # for the checkpoint's proof
         assert read_steps() == [[*range(BRAKED.start, stopped_at), *rehearsed]] * shards
 
         (folder / "brake").rmdir()
