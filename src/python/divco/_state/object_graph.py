@@ -640,7 +640,7 @@ class _ArrayCopy(_SequenceCopy):
     def may_differ(self) -> bool:
         return True
 
-    def is_same(self, old: list[object], new: list[object]) -> bool:
+    def is_same(self, old: Any, new: Any) -> bool:
         if type(self.holder) is ArrayType:  # each reading creates its numbers anew, and a NaN equals nothing
             return ArrayType(self.holder.typecode, old).tobytes() == self.holder.tobytes()
         return _are_identical(old, new) or super().is_same(old, new)
