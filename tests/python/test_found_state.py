@@ -441,7 +441,7 @@ class TestProgram:
         TOTALS.clear()
         (folder / "kill").touch()
         settings = {"steps": 6, "batch_size": 8, "shards": {"data": 2}}
-        best = divco.run(Whole.main, goal={"error": "minimize"}, **settings).best
+        best = divco.run(Whole.main, goal={"error": "maximize"}, **settings).best
         assert not (folder / "kill").exists()
         assert not best.inexact
 

@@ -531,7 +531,7 @@ def test_a_killed_sweep_over_a_namespace_equals_ddp():
 
     trial = sweep[0]
     handlers = list(logging.getLogger().handlers)
-    trained = trial.load()
+    trained = trial.load(at_step="last")
     assert (logging.getLogger().handlers, torch.is_anomaly_enabled()) == (handlers, False)
     with pytest.warns(UserWarning, match="restores no optimizer.*resume=True"):
         assert not trained.optimizer.state
