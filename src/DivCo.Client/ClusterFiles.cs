@@ -88,7 +88,9 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
     {
         var full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(to));
         var target = ChooseTarget(Path.GetDirectoryName(full)!, full);
-        var parts = Directory.CreateDirectory(Path.Combine(Path.GetDirectoryName(full)!, $".export-{Guid.NewGuid():N}")).FullName;
+        var parts = Directory
+            .CreateDirectory(Path.Combine(Path.GetDirectoryName(full)!, $".export-{Guid.NewGuid():N}"))
+            .FullName;
         try
         {
             await RetryAsync(() => ReceiveExportAsync(Locate(checkpoint), parts));
@@ -196,7 +198,10 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
     /// <summary>Returns the request that names a checkpoint's folder.</summary>
     private static FileRequest Locate(Checkpoint checkpoint)
     {
-        if (!TrialId.TryParse(checkpoint.TrialId, out var trial) || !CheckpointName.TryParse(checkpoint.Name, out _, out _))
+        if (
+            !TrialId.TryParse(checkpoint.TrialId, out var trial)
+            || !CheckpointName.TryParse(checkpoint.Name, out _, out _)
+        )
         {
             throw Refuse($"{checkpoint.TrialId} {checkpoint.Name}", "a trial");
         }
@@ -256,7 +261,12 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
             else if (isResult || !IsIntact(Path.Combine(results, header.File), header.Sha256))
             {
                 var part = Path.Combine(parts, HashName(header.File));
-                await ReceiveFileAsync(call, header, part, isPrivate: isUpload || isReads || SweepFolder.IsLog(header.File.Split('/', 2)[1]));
+                await ReceiveFileAsync(
+                    call,
+                    header,
+                    part,
+                    isPrivate: isUpload || isReads || SweepFolder.IsLog(header.File.Split('/', 2)[1])
+                );
                 received.Paths.Add(header.File);
             }
 
@@ -280,13 +290,26 @@ internal class ClusterFiles(ClusterApi connection, CancellationToken cancel)
     }
 
     /// <summary>Receives the rest of a file, and checks its hash.</summary>
-    private async Task ReceiveFileAsync(AsyncDuplexStreamingCall<FileRequest, FileChunk> call, FileChunk header, string path, bool isPrivate)
+    private async Task ReceiveFileAsync(
+        AsyncDuplexStreamingCall<FileRequest, FileChunk> call,
+        FileChunk header,
+        string path,
+        bool isPrivate
+    )
     {
         await using var part = FileTransfer.OpenPart(path, isPrivate);
         try
         {
             var count = Count("receiving", header, part);
-            await FileTransfer.Receive(header, part, call.ResponseStream, call.RequestStream, ComputeHash, count, cancel);
+            await FileTransfer.Receive(
+                header,
+                part,
+                call.ResponseStream,
+                call.RequestStream,
+                ComputeHash,
+                count,
+                cancel
+            );
         }
         catch (InvalidDataException e)
         {

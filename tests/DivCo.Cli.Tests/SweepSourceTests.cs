@@ -297,7 +297,9 @@ public sealed class SweepSourceTests : IDisposable
     [InlineData("'{cats|dogs}/*'")]
     public async Task A_pattern_on_the_command_line_needs_no_quotes_of_YAML_and_names_the_task(string pattern)
     {
-        var file = await Resolve(Photos.Write(At("photos")), $"dataset.input={pattern}", "dataset.target={any}/*");
+        var photos = Photos.Write(At("photos"));
+        Photos.Write(Path.Combine(photos, "targets"));
+        var file = await Resolve(photos, $"dataset.input={pattern}", "dataset.target=targets/{cats|dogs}/*");
         Assert.Empty(file.Errors);
         Assert.Equal(("paired", "{cats|dogs}/*"), (file.Spec.Trial.Task, file.Spec.Trial.Dataset.Input));
     }

@@ -316,7 +316,10 @@ public sealed class SweepFileTests
     {
         var text = Valid.Replace("  seed: 42", line).Replace("    batch_size: 64", "   batch_size: 64");
         var file = SweepFile.Parse("f", text);
-        Assert.StartsWith("f:19:4: error: indented by 3 spaces", file.ToMessage(Assert.Single(file.Errors), MessageKind.Error).ToString());
+        Assert.StartsWith(
+            "f:19:4: error: indented by 3 spaces",
+            file.ToMessage(Assert.Single(file.Errors), MessageKind.Error).ToString()
+        );
     }
 
     [Fact]

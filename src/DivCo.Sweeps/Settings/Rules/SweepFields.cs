@@ -352,8 +352,8 @@ public static class SweepFields
         {
             [.., "lr_discriminator" or "lr_d" or "d_lr" or "lr_disc" or "disc_lr" or "discriminator_lr"] =>
                 "the learning rate of the discriminator is optimizers.D.lr",
-            [.., "model", "generator" or "discriminator" or "encoder" or "initial"] =>
-                "your own networks train in Python: copy one of the scripts in docs/from-a-loop.md, and put your networks into it",
+            [.., "model", "encoder" or "initial"] =>
+                "only model.generator and model.discriminator can be your own, in C#; for other networks, copy one of the scripts in Python in docs/from-a-loop.md",
             ["", "metric" or "metrics"] or ["trial", "metric" or SweepGoal.Field] =>
                 $"to rank trials, write {GoalForms} below spec; your own modules belong in trial.metrics",
             ["trial", "validation"] =>

@@ -77,7 +77,7 @@ public static class NetworkFolder
             ?? throw Refuse(
                 wanted.Path,
                 $"{wanted.Name} is a class of your own, but divco on {Environment.MachineName} has no folder of networks; "
-                    + $"start it with --networks FOLDER, or set {Variable}"
+                    + $"start it with --networks FOLDER, or set {Variable}. Networks in Python need a loop: see docs/from-a-loop.md"
             );
         try
         {
