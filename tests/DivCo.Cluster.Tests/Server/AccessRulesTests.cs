@@ -60,6 +60,7 @@ public sealed class AccessRulesTests
                     or "Watch"
                     or "Logs"
                     or "Download"
+                    or "Export"
             || verb.StartsWith("List", StringComparison.Ordinal)
             || verb.StartsWith("Download", StringComparison.Ordinal)
                 ? AccessRole.Viewer
