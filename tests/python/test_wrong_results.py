@@ -2,12 +2,14 @@
 
 import argparse
 import ast
+import functools
 import math
 import os
 import pathlib
 import time
 
 import divco
+import numpy
 import pytest
 import torch
 from assertions import assert_mentions
@@ -219,6 +221,49 @@ class TestLengths:
         assert Trial(main, epochs=3).train(1).step == 1
 
 
+def caching(compute, call=lambda memo, step: memo(step % 2)):
+    """Only the step 2 calls the function, and no audit rehearses that."""
+
+    def main():
+        model = nn.Linear(1, 1)
+        optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+        @functools.lru_cache(typed=True)
+        def scale(*arguments, **keywords):
+            return compute(model, *arguments, **keywords)
+
+        def train_step(batch, step):
+            (model(batch).sum() * (call(scale, step) if step == 2 else 1)).backward()
+            optimizer.step()
+
+        return divco.Loop(train_step, DataLoader(torch.ones(20, 1)))
+
+    return main
+
+
+def call_with_autocast(memo, step):
+    with torch.autocast("cpu"):
+        return memo(2, power=3).sum()
+
+
+class TestCaches:
+    @pytest.mark.parametrize("compute", [lambda model, _: model.weight.item(), lambda *_: torch.rand(())])
+    @pytest.mark.parametrize("check", [Trial.audit, Trial.prove])
+    def test_a_result_that_the_function_no_longer_gives_is_refused(self, compute, check):
+        trial = Trial(caching(compute)).train(3, audits=())
+        with pytest.raises(StepError, match=r"scale\(\) has a functools cache"):
+            check(trial)
+
+    def test_so_is_one_with_keywords(self):
+        main = caching(lambda model, size, power: model.weight.detach() * size**power, call_with_autocast)
+        with pytest.raises(StepError, match="functools cache"):
+            Trial(main).train(3, audits=()).audit()
+
+    def test_a_result_of_the_arguments_alone_passes_also_from_autocast(self):
+        main = caching(lambda _, size, power: torch.eye(size) @ torch.eye(size) * power, call_with_autocast)
+        assert Trial(main).train(9).hash() == Trial(main).train(9, audits=()).hash()
+
+
 SETTINGS = """
 import time, torch
 WIDTH = 2
@@ -266,12 +311,26 @@ class TestImportedModules:
             ("for key in ['WIDTH']: setattr(settings, key, 64)", "settings.WIDTH is 64"),
             ("nn.functional.relu = torch.tanh", "torch.nn.functional.relu"),
             ("nn.Linear.reset_parameters = lambda self: None", "Linear.reset_parameters"),
+            ("import numpy\nnumpy.seterr(over='raise')", "numpy.geterr()"),
+            ("from numpy import seterr as choose\nchoose(over='raise')", "geterr()"),
+            ("import torchvision\ntorchvision.set_image_backend('accimage')", "get_image_backend()"),
+            ("nn.modules.module.register_module_forward_hook(lambda *_: None)", "_global_forward_hooks"),
         ],
     )
     def test_a_change_from_the_top_of_a_script_is_refused(self, folder, top, name):
         with pytest.raises(StepError) as raised:
             self.open(folder, top)
         assert_mentions(raised.value, name, "inside main")
+
+    def test_setters_that_change_no_result_or_have_not_run_or_also_run_in_main_pass(self, folder):
+        top = """import numpy
+numpy.set_printoptions(precision=2); torch.set_printoptions(precision=2); torch.set_num_threads(1)
+torch.set_float32_matmul_precision("high"); torch.multiprocessing.set_sharing_strategy("file_system")
+if not settings.WIDTH: torch.set_grad_enabled(False)
+def prepare(): numpy.seterr(over="raise")
+prepare()"""
+        with numpy.errstate():
+            assert self.open(folder, top, "prepare(); G.value = numpy.geterr()['over']").attribute == "raise"
 
     def test_so_is_one_in_a_module_that_main_imports_itself(self, folder):
         with pytest.raises(StepError, match="settings.WIDTH is 64"):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import inspect
 import itertools
 import linecache
 import sys
@@ -16,6 +17,7 @@ import types
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
+from divco._bundle import library_setters
 from divco._bundle.own_modules import parse
 from divco._bundle.sources import is_own
 
@@ -36,6 +38,7 @@ class CallerChanges:
         used: The names of the objects that get a member, or whose methods are called.
         opened: The names of the objects that get attributes with computed names. `ANY` for a use of `globals`.
         libraries: The present value of each attribute of a library that gets one, by its module and its path there.
+        setters: The same for the settings of each library's setter that is called, by the setter's name.
     """
 
     def __init__(self, texts: Mapping[str, bytes], step: str):
@@ -43,6 +46,7 @@ class CallerChanges:
         self.used: set[str] = set()
         self.opened: set[str] = set()
         self.libraries: dict[tuple[str, str], object] = {}
+        self.setters: dict[str, dict[tuple[str, str], object]] = {}
         self._functions: dict[str, list[tuple[ast.AST, Mapping[str, Any]]]] = {}
         self._waiting: list[tuple[ast.AST, Mapping[str, Any]]] = []
         self._aliases: dict[str, str] = {}
@@ -101,8 +105,10 @@ class CallerChanges:
         elif isinstance(node, (*_FUNCTIONS, ast.ClassDef)):
             for decorator in node.decorator_list:
                 self._add_call(_list_names(decorator), ())
+                self._add_setter(_list_names(decorator), variables)
         elif isinstance(node, ast.Call):
             self._add_call(_list_names(node.func), node.args)
+            self._add_setter(_list_names(node.func), variables)
             match node:
                 case ast.Call(ast.Name("setattr"), [holder, ast.Constant(str(key)), _]):
                     self._add_assignment([*_list_names(holder), key], variables)
@@ -123,6 +129,17 @@ class CallerChanges:
             for function, variables in self._functions.get(name, ()):
                 inner = [node for node in ast.walk(function) if isinstance(node, _FUNCTIONS)]  # as in a decorator
                 self._waiting += [(node, variables) for node in inner]
+
+    def _add_setter(self, names: list[str], variables: Mapping[str, Any]) -> None:
+        holder = variables.get(names[0]) if names else None
+        if len(names) == 1 and inspect.isroutine(holder):
+            names = ["", self._aliases.get(names[0], names[0])]
+            holder = sys.modules.get(getattr(holder, "__module__", ""))
+        for name in names[1:-1]:
+            holder = getattr(holder, name, None) if isinstance(holder, types.ModuleType) else None
+        if isinstance(holder, types.ModuleType) and _locate_in_library(holder, names[-1]):
+            for module, key, value in library_setters.list_settings(holder, names[-1]):
+                self.setters.setdefault(names[-1], {})[module, key] = value
 
     def _add_assignment(self, names: list[str], variables: Mapping[str, Any]) -> None:
         self.assigned.update(names[-2:] if names[-1] in ("__defaults__", "__kwdefaults__") else names[-1:])

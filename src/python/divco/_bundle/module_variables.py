@@ -20,6 +20,7 @@ import torch
 
 from divco._bundle import stored_names
 from divco._bundle.caller_changes import ANY, CallerChanges
+from divco._bundle.library_setters import CALL
 from divco._bundle.sources import is_own
 
 _ATOMS = (type(None), bool, int, float, complex, enum.Enum, pathlib.PurePath, torch.dtype, torch.device)
@@ -52,7 +53,13 @@ def pack_variables(modules: Collection[str], names: Collection[str], changes: Ca
         [module, path, value if type(value) in _SENT else _describe_whole(value)]
         for (module, path), value in sorted(changes.libraries.items())
     ]
-    return {"names": sorted(names), "values": values, "touched": touched, "libraries": libraries}
+    setters = [
+        [setter, module, key, _describe_whole(value)]
+        for setter, settings in sorted(changes.setters.items())
+        for (module, key), value in settings.items()
+        if setter not in names  # otherwise, the workers call it too
+    ]
+    return {"names": sorted(names), "values": values, "touched": touched, "libraries": libraries, "setters": setters}
 
 
 class Comparison:
@@ -72,7 +79,7 @@ class Comparison:
 
     @property
     def refusals(self) -> list[str]:
-        return _explain(self._refused, "Assign it inside main, or write it into its file")
+        return _explain(self._refused, "Change it inside main, or write it into its file")
 
     @property
     def warnings(self) -> list[str]:
@@ -87,6 +94,10 @@ class Comparison:
                 setattr(holder, key, value)
             elif (here := _describe_whole(getattr(holder, key)) if hasattr(holder, key) else _ABSENT) != value:
                 self._refused.append(_describe_change(f"{module}.{path}", value, here))
+        for setter, module, key, value in self._packed.get("setters", ()):
+            setting: Any = getattr(importlib.import_module(module), key.removesuffix(CALL), None)
+            if (here := _describe_whole(setting() if key.endswith(CALL) else setting)) != value:
+                self._refused.append(_describe_change(f"after {setter}(), {module}.{key}", value, here))
 
     def compare_imported(self, is_late: bool = False) -> None:
         """Compares the own modules that were imported since the last call.

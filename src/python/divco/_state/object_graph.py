@@ -1,6 +1,7 @@
 """The one walk over the Python objects that a step reaches, and a snapshot that finds and undoes their changes."""
 
 import collections
+import ctypes
 import dataclasses
 import functools
 import io
@@ -64,6 +65,7 @@ _MOST_READ_BYTES = 1 << 30
 """A larger array may be a file with all the data, so `stamp_each` only reads `_SAMPLED` values of it."""
 
 _SAMPLED = 1024
+_SMALL_BYTES = 1024
 _QUEUES: tuple[type, ...] = (queue.Queue, queue.LifoQueue, queue.PriorityQueue, queue.SimpleQueue)
 """Another thread may use these, so they are never rewound."""
 
@@ -356,7 +358,11 @@ class Snapshot:
     def list_changes(self) -> list[Change]:
         stamps = zip(self._arrays, self._stamps, stamp_each(self.list_arrays()))
         arrays = [change for change, old, new in stamps if old != new]
-        return [change for copy in self._copies.values() if copy.may_differ() for change in copy.compare()] + arrays
+        return self.list_assignments() + arrays
+
+    def list_assignments(self) -> list[Change]:
+        """Returns the changes without those inside tensors and arrays, which take longest to find."""
+        return [change for copy in self._copies.values() if copy.may_differ() for change in copy.compare()]
 
     def list_irreversible(self) -> Parts:
         """Returns those of `uncopied` that have changed."""
@@ -431,9 +437,19 @@ def _copy_array(path: str, array: Any) -> Change:
 
 def stamp_each(values: list[Any]) -> list[str]:
     """Returns a text for each tensor, array or queue, which changes with its content. A GPU waits only once."""
-    contents = dict(enumerate(_choose_content(split.get_part(value)) for value in values))
+    contents = dict(enumerate(_spell_small(value) or _choose_content(split.get_part(value)) for value in values))
     checksums = tensors.checksum_each({key: one for key, one in contents.items() if isinstance(one, Tensor)})
     return [one if isinstance(one, str) else checksums[key] for key, one in contents.items()]
+
+
+def _spell_small(value: Any) -> str | None:
+    """Returns the bytes of a small tensor on the host. A loop may keep thousands, and checksums take much longer."""
+    if type(value) is not Tensor or not value.is_cpu or value.layout != torch.strided or value.is_nested:
+        return None
+    is_special = value.is_quantized or value.is_conj() or value.is_neg() or not torch._C._has_storage(value)
+    if is_special or value.nbytes > _SMALL_BYTES or not value.is_contiguous() or not (address := value.data_ptr()):
+        return None
+    return f"{value.dtype} {value.shape} {ctypes.string_at(address, value.nbytes).hex()}"
 
 
 def _choose_content(value: Any) -> Tensor | str:
@@ -490,8 +506,7 @@ def _find_copy(value: Any) -> "type[_Copy] | None":
     if kind is types.CellType:
         return _CellCopy
     if kind is _MEMO:
-        code = getattr(value.__wrapped__, "__code__", None)
-        return _MemoCopy if code and is_own_file(code.co_filename) else None
+        return _MemoCopy if is_own_memo(value) else None
     return _SlotsCopy if _has_slots(kind) else None
 
 
@@ -671,7 +686,7 @@ class _StreamCopy(_Copy):
 
 
 class _MemoCopy(_Copy):
-    """A function with functools.cache. Its results can't be read, so it can only be rewound to an empty cache."""
+    """A function with functools.cache. Its results can't be written, so it can only be rewound to an empty cache."""
 
     def read(self) -> dict[str, object]:
         return {"": self.holder.cache_info().currsize > 0}
@@ -686,6 +701,11 @@ def is_queue(value: object) -> bool:
 
 def is_memo(holder: object) -> bool:
     return type(holder) is _MEMO
+
+
+def is_own_memo(value: Any) -> bool:
+    code = getattr(value.__wrapped__, "__code__", None) if is_memo(value) else None
+    return code is not None and is_own_file(code.co_filename)
 
 
 class _GeneratorCopy(_Copy):

@@ -9,6 +9,7 @@ import torch
 from divco._child.checks import data_audit, step_summary
 from divco._child.checks.audit import Audit
 from divco._child.checks.made_up_steps import MadeUpSteps
+from divco._child.checks.memo_audit import MemoAudit
 from divco._child.checks.nan_experiments import Experiment, examine_step
 from divco._child.checks.nan_tracing import TimeLimitError
 from divco._child.checks.rehearsals import Rehearsals, undoing
@@ -42,6 +43,9 @@ class Checks(messages.ChecksRole):
     length_calls: LengthCalls
     first_proof: messages.StateProof | None = None
     _originals_file: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack)
+
+    def __post_init__(self) -> None:
+        self._memos = MemoAudit(self.rehearsals)
 
     def list_originals(self) -> messages.ListedOriginals:
         plain = {
@@ -123,6 +127,8 @@ class Checks(messages.ChecksRole):
         self.state.found.check_sources()
         self.trainer.check_steps()
         self.trainer.training.peek(step)
+        if difference := self._memos.find_difference(step):
+            raise difference
         with self.device.checking():
             return self.rehearsals.rehearse(step)
 
@@ -140,7 +146,7 @@ class Checks(messages.ChecksRole):
             self.trainer.setup.accept()
         self.trainer.training.peek(step)
         with noting_step(step), collectives.connected():
-            difference = data_audit.find_difference(self.state.feed, step)
+            difference = data_audit.find_difference(self.state.feed, step) or self._memos.find_difference(step)
         with collectives.rehearsing() as transcript:
             try:
                 if difference:

@@ -109,8 +109,8 @@ class FoundState:
         return not self._list_changes() and not self.list_memos()
 
     def list_memos(self) -> list[str]:
-        """Returns the functions with a functools.cache that the training has filled. Nothing can read those."""
-        return [change.name for change in self.first.list_changes() if object_graph.is_memo(change.holder)]
+        """Returns the functions with a functools.cache that the training has filled. No checkpoint holds those."""
+        return [change.name for change in self.first.list_assignments() if object_graph.is_memo(change.holder)]
 
     def check_sources(self) -> None:
         """Raises StepError if the step reads an iterator, or has replaced its loader."""
@@ -123,7 +123,7 @@ class FoundState:
                 "Compute other values from the parameter step"
             )
         loaders = set(map(id, vars(module).get(objects.LOADERS, ())[:1]))
-        if replaced := [change.name for change in self.first.list_changes() if id(change.old) in loaders]:
+        if replaced := [change.name for change in self.first.list_assignments() if id(change.old) in loaders]:
             raise StepError(
                 f"the loop replaces its loader {self.format(replaced)}, but divco only reads the one that divco.Loop "
                 "has got. Let its Dataset change in set_epoch, or train in two stages, as docs/reuse.md shows"
