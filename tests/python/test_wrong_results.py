@@ -2,6 +2,7 @@
 
 import argparse
 import ast
+import copy
 import functools
 import math
 import os
@@ -253,6 +254,17 @@ class TestCaches:
         trial = Trial(caching(compute)).train(3, audits=())
         with pytest.raises(StepError, match=r"scale\(\) has a functools cache"):
             check(trial)
+
+    @pytest.mark.parametrize(
+        ("compute", "call"),
+        [
+            (copy.deepcopy, lambda memo, _: memo().weight.item()),
+            (lambda _: Numbers(), lambda memo, step: setattr(memo(), "seconds", step) or 1),
+        ],
+    )
+    def test_so_is_a_copy_of_the_network_or_an_object_that_has_changed(self, compute, call):
+        with pytest.raises(StepError, match="functools cache"):
+            Trial(caching(compute, call)).train(3, audits=()).audit()
 
     def test_so_is_one_with_keywords(self):
         main = caching(lambda model, size, power: model.weight.detach() * size**power, call_with_autocast)

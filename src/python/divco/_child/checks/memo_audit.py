@@ -22,6 +22,9 @@ _ENTRIES = 4
 _VALUES = (bool, int, float, complex, str, bytes, numpy.generic, numpy.ndarray, torch.Tensor)
 _AUTOCASTS = (None, torch.bfloat16, torch.float16)
 
+_Entry = tuple[Hashable, str]
+"""A key of a cache, and the checksum of its result."""
+
 
 class MemoAudit:
     """Create it before the first step. The entries of the setup don't count, because a new child has those too."""
@@ -30,10 +33,10 @@ class MemoAudit:
         self._rehearsals = rehearsals
         self._paths = {one: path for path, one in rehearsals.state.found.first.reached if object_graph.is_own_memo(one)}
         self._of_setup = {memo: set(_list_keys(memo)) for memo in self._paths}
-        self._first: dict[Any, dict[Hashable, str]] = {memo: {} for memo in self._paths}
+        self._first: dict[Any, list[_Entry]] = {memo: [] for memo in self._paths}
 
     def find_difference(self, step: int) -> StepError | None:
-        entries = [(memo, *entry) for memo in self._paths for entry in self._choose_entries(memo).items()]
+        entries = [(memo, *entry) for memo in self._paths for entry in self._choose_entries(memo)]
         if not entries:
             return None
         state = self._rehearsals.state
@@ -48,15 +51,12 @@ class MemoAudit:
             "another result for the same arguments. Keep such results in a dictionary, which checkpoints hold"
         )
 
-    def _choose_entries(self, memo: Any) -> dict[Hashable, str]:
-        """Returns the checksums of some results by their keys."""
+    def _choose_entries(self, memo: Any) -> list[_Entry]:
         keys = [key for key in _list_keys(memo) if key not in self._of_setup[memo]]
         results = {key: _call(memo, memo, key) for key in keys[:_ENTRIES] + keys[-_ENTRIES:]}
-        first = self._first[memo]
-        entries = first | {
-            key: checksum_batch(result) for key, result in results.items() if key not in first and _is_data(result)
-        }
-        self._first[memo] = dict(list(entries.items())[:_ENTRIES])
+        present = [(key, checksum_batch(data)) for key, result in results.items() if (data := _list_data(result))]
+        entries = list(dict.fromkeys(self._first[memo] + present))
+        self._first[memo] = entries[:_ENTRIES]
         return entries
 
 
@@ -65,7 +65,7 @@ def _computes(memo: Any, key: Hashable, checksum: str, device: str) -> bool:
     with contextlib.suppress(Exception):
         for dtype in _AUTOCASTS:
             with torch.autocast(device, dtype, enabled=dtype is not None):
-                if checksum_batch(_call(memo.__wrapped__, memo, key)) == checksum:
+                if checksum_batch(_list_data(_call(memo.__wrapped__, memo, key))) == checksum:
                     return True
         return False
     return True
@@ -90,8 +90,14 @@ def _call(function: Any, memo: Any, key: Any) -> Any:
     return function(*key[:mark], **dict(zip(pairs[::2], pairs[1::2], strict=True)))
 
 
-def _is_data(result: object) -> bool:
-    """Other results, such as a logger or a process group, can't be compared."""
-    if isinstance(result, Mapping):
-        return all(map(_is_data, result.values()))
-    return all(map(_is_data, result)) if isinstance(result, (list, tuple)) else isinstance(result, _VALUES)
+def _list_data(result: object) -> list[object]:
+    """Returns what can be compared of a result. That's nothing for a logger, a process group and the like."""
+    if isinstance(result, _VALUES):
+        return [result]
+    if isinstance(result, (Mapping, list, tuple)):
+        return [one for part in (result.values() if isinstance(result, Mapping) else result) for one in _list_data(part)]
+    if isinstance(result, torch.nn.Module):
+        return list(result.parameters())
+    if object_graph.is_own_class(type(result)):  # its containers may be caches themselves, as a tokenizer's are
+        return [one for one in getattr(result, "__dict__", {}).values() if isinstance(one, (int, float))]
+    return []
