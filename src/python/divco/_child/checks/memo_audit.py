@@ -95,7 +95,9 @@ def _list_data(result: object) -> list[object]:
     if isinstance(result, _VALUES):
         return [result]
     if isinstance(result, (Mapping, list, tuple)):
-        return [one for part in (result.values() if isinstance(result, Mapping) else result) for one in _list_data(part)]
+        return [
+            one for part in (result.values() if isinstance(result, Mapping) else result) for one in _list_data(part)
+        ]
     if isinstance(result, torch.nn.Module):
         return list(result.parameters())
     if object_graph.is_own_class(type(result)):  # its containers may be caches themselves, as a tokenizer's are
