@@ -84,7 +84,7 @@ internal sealed class CoordinatorGrain(
             await TrustCode();
         }
 
-        var change = await Admit(submission);
+        var change = await ChangeOwn(() => Admit(submission));
         if (change.Refusal is not null)
         {
             return change;
@@ -100,32 +100,8 @@ internal sealed class CoordinatorGrain(
         return change with { Sweep = sweep is null ? null : SweepAnswers.Summarize(sweep) };
     }
 
-    public async Task<SweepChange> KeepTrials(Submission submission, DateTimeOffset submittedAt)
-    {
-        await RequireFolder();
-        if (State.Spec is not null && State.SubmittedAt != submittedAt)
-        {
-            return new SweepChange(null); // the request is repeated, or Submit will refuse it
-        }
-
-        if (SubmissionRules.FindContinuationRefusal(State, Folder, submission) is { } refusal)
-        {
-            return new SweepChange(null, $"{Id} can't be continued: {refusal}");
-        }
-
-        var call = submission.ParseCall();
-        if (await _trust.FindRefusal(State with { Spec = submission.Spec }, call) is { } distrust)
-        {
-            return new SweepChange(null, $"{Id}: {distrust}");
-        }
-
-        await _files.Flush();
-        var successor = new SuccessorFolder(Folder, State, submission.Spec, call, time);
-        var view = new SweepView(Id, _live, options);
-        var change = await Task.Run(() => successor.Write(view));
-        await Open();
-        return change;
-    }
+    public Task<SweepChange> KeepTrials(Submission submission, DateTimeOffset submittedAt) =>
+        ChangeOwn(() => WriteSuccessor(submission, submittedAt));
 
     public async Task<Sweep?> Get(bool withTrials, ulong changedAfter)
     {
@@ -212,27 +188,10 @@ internal sealed class CoordinatorGrain(
         await _trust.Grant();
     }
 
-    public async Task<SweepChange> Extend(ExtendRequest request, SweepSpec given, Requester requester)
-    {
-        await RequireFolder();
-        await _submissions.SavePlaces(given);
-        var kept = await Lengthen(request, requester);
-        if (kept.Refusal is not null)
-        {
-            return kept;
-        }
+    public Task<SweepChange> Extend(ExtendRequest request, SweepSpec given, Requester requester) =>
+        ChangeOwn(() => AddExtension(request, given, requester));
 
-        var change = await Change(null, requester, new RequestId(nameof(Extend), request.RequestId), state =>
-            SweepExtension.Extend(state, request)
-        );
-        return change with { Notice = kept.Notice };
-    }
-
-    public async Task<SweepChange> Delete()
-    {
-        await RequireFolder();
-        return await _deletion.DeleteSweep();
-    }
+    public Task<SweepChange> Delete() => ChangeOwn(() => _deletion.DeleteSweep());
 
     public async Task<bool> FlushFiles()
     {
@@ -243,8 +202,7 @@ internal sealed class CoordinatorGrain(
 
     public async Task<SweepChange> DeleteTrials(DeleteTrialsRequest request)
     {
-        await RequireFolder();
-        var change = await _deletion.DeleteTrials(request);
+        var change = await ChangeOwn(() => _deletion.DeleteTrials(request));
         if (change.Refusal is null)
         {
             UpdateFiles();
@@ -278,6 +236,47 @@ internal sealed class CoordinatorGrain(
         }
     }
 
+    private async Task<SweepChange> WriteSuccessor(Submission submission, DateTimeOffset submittedAt)
+    {
+        if (State.Spec is not null && State.SubmittedAt != submittedAt)
+        {
+            return new SweepChange(null); // the request is repeated, or Submit will refuse it
+        }
+
+        if (SubmissionRules.FindContinuationRefusal(State, Folder, submission) is { } refusal)
+        {
+            return new SweepChange(null, $"{Id} can't be continued: {refusal}");
+        }
+
+        var call = submission.ParseCall();
+        if (await _trust.FindRefusal(State with { Spec = submission.Spec }, call) is { } distrust)
+        {
+            return new SweepChange(null, $"{Id}: {distrust}");
+        }
+
+        await _files.Flush();
+        var successor = new SuccessorFolder(Folder, State, submission.Spec, call, time);
+        var view = new SweepView(Id, _live, options);
+        var change = await Task.Run(() => successor.Write(view));
+        await Open();
+        return change;
+    }
+
+    private async Task<SweepChange> AddExtension(ExtendRequest request, SweepSpec given, Requester requester)
+    {
+        await _submissions.SavePlaces(given);
+        var kept = await Lengthen(request, requester);
+        if (kept.Refusal is not null)
+        {
+            return kept;
+        }
+
+        var change = await Change(null, requester, new RequestId(nameof(Extend), request.RequestId), state =>
+            SweepExtension.Extend(state, request)
+        );
+        return change with { Notice = kept.Notice };
+    }
+
     /// <summary>Gives the trials the steps or the epochs of an extension, unless they have those already.</summary>
     private async Task<SweepChange> Lengthen(ExtendRequest request, Requester requester)
     {
@@ -305,7 +304,7 @@ internal sealed class CoordinatorGrain(
             requester,
             call is null ? null : (call with { HasChanged = false }).Encode()
         );
-        return await KeepTrials(submission, State.SubmittedAt);
+        return await WriteSuccessor(submission, State.SubmittedAt);
     }
 
     private async Task<Sweep?> Read(bool withTrials, ulong changedAfter)
@@ -324,7 +323,6 @@ internal sealed class CoordinatorGrain(
     /// <summary>Starts a new sweep, or repeats the submission of the present one. Returns a change without the sweep.</summary>
     private async Task<SweepChange> Admit(Submission submission)
     {
-        await RequireFolder();
         if (SubmissionRules.FindConflict(State, Folder, submission) is { } conflict)
         {
             return new SweepChange(null, $"{conflict}; choose another id");
@@ -400,11 +398,12 @@ internal sealed class CoordinatorGrain(
         }
 
         var live = new LiveTrials(time, log);
-        var record = new SweepRecord(Id, journal, Folder, time, log, live.BumpRevision);
+        var cluster = options.Redis is null ? null : options.Cluster;
+        var record = new SweepRecord(Id, journal, Folder, cluster, time, log, live.BumpRevision);
         await record.Open();
 
         // Calls that only read may run during the wait above, so replace everything at once.
-        if (record.Claim is null || record.Claim != _record?.Claim)
+        if (record.Claim is null || record.Claim.Identity != _record?.Claim?.Identity)
         {
             _files = new SweepFiles(Id, Folder, MlflowClient.FromEnvironment(), time, log, () => record.Claim);
         }
@@ -448,6 +447,18 @@ internal sealed class CoordinatorGrain(
         {
             throw new IOException(reason);
         }
+    }
+
+    /// <summary>Makes a user's change, unless that would take the sweep from another cluster. Only a resume does so.</summary>
+    private async Task<SweepChange> ChangeOwn(Func<Task<SweepChange>> change)
+    {
+        await RequireFolder();
+        return _record.OtherCluster is { } other
+            ? new SweepChange(
+                null,
+                $"the cluster {other} was training {Id}, and may only be restarting; use that cluster, or take the sweep over with: divco resume {Id}"
+            )
+            : await change();
     }
 
     private void UpdateFiles()

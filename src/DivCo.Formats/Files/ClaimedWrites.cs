@@ -38,7 +38,7 @@ public static class ClaimedWrites
 
     private static string CheckAndLocate(SweepClaim claim, string pinnedRoot, string path)
     {
-        new SweepClaim(new SweepFolder(pinnedRoot), claim.Identity).Require();
+        claim.Require(new SweepFolder(pinnedRoot));
         return Path.GetFullPath(Path.GetRelativePath(claim.Folder.Root, path), pinnedRoot);
     }
 }

@@ -102,6 +102,35 @@ public sealed class DecisionFileTests : IDisposable
     }
 
     [Fact]
+    public async Task A_silent_cluster_on_the_same_results_keeps_its_sweep_until_a_user_resumes_it()
+    {
+        var first = await Open("first");
+        await first.Write(Begin("random", stopsEarly: false));
+        Assert.Null((await Open("second")).OtherCluster); // as if the folder were a copy from elsewhere
+
+        await File.WriteAllTextAsync(new SweepFolder(Results).Results.GetRedisNote("first"), "", Cancellation);
+        var second = await Open("second");
+        Assert.Equal("first", second.OtherCluster);
+        await second.Write(SweepControl.Resume(second.State, null));
+        Assert.Null(second.OtherCluster);
+    }
+
+    [Fact]
+    public async Task A_trial_writes_nothing_into_an_earlier_copy_of_its_sweep()
+    {
+        var record = await Open("first");
+        await record.Write(Begin("random", stopsEarly: false));
+        var claim = record.Claim!;
+        Records.Copy(Results, _folder.File("copy"));
+        await Run(record, turns: 5);
+        claim.Require();
+
+        Records.Copy(_folder.File("copy"), Results);
+        var error = Assert.Throws<IOException>(() => claim.Write(Results, _ => { }));
+        Assert.Mentions(error.Message, Results, "earlier copy");
+    }
+
+    [Fact]
     public async Task An_ended_sweep_that_another_cluster_has_resumed_is_left_to_it()
     {
         var first = await Open("first");
@@ -335,5 +364,10 @@ public sealed class DecisionFileTests : IDisposable
 
     /// <param name="cluster">Each name has its own journal. All share the sweep's folder.</param>
     private Task<SweepRecord> Open(string cluster, Func<Task>? meanwhile = null) =>
-        Records.Open(Records.Journal(Path.Combine(_folder.Path, cluster)), Results, meanwhile: meanwhile);
+        Records.Open(
+            Records.Journal(Path.Combine(_folder.Path, cluster)),
+            Results,
+            meanwhile: meanwhile,
+            cluster: cluster
+        );
 }

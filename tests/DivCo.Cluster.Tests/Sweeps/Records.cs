@@ -15,13 +15,15 @@ internal static class Records
         IJournal journal,
         string folder,
         LiveTrials? live = null,
-        Func<Task>? meanwhile = null
+        Func<Task>? meanwhile = null,
+        string? cluster = null
     )
     {
         var record = new SweepRecord(
             "s",
             journal,
             new(folder),
+            cluster,
             new TimeWithoutWaits(meanwhile),
             NullLogger.Instance,
             (turn, trials) => live?.BumpRevision(turn, trials)

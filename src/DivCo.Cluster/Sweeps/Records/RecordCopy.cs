@@ -23,12 +23,16 @@ internal sealed class RecordCopy(SweepFolder folder, ILogger log)
     /// <summary>The mark that <see cref="Open"/> has found.</summary>
     public FolderMark Mark { get; private set; } = FolderMark.None;
 
+    /// <summary>The <see cref="SweepBatch.Cluster"/> that <see cref="Open"/> has found.</summary>
+    public string? Cluster { get; private set; }
+
     /// <summary>Reads the folder, and sets <see cref="Mark"/>.</summary>
     public FolderContent Open()
     {
         (var content, _seen) = Look(folder);
         var last = content.Doubt is null ? _decisions.ReadLast() : null;
         Mark = new FolderMark(content.Identity, last?.Writer, last?.Turn ?? 0);
+        Cluster = last?.Cluster;
         _canAppend = false;
         _isDamaged = last is null;
         return content;

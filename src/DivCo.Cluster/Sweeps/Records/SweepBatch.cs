@@ -13,7 +13,7 @@ internal sealed record SweepBatch
 {
     private const int TrialsPerBatch = 250;
 
-    /// <summary>Number of the last turn (round of decisions) that the batch includes.</summary>
+    /// <summary>Number of the last turn (round of decisions) that the batch includes. It comes first, because a <see cref="SweepClaim"/> reads it.</summary>
     public required long Turn { get; init; }
 
     /// <summary>The state without its trials. Also without the spec, if an earlier batch has it.</summary>
@@ -23,6 +23,9 @@ internal sealed record SweepBatch
     public required int Count { get; init; }
 
     public required IReadOnlyList<TrialRecord> Trials { get; init; }
+
+    /// <summary>Name of the cluster that has written the batch. Null unless its records are in Redis.</summary>
+    public string? Cluster { get; init; }
 
     /// <summary>The last mark that the sweep's folder was known to have when the batch was written.</summary>
     public FolderMark Confirmed { get; init; } = FolderMark.None;

@@ -15,11 +15,13 @@ namespace DivCo.Cluster.Sweeps;
 /// and shows what the folder has. So it counts again if the folder comes back. If another sweep gets the id first, it moves into a file.
 /// </remarks>
 /// <param name="folder">The sweep's folder in the results.</param>
+/// <param name="cluster">Name of this cluster. Null unless its records are in Redis.</param>
 /// <param name="written">Called when a change has become visible to readers. Gets the number of the turn and the indices of the changed trials.</param>
 internal sealed class SweepRecord(
     string id,
     IJournal journal,
     SweepFolder folder,
+    string? cluster,
     TimeProvider time,
     ILogger log,
     Action<long, IEnumerable<int>> written
@@ -66,6 +68,9 @@ internal sealed class SweepRecord(
 
     /// <summary>Why the folder of a known sweep couldn't be reached at the last look. Null if it could.</summary>
     public string? Unavailable { get; private set; }
+
+    /// <summary>Another cluster on this results folder that was training the sweep, and would go on after a restart. Null if there is none.</summary>
+    public string? OtherCluster { get; private set; }
 
     /// <summary>Tells users that the first write has replaced the record of an earlier sweep. Null if it hasn't.</summary>
     public string? Notice { get; private set; }
@@ -191,6 +196,7 @@ internal sealed class SweepRecord(
             Sweep = ReferenceEquals(next.Spec, stored.Spec) ? next with { Spec = null } : next,
             Count = next.Trials.Count,
             Trials = [.. changed.Select(index => next.Trials[index])],
+            Cluster = cluster,
             Confirmed = _confirmed,
             Writer = _writer,
         };
@@ -199,6 +205,7 @@ internal sealed class SweepRecord(
         _turn = batch.Turn;
         _orphaned = null;
         _mayRunElsewhere = false;
+        OtherCluster = null;
         Notice = notice;
         if (!next.IsDeleted)
         {
@@ -310,9 +317,11 @@ internal sealed class SweepRecord(
         found = found with { Identity = null };
         _turn = _copy.Mark.Turn;
         _mayRunElsewhere = !found.Phase.HasEnded();
+        OtherCluster = _mayRunElsewhere ? await Task.Run(FindOtherCluster) : null;
         var deleted = await Task.Run(() => Enumerable.Range(0, found.Trials.Count).Where(folder.IsDeleted).ToList());
         State = SweepControl.MarkDeleted(SweepControl.Interrupt(found), deleted);
-        if (takeover == Takeover.OnRequest || (takeover == Takeover.Continue && await IsTrainedElsewhere()))
+        var isLeftToOthers = takeover == Takeover.Continue && (OtherCluster is not null || await IsTrainedElsewhere());
+        if (takeover == Takeover.OnRequest || isLeftToOthers)
         {
             written(_turn, []);
             return;
@@ -325,6 +334,12 @@ internal sealed class SweepRecord(
             written(_turn, []);
         }
     }
+
+    /// <summary>A cluster without a note doesn't use these results, so the folder has come from elsewhere.</summary>
+    private string? FindOtherCluster() =>
+        _copy.Cluster is { } writer && writer != cluster && File.Exists(folder.Results.GetRedisNote(writer))
+            ? writer
+            : null;
 
     /// <summary>Checks that a decision still concerns the sweep in the folder, and writes its spec there.</summary>
     private async Task PrepareFolder(CoordinatorState next)
