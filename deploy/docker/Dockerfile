@@ -10,8 +10,8 @@
 # It has no Python, because the built-in tasks need none. For your own modules, derive an image with add-packages: see docs/kubernetes.md.
 # Always pass TORCH_BACKEND: Buildah 1.28 ignores the default when it chooses the stages.
 ARG TORCH_BACKEND=cpu
-ARG SDK=mcr.microsoft.com/dotnet/sdk:10.0.401-noble
-ARG RUNTIME=mcr.microsoft.com/dotnet/runtime-deps:10.0.12-noble
+ARG SDK=mcr.microsoft.com/dotnet/sdk:11.0.100-resolute
+ARG RUNTIME=mcr.microsoft.com/dotnet/runtime-deps:11.0.0-resolute
 ARG MICROMAMBA=docker.io/mambaorg/micromamba:2.3.2
 
 FROM ${SDK} AS build

@@ -62,7 +62,7 @@ internal sealed class BenchProcess : IDisposable
         {
             var line = await _process.StandardOutput.ReadLineAsync(cancel).AsTask().WaitAsync(_timeout, cancel);
             return line is not null
-                ? JsonDocument.Parse(line).RootElement
+                ? JsonElement.Parse(line)
                 : throw new CommandException(
                     ExitCode.Failed,
                     $"{_name} ended: {(await _errors.WaitAsync(_timeout, cancel)).Trim()}"

@@ -44,15 +44,13 @@ internal static class RankCommand
         Answer(new { address, socket = listener is null ? null : SocketPair.AddressOf(listener) });
 
         // 2. Read the addresses of all ranks, and connect to them.
-        var meeting = JsonDocument
-            .Parse(
-                Console.In.ReadLine()
-                    ?? throw new CommandException(
-                        ExitCode.Failed,
-                        "standard input ended before the addresses of the other ranks arrived"
-                    )
-            )
-            .RootElement;
+        var meeting = JsonElement.Parse(
+            Console.In.ReadLine()
+                ?? throw new CommandException(
+                    ExitCode.Failed,
+                    "standard input ended before the addresses of the other ranks arrived"
+                )
+        );
         Uri[] addresses =
         [
             .. meeting.GetProperty("addresses").EnumerateArray().Select(one => new Uri(one.GetString()!)),

@@ -185,7 +185,7 @@ internal static class SweepBench
     private static IEnumerable<DateTimeOffset> Reports(string path) =>
         File.ReadLines(path)
             .Where(line => !line.Contains("\"diversity\"", StringComparison.Ordinal))
-            .Select(line => JsonDocument.Parse(line).RootElement)
+            .Select(line => JsonElement.Parse(line))
             .DistinctBy(line => line.GetProperty("step").GetInt32())
             .Select(line => line.GetProperty("at").GetDateTimeOffset());
 
@@ -209,7 +209,7 @@ internal static class SweepBench
     }
 
     private static int Pid(ResultsFolder folder) =>
-        JsonDocument.Parse(File.ReadAllText(folder.Run.GetReadyFile(Silo))).RootElement.GetProperty("pid").GetInt32();
+        JsonElement.Parse(File.ReadAllText(folder.Run.GetReadyFile(Silo))).GetProperty("pid").GetInt32();
 
     /// <summary>Returns the processor time that the server has used since its start. Zero if it isn't running.</summary>
     private static TimeSpan Processor(ResultsFolder folder)

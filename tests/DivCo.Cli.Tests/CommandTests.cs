@@ -285,7 +285,7 @@ public sealed class CommandTests : IAsyncLifetime
 
         var json = await CallAsync(["validate", bad, "-o", "json"]);
         Assert.Equal(2, json.Code);
-        var errors = JsonDocument.Parse(json.Out).RootElement.GetProperty("errors");
+        var errors = JsonElement.Parse(json.Out).GetProperty("errors");
         Assert.Equal(
             (2, 22, 20),
             (
@@ -329,9 +329,7 @@ public sealed class CommandTests : IAsyncLifetime
             ["STATE_RUNNING", "STATE_FAILED"],
             call.Out.TrimEnd('\n')
                 .Split('\n')
-                .Select(line =>
-                    JsonDocument.Parse(line).RootElement.GetProperty("status").GetProperty("state").GetString()
-                )
+                .Select(line => JsonElement.Parse(line).GetProperty("status").GetProperty("state").GetString())
         );
     }
 

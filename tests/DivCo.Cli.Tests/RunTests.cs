@@ -50,7 +50,7 @@ public sealed class RunTests : IAsyncLifetime
         var call = await RunAsync(TestContext.Current.CancellationToken, "--processes", "2", "--output", "json");
 
         Assert.Equal(0, call.Code);
-        var json = JsonDocument.Parse(call.LastLine).RootElement.GetProperty("status");
+        var json = JsonElement.Parse(call.LastLine).GetProperty("status");
         Assert.Equal("demo/0", json.GetProperty("best").GetString());
         var trial = json.GetProperty("trials")[0];
         Assert.Equal("STATE_SUCCEEDED", trial.GetProperty("state").GetString());

@@ -12,7 +12,7 @@ import pytest
 pytestmark = pytest.mark.long
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
-PLAYWRIGHT = REPOSITORY / "tests/DivCo.Board.Tests/bin/Release/net10.0/linux-x64/.playwright"
+PLAYWRIGHT = REPOSITORY / "tests/DivCo.Board.Tests/bin/Release/net11.0/linux-x64/.playwright"
 PATIENCE_SECONDS = 900
 NO_MKDOCS = 69
 

@@ -13,6 +13,7 @@ using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
+using DivCo.Platform;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using Grpc.Core;
@@ -249,9 +250,7 @@ internal sealed class JobRun(
         var training = sweep.TrainAsync(_servers, results);
         var needed = WorkerCount.FindLeast(complete.Resources);
         HashSet<int> lost = [];
-        while (
-            await Task.WhenAny(training, Task.Delay(JobTask.PollPeriod)) != training && !stop.IsCancellationRequested
-        )
+        while (!await training.EndsWithin(JobTask.PollPeriod) && !stop.IsCancellationRequested)
         {
             foreach (var task in folder.Tasks.Skip(1).Where(task => task.IsGone && lost.Add(task.Rank)))
             {

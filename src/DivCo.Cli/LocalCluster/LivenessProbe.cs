@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using DivCo.Cli.Connection;
 using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -34,7 +35,7 @@ internal sealed class LivenessProbe(double stallMinutes)
         {
             admin ??= FindAddress(readyFile, server.Id);
             var answer = admin is null ? Task.FromResult(true) : AnswersAsync(client, admin);
-            if (await Task.WhenAny(exit, Task.Delay(_period)) == exit)
+            if (await exit.EndsWithin(_period))
             {
                 return false;
             }

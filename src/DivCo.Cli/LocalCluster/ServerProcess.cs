@@ -219,7 +219,7 @@ internal static class Signals
             process.Kill(entireProcessTree: true);
 
             // A process that hangs in a GPU's driver may outlive even this signal.
-            await Task.WhenAny(process.WaitForExitAsync(CancellationToken.None), Task.Delay(ServerShutdown.Leave));
+            await process.WaitForExitAsync(CancellationToken.None).EndsWithin(ServerShutdown.Leave);
         }
     }
 

@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cli.Output;
 
@@ -54,7 +55,7 @@ internal static class SweepProgress
         // A trial that waits has no new revisions, but its line becomes due.
         async Task<bool> WaitAsync(Task<bool> next, SweepLines lines)
         {
-            while (last is not null && await Task.WhenAny(next, Task.Delay(_period, terminal.Time)) != next)
+            while (last is not null && !await next.EndsWithin(_period, terminal.Time))
             {
                 Write(lines, last);
             }

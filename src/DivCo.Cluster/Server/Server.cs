@@ -39,12 +39,12 @@ internal static class Server
         }
         catch (Exception e) when (FindEnvironmentError(e) is { } reason)
         {
-            await Console.Error.WriteLineAsync(HiddenCharacters.Reveal($"divco: {reason}"));
+            await Console.Error.WriteLineAsync(HiddenCharacters.Reveal($"divco: {reason}"), CancellationToken.None);
             return 2;
         }
         catch (Exception e)
         {
-            await Console.Error.WriteLineAsync(HiddenCharacters.Escape($"divco: {e}"));
+            await Console.Error.WriteLineAsync(HiddenCharacters.Escape($"divco: {e}"), CancellationToken.None);
             return 1;
         }
     }

@@ -2,6 +2,7 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
+using DivCo.Platform;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -106,8 +107,7 @@ internal sealed class CheckpointCleanup(
         }
 
         var deletion = _deletion ??= Task.Run(() => DeleteAll(state));
-        await Task.WhenAny(deletion, Task.Delay(_wait, time));
-        if (!deletion.IsCompleted)
+        if (!await deletion.EndsWithin(_wait, time))
         {
             return state;
         }

@@ -51,7 +51,7 @@ public sealed class VerifyTests : IAsyncLifetime
 
         Assert.Equal((0, ""), (call.Code, call.Code == 0 ? "" : call.Error));
         Assert.Equal(call.LastLine, call.Out.TrimEnd('\n'));
-        var json = JsonDocument.Parse(call.LastLine).RootElement;
+        var json = JsonElement.Parse(call.LastLine);
         Assert.True(json.GetProperty("identical").GetBoolean());
         Assert.StartsWith("cpu ", json.GetProperty("hardware_class").GetString());
         var runs = json.GetProperty("runs").EnumerateArray().ToList();
@@ -87,9 +87,9 @@ public sealed class VerifyTests : IAsyncLifetime
     {
         var call = await RunAsync(TestContext.Current.CancellationToken, "--output", "json");
         Assert.Equal(0, call.Code);
-        var names = JsonDocument
+        var names = JsonElement
             .Parse(call.LastLine)
-            .RootElement.GetProperty("runs")
+            .GetProperty("runs")
             .EnumerateArray()
             .Select(run => run.GetProperty("name").GetString());
         Assert.Equal(["1", "2", "3", "1-to-3"], names);

@@ -68,7 +68,7 @@ public sealed class SweepFilesTests : IDisposable
         var journal = (
             await File.ReadAllLinesAsync(Path.Combine(root, "optuna.log"), TestContext.Current.CancellationToken)
         )
-            .Select(line => JsonDocument.Parse(line).RootElement)
+            .Select(line => JsonElement.Parse(line))
             .ToList();
         Assert.Equal(
             (0, 4),

@@ -1,5 +1,6 @@
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Tests.Server;
+using DivCo.Platform;
 using Orleans.Persistence.Redis;
 
 namespace DivCo.Cluster.Tests.Storage;
@@ -169,7 +170,7 @@ public sealed class RecordsIdentityTests
         async Task<RedisRecords> Join(TemporaryFolder folder)
         {
             var opening = Open(redis, folder, "south");
-            while (await Task.WhenAny(opening, Task.Delay(100)) != opening)
+            while (!await opening.EndsWithin(TimeSpan.FromMilliseconds(100)))
             {
                 await running.Refresh();
             }

@@ -118,7 +118,7 @@ public sealed class MetricsFileTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     private IEnumerable<int> Steps() =>
-        Lines().Select(line => System.Text.Json.JsonDocument.Parse(line).RootElement.GetProperty("step").GetInt32());
+        Lines().Select(line => System.Text.Json.JsonElement.Parse(line).GetProperty("step").GetInt32());
 
     private static Task Append(MetricsFile file, params int[] steps) => Report(file, 1, steps);
 
@@ -132,7 +132,7 @@ public sealed class MetricsFileTests : IDisposable
 
     private static string Words(string line)
     {
-        var entry = System.Text.Json.JsonDocument.Parse(line).RootElement;
+        var entry = System.Text.Json.JsonElement.Parse(line);
         return $"{entry.GetProperty("step").GetInt32()} of {entry.GetProperty("epoch").GetInt32()}";
     }
 

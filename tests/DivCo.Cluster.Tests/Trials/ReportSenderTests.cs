@@ -102,7 +102,7 @@ public sealed class ReportSenderTests
         if (Volatile.Read(ref _isRedisAway))
         {
             _hasRefused.TrySetResult();
-            throw new RedisConnectionException(ConnectionFailureType.UnableToConnect, "away");
+            throw new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, "away");
         }
 
         _checkpoints.Add(checkpoint.Step);

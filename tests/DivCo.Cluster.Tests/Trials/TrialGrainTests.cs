@@ -38,9 +38,7 @@ public sealed class TrialGrainTests
         Assert.Equal(
             [2, 3],
             File.ReadLines(Path.Combine(folder.Path, "sweep", "trials", "0", "metrics.jsonl"))
-                .Select(line =>
-                    JsonDocument.Parse(line).RootElement.GetProperty("metrics").GetProperty("loss_d").GetInt32()
-                )
+                .Select(line => JsonElement.Parse(line).GetProperty("metrics").GetProperty("loss_d").GetInt32())
         );
     }
 

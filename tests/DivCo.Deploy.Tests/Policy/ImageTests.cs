@@ -37,10 +37,10 @@ public sealed class ImageTests
     public void Its_bases_are_pinned()
     {
         Assert.Contains(_lines, line =>
-            line == $"ARG RUNTIME=mcr.microsoft.com/dotnet/runtime-deps:{Environment.Version}-noble"
+            line == $"ARG RUNTIME=mcr.microsoft.com/dotnet/runtime-deps:{Environment.Version}-resolute"
         );
         Assert.Matches(
-            $@"^ARG SDK=mcr\.microsoft\.com/dotnet/sdk:{Environment.Version.Major}\.0\.[0-9]{{3}}-noble$",
+            $@"^ARG SDK=mcr\.microsoft\.com/dotnet/sdk:{Environment.Version.Major}\.0\.[0-9]{{3}}-resolute$",
             _lines.Single(line => line.StartsWith("ARG SDK=", StringComparison.Ordinal))
         );
         var stages = _lines.Select(line => line.Split(' ')).Where(words => words[0] == "FROM").ToList();

@@ -108,5 +108,5 @@ public sealed class StorageTests
     private static IEnumerable<int> Lines(Scenario scenario, bool ofCheckpoints) =>
         File.ReadLines(Path.Combine(scenario.Results, "paused", "trials", "0", "metrics.jsonl"))
             .Where(line => line.Contains("\"kind\":\"checkpoint\"", StringComparison.Ordinal) == ofCheckpoints)
-            .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("step").GetInt32());
+            .Select(line => JsonElement.Parse(line).GetProperty("step").GetInt32());
 }

@@ -5,9 +5,9 @@ namespace DivCo.Sweeps.Tests.Search;
 /// <summary>Results of other search methods on the same problems, from search-anchors.json. DivCo's methods must be at least as good.</summary>
 internal static class SearchAnchors
 {
-    private static readonly JsonElement _anchors = JsonDocument
-        .Parse(File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "Search", "search-anchors.json")))
-        .RootElement;
+    private static readonly JsonElement _anchors = JsonElement.Parse(
+        File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "Search", "search-anchors.json"))
+    );
 
     /// <summary>
     /// Returns the regret (the distance to the minimum) that DivCo's methods must reach after

@@ -45,9 +45,7 @@ public sealed class CheckpointFolderTests : IDisposable
         WrittenCheckpoint written = _checkpoints.Write(Samples.Snapshot(200), Samples.Facts());
         string Sha256(string file) =>
             Convert.ToHexStringLower(SHA256.HashData(File.ReadAllBytes(Path.Combine(written.Path, file))));
-        JsonElement manifest = JsonDocument
-            .Parse(File.ReadAllText(Path.Combine(written.Path, "manifest.json")))
-            .RootElement;
+        JsonElement manifest = JsonElement.Parse(File.ReadAllText(Path.Combine(written.Path, "manifest.json")));
         string weights = Sha256("weights.safetensors");
         string optimizer = Sha256("optimizer.safetensors");
         string state = Convert.ToHexStringLower(

@@ -24,7 +24,7 @@ internal sealed class NetworkClass
         catch (Exception e) when (e is IOException or TypeLoadException or BadImageFormatException)
         {
             throw Refuse(
-                $"can't be loaded ({e.Message.Trim()}); build it for .NET 10 and TorchSharp 0.107 or earlier, and put its dependencies beside it"
+                $"can't be loaded ({e.Message.Trim()}); build it for .NET 11 and TorchSharp 0.107 or earlier, and put its dependencies beside it"
             );
         }
     }

@@ -137,7 +137,7 @@ public sealed class PyTorchExportTests
         copy.CopyFrom(replica.EnsureState());
         using var export = new TemporaryFolder();
         PyTorchExport.Write(config, copy.ToSnapshot(), export, photos.ClassNames);
-        var model = JsonDocument.Parse(File.ReadAllText(export.File("model.json"))).RootElement;
+        var model = JsonElement.Parse(File.ReadAllText(export.File("model.json")));
         Assert.Equal(
             ["cat", "dog"],
             model.GetProperty("class_names").EnumerateArray().Select(name => name.GetString())

@@ -165,7 +165,7 @@ public sealed class TrainingConfigTests
                         [new(field.Path, Value.ForString(name))]
                     );
                     var spec = ResolvedSpec.Of(new SweepSpec { Name = "x", Trial = trial }).Complete;
-                    if (!SweepSpecRules.Check(ResolvedSpec.Of(spec)).Any())
+                    if (SweepSpecRules.Check(ResolvedSpec.Of(spec)).Count == 0)
                     {
                         TrainingConfig.Parse(spec.Trial, file => file);
                     }
