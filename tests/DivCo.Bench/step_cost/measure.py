@@ -1,6 +1,6 @@
 """Measures what divco adds to the steps of a loop, beside the plain script or DDP. Prints tables in Markdown.
 
-It needs no GPU, but DIVCO_TEST_PYTHON, and a DIVCO_TEST_CUDA_PYTHON that has Lightning.
+It needs no GPU, but a DIVCO_TEST_CUDA_PYTHON that has Lightning.
 docs/benchmarks.md explains the figures.
 """
 
@@ -21,7 +21,7 @@ from meter import FOLDER
 
 HERE = pathlib.Path(__file__).resolve().parent
 REPOSITORY = HERE.parents[2]
-PARTS = ("one-gpu", "four-gpus", "small-loop", "checkpoint")
+PARTS = ("one-gpu", "four-gpus", "checkpoint")
 GPU_MILLISECONDS = (10, 50, 200)
 TIME_LIMIT_SECONDS = 1800
 
@@ -35,10 +35,6 @@ class Bench:
 
     checkout: pathlib.Path
     scratch: pathlib.Path
-
-    def train_on_cpu(self, script, *arguments):
-        """Returns the folder with the measurements."""
-        return self._train([os.environ["DIVCO_TEST_PYTHON"], HERE / script, *arguments])
 
     def train_on_gpus(self, script, *arguments):
         """Returns the folder with the measurements."""
@@ -95,7 +91,7 @@ def measure_gpus(bench, gpus, rounds):
     header += [f"estimated ratio at {milliseconds} ms" for milliseconds in GPU_MILLISECONDS]
     rows = []
     for model, title in plan.MODELS.items():
-        theirs = [bench.train_on_gpus("without_divco.py", "gpus", gpus, model) for _ in range(rounds)]
+        theirs = [bench.train_on_gpus("without_divco.py", gpus, model) for _ in range(rounds)]
         plain = find_fastest(theirs, model, shard=0)
         shards = [find_fastest(ours, model, shard) for shard in range(gpus)]
         figures = zip(*(compare(shard, plain, MESSAGE_SECONDS[gpus]) for shard in shards))
@@ -122,19 +118,6 @@ def compare(shard, plain, message_seconds):
         ours, theirs = (side.estimate(milliseconds / 1000, message_seconds) for side in (shard, plain))
         figures.append(ours / theirs)
     return figures
-
-
-def measure_small_loop(bench):
-    def read_milliseconds(folder):
-        window = plan.SMALL_WINDOW
-        return 1000 * (read(folder, window.stop) - read(folder, window.start)) / len(window)
-
-    folder = bench.train_on_cpu("with_divco.py", "small")
-    ours = read_milliseconds(folder)
-    plain = read_milliseconds(bench.train_on_cpu("without_divco.py", "small"))
-    header = ["on a CPU", "processor time, ms", "processor time, script", "ratio", "hash of the weights"]
-    row = ["the README's loop", f"{ours:.2f}", f"{plain:.2f}", f"{ours / plain:.2f}", read(folder, "hash")[:12]]
-    print_table(header, [row])
 
 
 def measure_checkpoint(bench, width):
@@ -177,8 +160,6 @@ def main():
             measure_gpus(bench, gpus=1, rounds=options.rounds)
         if "four-gpus" in options.only:
             measure_gpus(bench, gpus=4, rounds=options.rounds)
-        if "small-loop" in options.only:
-            measure_small_loop(bench)
         if "checkpoint" in options.only:
             measure_checkpoint(bench, options.width)
 

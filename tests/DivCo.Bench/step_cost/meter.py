@@ -1,12 +1,10 @@
 """Takes the measurements inside a training process, and saves them in the folder that `FOLDER` names."""
 
-import contextlib
 import ctypes
 import json
 import os
 import pathlib
 import sys
-import time
 
 from plan import TIMELINE
 
@@ -25,17 +23,6 @@ def record_step(name, step):
     if step == TIMELINE.stop:
         native.nullgpu_set(b"trace", b"0")
         native.timeline_save(os.fsencode(_locate(f"{name}-{os.environ.get('RANK', 0)}.timeline")))
-
-
-def record_processes(name):
-    """Saves the processor time that all processes of this side have used so far."""
-    mark = os.fsencode(f"{FOLDER}={os.environ[FOLDER]}\0")
-    seconds = 0.0
-    for process in pathlib.Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):  # it has ended, or belongs to somebody else
-            if mark in (process / "environ").read_bytes():
-                seconds += time.clock_gettime(_find_clock(int(process.name)))
-    save(name, seconds)
 
 
 def record_counters(name):
@@ -66,11 +53,6 @@ def drop_values_in_child():
         return call(child, name, *fields)
 
     channel.call = call_without_values
-
-
-def _find_clock(process):
-    """Python lacks clock_getcpuclockid. The times in /proc are too coarse."""
-    return ~process << 3 | 2
 
 
 def _locate(file):

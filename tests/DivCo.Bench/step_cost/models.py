@@ -2,7 +2,6 @@
 
 import meter
 import torch
-from plan import SMALL_WINDOW
 from torch import nn
 from torch.nn import functional as F
 from torch.utils.data import DataLoader, Dataset
@@ -137,25 +136,6 @@ def create_lightning_module():
             return load_tokens()
 
     return Language()
-
-
-def create_small_loop():
-    """Returns the body and the loader of the README's loop."""
-    waves = [torch.linspace(0, 6, 32).add(shift).sin() for shift in range(1024)]
-    loader = DataLoader(waves, batch_size=32, shuffle=True)
-    model = nn.Sequential(nn.Linear(32, 64), nn.SiLU(), nn.Linear(64, 32))
-    optimizer = torch.optim.Adam(model.parameters(), 0.001)
-
-    def train_step(clean, step):
-        if step in (SMALL_WINDOW.start, SMALL_WINDOW.stop):
-            meter.record_processes(step)
-        loss = F.mse_loss(model(clean + 0.3 * torch.randn_like(clean)), clean)
-        loss.backward()
-        optimizer.step()
-        optimizer.zero_grad()
-        return loss
-
-    return train_step, loader
 
 
 def create_large_loop(width):

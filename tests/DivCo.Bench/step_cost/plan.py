@@ -8,10 +8,6 @@ TIMELINE = range(129, 249)
 WINDOW_STEPS = 20
 GPU_STEPS = 252
 
-# These have neither an audit nor a checkpoint.
-SMALL_WINDOW = range(1025, 1995)
-SMALL_STEPS = 2000
-
 CHECKPOINT_STEP = 6
 PAUSES = {"a checkpoint": range(5, 7), "an audit two steps later": range(7, 9)}
 LARGE_STEPS = 11

@@ -1,4 +1,4 @@
-"""Trains with divco, for measure.py: with_divco.py gpus COUNT | small | large WIDTH."""
+"""Trains with divco, for measure.py: with_divco.py gpus COUNT | large WIDTH."""
 
 import sys
 
@@ -13,10 +13,6 @@ def create_gpu_loop(model):
     if model == "lightning":
         return models.create_lightning_module()
     return divco.Loop(*models.LOOPS[model](wrap=lambda network: network))
-
-
-def create_small_loop():
-    return divco.Loop(*models.create_small_loop())
 
 
 def create_large_loop(width):
@@ -38,13 +34,6 @@ def train_on_gpus(count):
     )
 
 
-def train_small():
-    sweep = divco.run(
-        create_small_loop, steps=plan.SMALL_STEPS, checkpoint={"every": plan.SMALL_STEPS}, devices="cpu:1"
-    )
-    meter.save("hash", sweep.best.weights_sha256)
-
-
 def train_large(width):
     divco.run(
         create_large_loop,
@@ -57,4 +46,4 @@ def train_large(width):
 
 if __name__ == "__main__":
     kind, *arguments = sys.argv[1:]
-    {"gpus": train_on_gpus, "small": train_small, "large": train_large}[kind](*arguments)
+    {"gpus": train_on_gpus, "large": train_large}[kind](*arguments)

@@ -1,9 +1,8 @@
-"""Trains one model as a plain script, for measure.py: without_divco.py gpus COUNT MODEL | small.
+"""Trains one model as a plain script, for measure.py: without_divco.py COUNT MODEL.
 
 With several GPUs, the process is rank 0 of DDP. It does all of DDP's work on the host, but calls no NCCL.
 """
 
-import itertools
 import os
 import sys
 
@@ -76,14 +75,5 @@ def train_on_gpus(count, model):
         train_loop(model, gpus)
 
 
-def train_small():
-    torch.set_num_threads(1)
-    train_step, loader = models.create_small_loop()
-    batches = itertools.chain.from_iterable(itertools.repeat(loader))
-    for step, batch in zip(range(plan.SMALL_STEPS), batches):
-        train_step(batch, step)
-
-
 if __name__ == "__main__":
-    kind, *arguments = sys.argv[1:]
-    {"gpus": train_on_gpus, "small": train_small}[kind](*arguments)
+    train_on_gpus(*sys.argv[1:])

@@ -1,6 +1,6 @@
 """The programs that jobs.py times: a small conditional GAN in plain PyTorch, under Ray Tune, Optuna and torchrun.
 
-    jobs_peer.py ray|reusing_ray|optuna|study|ddp|script|divco PHOTOS
+    small_gan.py ray|reusing_ray|optuna|study|ddp PHOTOS
 
 Each imports only what it needs, because imports are much of the time to the first step.
 """
@@ -194,20 +194,10 @@ def run_ddp(photos):
     # Without a prefix for each start, restarted workers would connect to the addresses of the dead ones.
     store = distributed.TCPStore(os.environ["MASTER_ADDR"], int(os.environ["MASTER_PORT"]))
     store = distributed.PrefixStore(os.environ["TORCHELASTIC_RESTART_COUNT"], store)
+    os.environ["GLOO_SOCKET_IFNAME"] = "lo"
     distributed.init_process_group("gloo", store=store, rank=int(os.environ["RANK"]), world_size=2)
     train(create_networks(), photos, "results/job/trials/0", LONG_STEPS)
     distributed.destroy_process_group()
-
-
-def run_script(photos):
-    os.environ["OMP_NUM_THREADS"] = "1"  # like divco's default
-    train(create_networks(), photos, "results/job/trials/0", steps=2)
-
-
-def run_divco(photos):
-    import divco
-
-    divco.run(create_loop, arguments={"photos": photos}, steps=2, report_every=1)
 
 
 if __name__ == "__main__":

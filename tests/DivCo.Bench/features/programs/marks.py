@@ -1,0 +1,23 @@
+"""Lets the benchmark read the clocks of all processes at a certain line of a program."""
+
+import contextlib
+import os
+import socket
+from collections.abc import Iterator
+
+ADDRESS = "DIVCO_BENCH_MARKS"
+
+
+def mark(name: str) -> None:
+    """Waits until the benchmark has read the clocks."""
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.connect(f"\0{os.environ[ADDRESS]}")
+        connection.sendall(name.encode())
+        connection.recv(1)
+
+
+@contextlib.contextmanager
+def timing(block: str) -> Iterator[None]:
+    mark(f"begin {block}")
+    yield
+    mark(f"end {block}")
