@@ -43,8 +43,9 @@ def time_server() -> Iterator[Row]:
             yield Row(f"download a trial, {size}", "C#", client.seconds, "`cp`", copying)
 
         feature = "two trials of 320 tiny steps on a server"
-        submitting = run_python("-m", "divco", "submit", "denoiser.yaml", "--id=first", "--wait", "--server", server)
-        yield Row(feature, "command", submitting.seconds, "script", script)
+        submitting = run_python("-m", "divco", "submit", "denoiser.yaml", "--id=first", "--server", server)
+        watching = run_python("-m", "divco", "watch", "first", "--server", server)
+        yield Row(feature, "command", submitting.seconds + watching.seconds, "script", script)
         yield Row(feature, "C#", run("client/client", server, "repeat", "first", "second").seconds, "script", script)
 
 

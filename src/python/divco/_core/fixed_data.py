@@ -54,12 +54,14 @@ class FixedData:
 
 def _count_writes(part: object) -> dict[str, int]:
     """Returns PyTorch's count of the writes to each tensor of an object, such as the weights of a sampler."""
-    found = {name: value for name, value in vars(part).items() if isinstance(value, Tensor)}
-    return {name: tensor._version for name, tensor in found.items() if not tensor.is_inference()}
+    attributes = vars(part).items()
+    return {name: one._version for name, one in attributes if isinstance(one, Tensor) and not one.is_inference()}
 
 
 def _is_replaced(old: object, new: object) -> bool:
     """A hook may read an example. A Dataset may then open its file, and a transform may note its random choices."""
+    if old is new:
+        return False
     if old is None or isinstance(new, dict):
         return callable(new) or isinstance(new, _PLAIN)
     return old != new if isinstance(old, _PLAIN) and isinstance(new, _PLAIN) else old is not new

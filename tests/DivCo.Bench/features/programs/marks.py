@@ -5,7 +5,7 @@ import os
 import socket
 from collections.abc import Iterator
 
-ADDRESS = "DIVCO_BENCH_MARKS"
+ADDRESS = "BENCHMARK_MARKS"
 
 
 def mark(name: str) -> None:

@@ -10,6 +10,7 @@ import os
 import pathlib
 import re
 import sys
+import types
 
 
 def find_versions() -> dict[str, str]:
@@ -48,7 +49,8 @@ def _list_imported_files() -> dict[str, set[str]]:
 
 def _read_file(module: object) -> str | None:
     """Unlike `getattr`, this neither warns nor imports a lazy module."""
-    file = inspect.getattr_static(module, "__file__", None)
+    is_plain = type(module) is types.ModuleType  # getattr_static is slow, and there are thousands
+    file = vars(module).get("__file__") if is_plain else inspect.getattr_static(module, "__file__", None)
     return file if isinstance(file, str) else None
 
 

@@ -90,8 +90,9 @@ def _select(reached: Iterable[tuple[str, object]]) -> list[tuple[str, Any]]:
 
 def _search_modules() -> list[tuple[str, Any]]:
     found = []
-    for name, module in sorted(sys.modules.items()):
-        if name.partition(".")[0] not in _SKIPPED_PACKAGES and type(module) is type(sys):
+    for name in sorted(name for name in list(sys.modules) if name.partition(".")[0] not in _SKIPPED_PACKAGES):
+        module = sys.modules.get(name)
+        if type(module) is type(sys):
             found += [(f"{name}.{key}", value) for key, value in _select(list(vars(module).items()))]
     return found
 
@@ -108,7 +109,7 @@ def _read(generator: Any) -> bytes:
 def _write(generator: Any, state: bytes) -> None:
     if isinstance(generator, torch.Generator):
         # A trial that has moved between a GPU and a CPU has the state of another kind of generator.
-        if len(state) == len(generator.get_state()):
+        if len(state) == generator.get_state().numel():
             generator.set_state(torch.frombuffer(bytearray(state), dtype=torch.uint8))
     elif isinstance(generator, random.Random):
         values = _TWISTER.unpack(state)

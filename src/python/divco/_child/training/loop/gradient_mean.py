@@ -177,6 +177,9 @@ class GradientMean:
     @contextlib.contextmanager
     def following_passes(self) -> Iterator[None]:
         """Every pass reaches the engine through this function, however the user's code has imported `backward`."""
+        if not self._names:
+            yield
+            return
         autograd: Any = torch.autograd
         original = autograd._engine_run_backward
 
@@ -191,7 +194,7 @@ class GradientMean:
             return self._run_pass(run, [] if inputs else roots)
 
         self._passes = 0
-        autograd._engine_run_backward = run_engine if self._names else original
+        autograd._engine_run_backward = run_engine
         try:
             yield
         finally:
