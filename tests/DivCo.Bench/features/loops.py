@@ -24,7 +24,9 @@ def run_command(*arguments: object) -> Timing:
 
 def time_search() -> Iterator[Row]:
     script = run_python("denoiser_script.py").seconds
-    yield Row("two trials of 320 tiny steps, and `load()`", "Python", run_python("denoiser.py").seconds, "script", script)
+    yield Row(
+        "two trials of 320 tiny steps, and `load()`", "Python", run_python("denoiser.py").seconds, "script", script
+    )
     yield Row("the same two trials", "command", run_command("run", "denoiser.yaml").seconds, "script", script)
 
 
@@ -70,8 +72,8 @@ def time_small_checkpoints() -> Iterator[Row]:
 
 
 def time_large_checkpoint() -> Iterator[Row]:
-    ours = run_ours(steps=16, arguments={"kind": "wide", "marked": [9, 10, 14]}, checkpoint={"every": 11})
-    checkpoint = ours.between("step 10", "step 14") - 4 * ours.between("step 9", "step 10")
+    ours = run_ours(steps=28, arguments={"kind": "wide", "marked": [17, 21, 26]}, checkpoint={"every": 22})
+    checkpoint = ours.between("step 21", "step 26") - ours.between("step 17", "step 21") * 5 / 4
     saving = run_script("save", "wide", 3).of("save") / 3
     yield Row("a checkpoint of 50 million weights with its audit", "Python", checkpoint, "`torch.save`", saving)
 

@@ -43,6 +43,7 @@ def measure(group: str) -> list[rows.Row]:
     """Runs a group in a new folder, so that it finds nothing that an earlier run has computed."""
     with tempfile.TemporaryDirectory(prefix="divco-bench-") as folder:
         os.environ.update(DIVCO_CACHE=f"{folder}/cache", XDG_DATA_HOME=f"{folder}/data", DIVCO_PYTHON=sys.executable)
+        os.mkdir(f"{folder}/data")
         os.chdir(shutil.copytree(PROGRAMS, f"{folder}/project"))
         try:
             return list(GROUPS[group]())

@@ -31,7 +31,8 @@ def time_local_results() -> Iterator[Row]:
 
 def time_server() -> Iterator[Row]:
     """Our times include the server's."""
-    subprocess.run(["dotnet", "build", _CLIENT, "-c", "Release", "-o", "client"], check=True, stdout=sys.stderr)
+    build = ["dotnet", "build", _CLIENT, "-c", "Release", "-p:RunAnalyzers=false", "-v", "quiet", "-o", "client"]
+    subprocess.run(build, check=True, stdout=sys.stderr)
     script = run_python("denoiser_script.py").seconds
     with _serve() as server:
         for kind, size in _SIZES.items():

@@ -9,7 +9,9 @@ ADDRESS = "BENCHMARK_MARKS"
 
 
 def mark(name: str) -> None:
-    """Waits until the benchmark has read the clocks."""
+    """Waits until the benchmark has read the clocks. On a server that runs by itself, it does nothing."""
+    if ADDRESS not in os.environ:
+        return
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(f"\0{os.environ[ADDRESS]}")
         connection.sendall(name.encode())
