@@ -141,7 +141,7 @@ internal static class Server
         ReadyFile.Write(options);
         progress.Dispose();
         LogStart(app.Logger, options, [.. warnings, .. WritableFolder.FindWarnings(options.Records)]);
-        await app.WaitForShutdownAsync(cancellation);
+        await HostEnd.Wait(app, cancellation);
         return restart;
     }
 

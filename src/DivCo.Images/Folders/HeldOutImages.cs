@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.IO.Hashing;
 using System.Text;
 
@@ -91,8 +92,9 @@ internal static class HeldOutImages
         var ofFiles = ListNames(part);
         var names = ofFiles.Distinct().ToList();
 
-        // In binary, 0.29 times 100 would be less than 29.
-        var count = (int)((decimal)request.Validation * names.Count);
+        // In binary, 0.29 times 100 would be less than 29. A cast to decimal would keep that error.
+        var share = decimal.Parse($"{request.Validation:G15}", NumberStyles.Float);
+        var count = (int)(share * names.Count);
         var heldOut = names.OrderBy(HashName).Take(count).ToHashSet();
         var isTest = request.Split == Split.Test;
         return part with { Files = [.. part.Files.Where((_, at) => heldOut.Contains(ofFiles[at]) == isTest)] };

@@ -6,7 +6,7 @@ namespace DivCo.Training.Tests.Torch;
 /// <summary>Layers, compared with values of PyTorch 1.13 in float64.</summary>
 public sealed class LayersTests
 {
-    private const int Digits = 11;
+    private const double Tolerance = 1e-11;
 
     [Fact]
     public void Layer_norm_is_over_all_maps_of_an_image()
@@ -20,7 +20,7 @@ public sealed class LayersTests
         Assert.Equal(
             -1.740858965815,
             Norms.Layer(parameters, "norm", Input(0.2, 1, 2, 2, 3))[0, 0, 0, 0].item<double>(),
-            Digits
+            Tolerance
         );
     }
 
@@ -47,15 +47,15 @@ public sealed class LayersTests
             "norm",
             x
         );
-        Assert.Equal((3 * plain[0, 1, 1, 2].item<double>()) - 1, scaled[0, 1, 1, 2].item<double>(), Digits);
-        Assert.Equal((2 * plain[0, 0, 1, 2].item<double>()) + 0.5, scaled[0, 0, 1, 2].item<double>(), Digits);
+        Assert.Equal((3 * plain[0, 1, 1, 2].item<double>()) - 1, scaled[0, 1, 1, 2].item<double>(), Tolerance);
+        Assert.Equal((2 * plain[0, 0, 1, 2].item<double>()) + 0.5, scaled[0, 0, 1, 2].item<double>(), Tolerance);
     }
 
     [Fact]
     public void Instance_norm_is_over_one_map()
     {
         using var scope = NewDisposeScope();
-        Assert.Equal(-1.584736644244, Norms.Instance(Input(0.2, 1, 2, 2, 3))[0, 0, 0, 0].item<double>(), Digits);
+        Assert.Equal(-1.584736644244, Norms.Instance(Input(0.2, 1, 2, 2, 3))[0, 0, 0, 0].item<double>(), Tolerance);
     }
 
     [Fact]
@@ -64,8 +64,8 @@ public sealed class LayersTests
         using var scope = NewDisposeScope();
         var means = Layers.Halve(Input(0, 1, 1, 5, 5));
         Assert.Equal([1L, 1, 3, 3], means.shape);
-        Assert.Equal(0.148505738526, means[0, 0, 0, 0].item<double>(), Digits);
-        Assert.Equal(0.293064506946, means[0, 0, 0, 1].item<double>(), Digits);
+        Assert.Equal(0.148505738526, means[0, 0, 0, 0].item<double>(), Tolerance);
+        Assert.Equal(0.293064506946, means[0, 0, 0, 1].item<double>(), Tolerance);
         Assert.All(TensorMemory.Doubles(Layers.Halve(ones([1, 1, 5, 5], float64))).ToArray(), mean =>
             Assert.Equal(1, mean)
         );

@@ -32,6 +32,17 @@ public sealed class HeldOutImagesTests : IDisposable
         );
     }
 
+    [Theory]
+    [InlineData(0.3, 15)]
+    [InlineData(0.58, 29)]
+    [InlineData(1e-5, 0)]
+    public void A_share_counts_as_it_is_written(double share, int heldOut)
+    {
+        Add("cats", 50);
+        var training = List(Request(DatasetKind.LabelledImages) with { Validation = share });
+        Assert.Equal(50 - heldOut, training.Count);
+    }
+
     [Fact]
     public void A_new_image_moves_at_most_one_other_to_the_training()
     {
