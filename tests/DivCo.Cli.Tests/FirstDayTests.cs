@@ -103,8 +103,8 @@ public sealed class FirstDayTests : IDisposable
     [InlineData(0.1, false, 50, 50)]
     [InlineData(0, true, 50, 500)]
     [InlineData(0.02, false, 25_000, 25_000)]
-    public void Init_holds_out_10_to_1000_images(decimal share, bool areDomains, params int[] images) =>
-        Assert.Equal(share, HeldOutShare.Choose(images, areDomains));
+    public void Init_holds_out_10_to_1000_images(double share, bool areDomains, params int[] images) =>
+        Assert.Equal(share, (double)HeldOutShare.Choose(images, areDomains));
 
     [Theory]
     [InlineData(200, "augment: true")]
