@@ -140,7 +140,7 @@ class TestRun:
         def execute(*_, on_notice=lambda _: None, **__):
             on_notice(divco.Message("progress", "step 1"))
             on_notice(divco.Message("warning", "few images"))
-            return _program.Answer(result={"id": "new"})
+            return _program.Answer(result={"id": "new", "status": {"state": "STATE_SUCCEEDED"}})
 
         replace_program(monkeypatch, execute)
         divco.run(spec={}, server=server, progress=progress)
@@ -239,14 +239,13 @@ class TestTrial:
         command, positional = READERS[method]
         assert find_command(getattr(trial, method), *positional, at_step=at_step)[:2] == [command, address]
 
-    def test_a_finished_one_only_reads_the_weights_that_it_reports(self, sweep, monkeypatch):
-        def create(weights):
-            return divco.Trial(sweep, STATUS | {"checkpoint": {"weights_sha256": weights}})
+    def test_a_finished_one_asks_for_the_weights_that_it_reports(self, sweep, monkeypatch):
+        def execute(*words, weights, **_):
+            raise Called(*words[:2], weights)
 
-        monkeypatch.setattr(divco.Sweep, "__getitem__", lambda *_: create("new"))
-        assert find_command(create("new").load)[:2] == ["load", "old/3"]
-        with pytest.raises(RuntimeError, match="old-before-1"):
-            create("earlier").load()
+        replace_program(monkeypatch, execute)
+        trial = divco.Trial(sweep, STATUS | {"checkpoint": {"weights_sha256": "earlier"}})
+        assert find_command(trial.load) == ["load", "old/3", "earlier"]
 
     @pytest.mark.parametrize("method", ["batch", "replay"])
     @pytest.mark.parametrize("at_step", [0, 7])

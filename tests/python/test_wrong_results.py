@@ -325,7 +325,7 @@ class TestImportedModules:
             ("nn.Linear.reset_parameters = lambda self: None", "Linear.reset_parameters"),
             ("import numpy\nnumpy.seterr(over='raise')", "numpy.geterr()"),
             ("from numpy import seterr as choose\nchoose(over='raise')", "geterr()"),
-            ("import torchvision\ntorchvision.set_image_backend('accimage')", "get_image_backend()"),
+            ("torch.hub.set_dir('/weights')", "get_dir()"),
             ("nn.modules.module.register_module_forward_hook(lambda *_: None)", "_global_forward_hooks"),
         ],
     )
