@@ -140,7 +140,7 @@ class TestRun:
         def execute(*_, on_notice=lambda _: None, **__):
             on_notice(divco.Message("progress", "step 1"))
             on_notice(divco.Message("warning", "few images"))
-            return _program.Answer(result={"id": "new", "status": {"state": "STATE_SUCCEEDED"}})
+            return _program.Answer(result={"id": "new"})
 
         replace_program(monkeypatch, execute)
         divco.run(spec={}, server=server, progress=progress)

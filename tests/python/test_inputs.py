@@ -202,6 +202,9 @@ CASES = {
 OTHER_FIELDS = {
     "start_from": "has tests of its own",
     "origin": "is a hash",
+    "model.assembly": "is a hash",
+    "model.generator": "is a class in that assembly",
+    "model.discriminator": "is a class in that assembly",
     "dataset.images": "chooses files of dataset.path",
     "dataset.input": "chooses files of dataset.path",
     "dataset.target": "chooses files of dataset.path",

@@ -63,7 +63,7 @@ class Sweep:
 
     def _note_end(self, reported: Json) -> Sweep:
         """Takes the last line of the command that has trained this sweep on this machine."""
-        if reported["status"]["state"] == "STATE_SUCCEEDED":
+        if reported.get("status", {}).get("state") == "STATE_SUCCEEDED":
             self._end = (self._list_write_times(), reported)
         return self
 
