@@ -67,7 +67,7 @@ class TestFaults:
 
 class TestInexact:
     def test_state_that_no_checkpoint_holds_is_refused_with_the_way_out(self):
-        with pytest.raises(StepError, match="(?s)self.calls.*exact: false"):
+        with pytest.raises(StepError, match="(?s)self.calls.*Create it in main"):
             Trial(promised_steps.Counting.main).train(2)
 
     @pytest.mark.long
