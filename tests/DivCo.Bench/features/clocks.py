@@ -19,6 +19,9 @@ _SET_CHILD_SUBREAPER = 36
 _ORPHAN_SECONDS = 5
 _NAME_BYTES = 200
 
+_SOCKET = f"divco-bench-{uuid.uuid4().hex}"
+"""All commands get the same one, because a sweep only resumes if the variables that it reads are unchanged."""
+
 
 @dataclasses.dataclass(frozen=True)
 class Timing:
@@ -50,20 +53,21 @@ def run_python(*arguments: object) -> Timing:
 
 def run(*command: object) -> Timing:
     """Runs a command until all its processes have ended. The time includes a server that runs meanwhile."""
-    address = f"divco-bench-{uuid.uuid4().hex}"
     marks: list[tuple[str, float]] = []
     others = set(list_descendants(os.getpid()))
     start = read_seconds()
-    with socket.create_server(f"\0{address}", family=socket.AF_UNIX) as listener:
-        threading.Thread(target=_note_marks, args=[listener, marks, start], daemon=True).start()
+    with socket.create_server(f"\0{_SOCKET}", family=socket.AF_UNIX) as listener:
+        noting = threading.Thread(target=_note_marks, args=[listener, marks, start], daemon=True)
+        noting.start()
         ended = subprocess.run(
             list(map(str, command)),
-            env=os.environ | {ADDRESS: address},
+            env=os.environ | {ADDRESS: _SOCKET},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
         )
         listener.shutdown(socket.SHUT_RDWR)
+        noting.join()
     if ended.returncode:
         sys.exit(f"{ended.args} has failed:\n{ended.stdout}{ended.stderr}")
     reap_orphans(others)
