@@ -26,6 +26,7 @@ def train_on_gpus(count):
         create_gpu_loop,
         parameters={"model": list(plan.MODELS)},
         method="grid",
+        goal="recent_loss",
         steps=plan.GPU_STEPS,
         checkpoint={"every": plan.GPU_STEPS},
         shards={"data": gpus},
