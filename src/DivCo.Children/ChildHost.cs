@@ -69,6 +69,9 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>True if the child only repeats what a trial has done, and so must leave the user's files as they are.</summary>
     public bool SparesFiles { get; init; }
 
+    /// <summary>The path of the file for <see cref="TrainingRole.CountSteps"/>. Null outside a trial's training.</summary>
+    public string? StepCounts { get; init; }
+
     public HostedShards Shards { get; init; }
 
     public ChildDevice Device => Gpu is null ? ChildDevice.Cpu : ChildDevice.Cuda;

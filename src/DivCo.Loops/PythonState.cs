@@ -75,6 +75,7 @@ internal sealed class PythonState : IDisposable
                 Group.CallEach(new SetupRole.Configure());
             }
 
+            Python.CountSteps();
             var originals = _sharesCopies ? PrepareCopies(cancel) : 0;
             Probe = ready?.Probe ?? Rehearse(_ => new ChecksRole.Probe())[0];
             DropFiles();

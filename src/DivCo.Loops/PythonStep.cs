@@ -113,6 +113,29 @@ internal sealed class PythonStep : IDisposable
         }
     }
 
+    /// <summary>Sends <see cref="TrainingRole.CountSteps"/>, if the host has such a file and can write to it.</summary>
+    public void CountSteps()
+    {
+        using var file = _host.StepCounts is { } path ? TryOpenForWriting(path) : null;
+        if (file is not null)
+        {
+            Group.CallEach(new TrainingRole.CountSteps(file));
+        }
+    }
+
+    private static SafeFileHandle? TryOpenForWriting(string path)
+    {
+        try
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+            return File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+
     /// <inheritdoc cref="SetupRole.ListReads"/>
     public IReadOnlyList<StepRead> ListReads() => ListReads(Child);
 

@@ -479,3 +479,26 @@ def test_a_kept_slice_with_gaps_gives_the_same_checkpoint_after_a_resume():
     whole = Trial(main).train(2)
     resumed = Trial(main).load(2, whole.save())
     assert resumed.train(3).hash() == whole.train(3).hash()
+
+
+@pytest.mark.parametrize("kind", [torch.optim.Adam, lambda weights, lr: torch.optim.SGD(weights, lr, momentum=0.9)])
+def test_an_optimizer_still_shares_its_tensors_with_a_variable_after_a_resume(kind):
+    def main():
+        model = torch.nn.Linear(4, 1)
+        optimizer = kind(model.parameters(), 0.1)
+        best = {}
+
+        def train_step(batch, step):
+            model(batch).square().mean().backward()
+            optimizer.step()
+            optimizer.zero_grad()
+            if step == 1:
+                best.update(optimizer.state_dict())
+            if step in (4, 6):
+                optimizer.load_state_dict(best)
+
+        return divco.Loop(train_step, torch.utils.data.DataLoader(torch.eye(4), 2))
+
+    whole = Trial(main).train(8, audits=())
+    resumed = Trial(main).load(3, Trial(main).train(3).save()).train(8)
+    assert torch.equal(resumed.worker.step.module.model.weight, whole.worker.step.module.model.weight)

@@ -318,14 +318,19 @@ def create_loop(loader, then=lambda: None):
 
 
 class TestLoaders:
-    def test_a_step_that_asks_for_a_length_that_is_not_the_steps_of_an_epoch_gets_a_warning(self):
+    def test_a_step_that_asks_for_a_length_that_is_not_the_steps_of_an_epoch_is_refused(self):
         def main():
             loader = DataLoader(POINTS, 2)
             model = nn.Linear(4, 4)
             return divco.Loop(lambda batch: model(batch[0]).mean() * len(DataLoader(POINTS, 3)) / len(loader), loader)
 
-        found, _ = forked_shards.run_shards(2, lambda seat: forked_shards.Shard(seat, main).probed["warnings"])
-        assert_mentions(*found, "len(loader)", "test_scripts.py", "6", "3 steps", "DistributedSampler")
+        def start(seat):
+            with pytest.raises(StepError) as refusal:
+                forked_shards.Shard(seat, main)
+            return str(refusal.value)
+
+        found, _ = forked_shards.run_shards(2, start)
+        assert_mentions(found, "len(loader)", "test_scripts.py", "6", "3 steps", "DistributedSampler")
 
     @pytest.mark.parametrize(
         ("change", "name"),

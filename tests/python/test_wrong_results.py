@@ -176,10 +176,10 @@ def with_division(loader):
     return math.ceil(3 * len(loader) / 2)
 
 
-def start_two_shards(main):
+def start_two_shards(main, **options):
     def start(seat):
         try:
-            return Shard(seat, main).probed["warnings"][:0]
+            return Shard(seat, main, **options).probed["warnings"][:0]
         except StepError as error:
             return str(error)
 
@@ -207,6 +207,43 @@ class TestLengths:
         assert bool(refusal) == is_refused
         if is_refused:
             assert_mentions(refusal, "len(loader)", "test_wrong_results.py", "6", "3 steps", "DistributedSampler")
+
+    @pytest.mark.parametrize(("length", "is_refused"), [(18, True), (9, False)])
+    @pytest.mark.parametrize("is_lambda", [False, True])
+    def test_a_scheduler_that_counts_the_batches_of_two_shards_is_refused(self, length, is_refused, is_lambda):
+        def main(total_steps=length):
+            model = torch.nn.Linear(1, 1)
+            optimizer = torch.optim.SGD(model.parameters(), 0.1)
+            if is_lambda:
+                scheduler = torch.optim.lr_scheduler.LambdaLR(optimizer, lambda step: 1 - step / total_steps)
+            else:
+                scheduler = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, total_steps)
+
+            def train_step(batch):
+                model(batch).sum().backward()
+                optimizer.step()
+                scheduler.step()
+
+            return divco.Loop(train_step, DataLoader(torch.ones(12, 1), 2))
+
+        refusal = start_two_shards(main, epochs=3)
+        assert bool(refusal) == is_refused
+        if is_refused:
+            assert_mentions(refusal, "total_steps" if is_lambda else "T_max", "18", "9 steps")
+
+    def test_a_step_that_waits_for_the_last_batch_of_the_loader_is_refused(self):
+        def main():
+            loader = DataLoader(torch.ones(12, 1), 2)
+            model = torch.nn.Linear(1, 1)
+
+            def train_step(batch, batch_idx):
+                if batch_idx + 1 == len(loader):
+                    model.zero_grad()
+                return model(batch).sum()
+
+            return divco.Loop(train_step, loader)
+
+        assert_mentions(start_two_shards(main), "len(loader)", "6", "3 steps")
 
     def test_the_own_length_of_a_script_must_be_that_of_the_trial(self):
         def main(args=None, epochs=3):

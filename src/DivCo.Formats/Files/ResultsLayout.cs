@@ -51,6 +51,9 @@ public sealed record ResultsLayout(string Root)
     /// <summary>Returns the file that says which records in Redis belong to these results. Several clusters can share the results.</summary>
     public string GetRedisNote(string cluster) => Path.Combine(Bookkeeping, $"redis-{cluster}.json");
 
+    /// <summary>Returns the file in which a loop's shards count their steps.</summary>
+    public string GetStepCounts(string name) => Path.Combine(Bookkeeping, "step-counts", name);
+
     /// <summary>Returns the file by which a joining server shows that it has these very results, and no copy.</summary>
     public string GetJoinNote(string name) => Path.Combine(Bookkeeping, $"join-{name}");
 

@@ -115,6 +115,7 @@ internal sealed class PythonTrial(
         }
 
         var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
+        var training = Digest.Of($"{Ticket.GetClaim(Options).Identity} {Ticket.TrialId}");
         var host = CreateHost() with
         {
             Gpu = Owner.Gpu?.Id,
@@ -126,6 +127,7 @@ internal sealed class PythonTrial(
             FoundReads = reads => SaveReads(() => PythonStepInputs.ShareLate(reads, sweep, Ticket.GetClaim(Options))),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Copies = _copies,
+            StepCounts = Options.Layout.GetStepCounts($"{training}"),
         };
         config = config with { Step = config.Step! with { Sweep = sweep, Trust = Options.Trust } };
         var replica = new PythonReplica(config, host, _dismissed);

@@ -29,7 +29,7 @@ from typing import Any
 
 from torch import nn
 
-from divco._bundle import command_line, digests, pickling, script_names
+from divco._bundle import command_line, digests, log_files, pickling, plot_style, script_names
 from divco._bundle.module_variables import Comparison
 from divco._bundle.reads import Reads
 from divco._bundle.sources import BundledSources, is_own, list_owners, remember_lines
@@ -94,6 +94,7 @@ class Bundle:
         self._switches: dict[str, Any] = self._contents["switches"]
         self._is_installed = False
         self._needs_data = True
+        self._needs_output = True
         self._replacement: Any = None
         self.is_strict: bool = self._contents.get("is_strict", False)
         variables = self._contents.get("variables") or {"names": [], "values": {}}
@@ -146,6 +147,9 @@ class Bundle:
                 target = self._replacement
             if target is None:
                 target = import_target(self._contents["module"], self._contents["attribute"], self.name)
+            if self._needs_output:
+                log_files.attach(self._contents.get("logs", {}))
+                plot_style.write(self._contents.get("plots", {}))
             self._variables.align_libraries()
             self._variables.compare_imported()
             self._switches = switches.read()  # a second call imports nothing
@@ -169,6 +173,10 @@ class Bundle:
     def skip_data(self) -> None:
         """Makes `create` leave the data in the pickle. They may be large, or open files that this machine lacks."""
         self._needs_data = False
+
+    def skip_output(self) -> None:
+        """Makes `create` leave the loggers and the style of plots in this process alone."""
+        self._needs_output = False
 
     def list_modules(self) -> list[str]:
         """Returns the names of the user's modules whose sources the bundle has."""

@@ -28,7 +28,7 @@ from typing import IO, Any
 
 import torch
 
-from divco._bundle import bundle, command_line, pickling, sources
+from divco._bundle import bundle, command_line, log_files, pickling, plot_style, sources
 from divco._bundle.caller_changes import CallerChanges
 from divco._bundle.digests import find_store, hash_libraries, hash_stream, hash_value
 from divco._bundle.identity import CODE, DATA_TENSORS, DATA_VALUES, Identity
@@ -157,6 +157,9 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "variables": variables,
         "is_strict": True,
     }
+    if request.is_step and imported_files is None:
+        plots = plot_style.read() if {"matplotlib", "pylab", "seaborn"} & set(libraries) else {}
+        contents |= {key: value for key, value in {"logs": log_files.share(), "plots": plots}.items() if value}
     pickled = None if module else target
     objects = (dataclasses.replace(request.fit, step=pickled) if request.fit else pickled, request.data)
     code_files = {code.co_filename for code in identity.functions}

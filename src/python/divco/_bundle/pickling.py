@@ -8,6 +8,7 @@ import mmap
 import os
 import pathlib
 import pickle
+import pkgutil
 import sys
 import types
 from collections.abc import Callable, Iterator, Mapping
@@ -26,6 +27,7 @@ ERRORS = (pickle.PickleError, TypeError, AttributeError, RuntimeError, ValueErro
 """The ways in which objects refuse to be pickled."""
 
 _STRINGS = pickle.SHORT_BINUNICODE + pickle.BINUNICODE
+_GLOBAL_GENERATORS = (("random", "_inst"), ("numpy.random.mtrand", "_rand"), ("torch", "default_generator"))
 
 
 class _StepEnd(Exception):
@@ -131,6 +133,8 @@ def create_pickler_class() -> Any:
                 return _restore_gpu, (value.index is not None,)
             if type(value) is nn.DataParallel:
                 return _reduce_parallel(value)
+            if name := _name_global_generator(value):
+                return pkgutil.resolve_name, (name,)
             if isinstance(value, torch.Generator):
                 return _restore_generator, (value.device, value.initial_seed(), bytes(value.get_state().tolist()))
             if name := _name_special_module(value):
@@ -204,6 +208,14 @@ def _restore_generator(device: torch.device, seed: int, state: bytes) -> torch.G
     if len(state) == len(generator.get_state()):
         generator.set_state(torch.frombuffer(bytearray(state), dtype=torch.uint8))
     return generator
+
+
+def _name_global_generator(value: object) -> str | None:
+    """`from random import randint` and SciPy's distributions hold one. A copy wouldn't get the trial's seed."""
+    for module, name in _GLOBAL_GENERATORS:
+        if value is getattr(sys.modules.get(module), name, NotImplemented):
+            return f"{module}:{name}"
+    return None
 
 
 def _name_special_module(value: object) -> str | None:

@@ -19,9 +19,11 @@ from divco._child.data.examples import is_lost_worker
 from divco._child.data.loader_length import LengthCalls
 from divco._child.data.opening import OpenedData, open_data
 from divco._child.data.planning import Conditions
+from divco._child.data.schedule_length import list_long_schedules
 from divco._child.data.source import Source
 from divco._child.evaluation.metric_modules import FeatureNet, Metric
 from divco._child.files import journal, sparing
+from divco._child.files.repeats import StepFiles
 from divco._child.handlers.checks import Checks
 from divco._child.handlers.dataset import Examples
 from divco._child.handlers.state import StateFiles
@@ -78,6 +80,7 @@ class _Opened:
     optimizers: Optimizers
     common: list[str]
     data: OpenedData | None
+    is_exact: bool
 
 
 class Worker(messages.Child):
@@ -242,9 +245,9 @@ class Worker(messages.Child):
             )
             with self.collectives.connected():
                 data = open_data(train, step, seeds, conditions, self.collectives)
-            self._refuse_wrong_result(constructor, data)
+            self._refuse_wrong_result(constructor, data, optimizers)
             source.reads.declare(data.samples.declared_files)
-        self._opened = _Opened(source, constructor, step, switches, optimizers, common, data)
+        self._opened = _Opened(source, constructor, step, switches, optimizers, common, data, is_exact)
         self.device.release_host_memory()
         versions = construction.list_versions(module, given)
         names_own_number = self.collectives.shard > 0 and redirection.other_gpu == self.collectives.shard
@@ -294,8 +297,12 @@ class Worker(messages.Child):
         training = self._create_training(opened, data)
         state = State(opened.step, opened.optimizers, data.feed)
         rehearsals = Rehearsals(training, state)
-        self._training = Trainer(training, self.device, self._setup)
-        self._checks = Checks(self._training, state, rehearsals, opened.constructor, self.device, self._length_calls)
+        files = StepFiles(self._setup, self.collectives.shard, opened.is_exact)
+        self._training = Trainer(training, self.device, files)
+        is_strict = self._is_strict(opened.source)
+        self._checks = Checks(
+            self._training, state, rehearsals, opened.constructor, self.device, self._length_calls, is_strict
+        )
         self._state = StateFiles(self._training, state, self.device)
 
     def open_features(self, *, file: int, is_code: bool, device: messages.ChildDevice, channels: int) -> None:
@@ -370,18 +377,24 @@ class Worker(messages.Child):
                 "alone, so keep the result in a buffer if the loaded model needs it"
             )
 
-    def _refuse_wrong_result(self, constructor: construction.Constructor, data: OpenedData) -> None:
-        """Names all reasons at once. A process that only repeats a trial's steps has nothing to decide."""
+    def _is_strict(self, source: bundle.Bundle) -> bool:
+        """A process that only repeats a trial's steps has nothing to decide."""
+        return source.is_strict and not self._is_visit
+
+    def _refuse_wrong_result(
+        self, constructor: construction.Constructor, data: OpenedData, optimizers: Optimizers
+    ) -> None:
+        """Names all reasons at once."""
         source = constructor.source
         lengths = self._length_calls.list_refusals(data.feed.source.list_loaders(), data.feed.plan.turns)
-        refusals = [*constructor.refusals, *lengths]
+        refusals = [*constructor.refusals, *(lengths or list_long_schedules(optimizers, data.feed.plan))]
         if self.collectives.shards > 1 and (place := source.find_early_rank()):
             refusals.append(
                 f"{place} reads a variable of torchrun, but only your own process runs the top of your script, so all "
                 "shards would get its value; read it in main, or name that function by its file, "
                 'as in divco.run("train.py:main")'
             )
-        if refusals and source.is_strict and not self._is_visit:
+        if refusals and self._is_strict(source):
             raise StepError("\n".join(refusals))
 
     def _create_training(self, opened: _Opened, data: OpenedData) -> Runner:
@@ -398,6 +411,7 @@ class Worker(messages.Child):
             data.inputs.check,
             Validation(opened.step, data.feed, opened.switches, positions, self.collectives.shard),
             opened.source.reads.late.watching,
+            self._is_strict(opened.source),
         )
 
     # The workers in the user's own process override the following methods.

@@ -61,6 +61,7 @@ class LocalWorker(Worker):
 
     def _load_bundle(self, file: int) -> bundle.Bundle:
         source = bundle.load(self.cleanup.enter_context(open(os.dup(file), "rb")))
+        source.skip_output()
         if self._using is None:
             self.cleanup.enter_context(_hide_classes())
             self.cleanup.enter_context(_hide_modules(source.list_modules()))

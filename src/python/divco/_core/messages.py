@@ -54,6 +54,7 @@ Name = Literal[
     "release_copy",
     "write_state",
     "close_route",
+    "count_steps",
     "open_route",
     "read_pictures",
     "train",
@@ -485,6 +486,8 @@ class TrainedSteps(TypedDict):
 class TrainingRole(Protocol):
     def close_route(self) -> None: ...
 
+    def count_steps(self, *, file: File) -> None: ...
+
     def open_route(self, *, membership: RouteMembership) -> None: ...
 
     def read_pictures(self) -> list[ValidationPicture]: ...
@@ -559,6 +562,7 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "release_copy": lambda child: child.state.release_copy,
     "write_state": lambda child: child.state.write_state,
     "close_route": lambda child: child.training.close_route,
+    "count_steps": lambda child: child.training.count_steps,
     "open_route": lambda child: child.training.open_route,
     "read_pictures": lambda child: child.training.read_pictures,
     "train": lambda child: child.training.train,

@@ -54,12 +54,12 @@ class LengthCalls:
             yield
 
     def list_refusals(self, trained: list[DataLoader[Any]], batches: int) -> list[str]:
-        """Returns an error if the user's setup computes with a training loader's length, and a step takes `batches`."""
+        """Returns an error if the user's code computes with a training loader's length, and a step takes `batches`."""
         calls = [call for call in self._select(trained, batches) if is_own(call.file) and _computes(call, batches)]
         return [_explain(call, batches) for call in calls[:1]]
 
     def list_warnings(self, trained: list[DataLoader[Any]], batches: int) -> list[str]:
-        """Like `list_refusals`, for the calls of libraries and of the first step, which may mean the batches."""
+        """Like `list_refusals`, for the calls of libraries, which may mean the batches."""
         return [_explain(call, batches) for call in self._select(trained, batches) if _computes(call, batches)][:1]
 
     def _select(self, trained: list[DataLoader[Any]], batches: int) -> list[_Call]:
@@ -88,9 +88,16 @@ def _list_excused(node: ast.AST, call: _Call, batches: int) -> list[ast.AST]:
             return [left] if names_shards or (is_count and "accum" not in texts[0].lower()) else []
         case ast.Assert() | ast.JoinedStr():
             return [node]
-        case ast.If(test):
+        case ast.If(test) if not _awaits_last_batch(test):
             return [test]
     return [node] if _name_called(node) in _SHOWING and not ast.unparse(node).startswith(("math.", "np.")) else []
+
+
+def _awaits_last_batch(test: ast.expr) -> bool:
+    """Returns True for a test such as `batch_idx + 1 == len(loader)`, which no step would pass."""
+    comparisons = [node for node in ast.walk(test) if isinstance(node, ast.Compare)]
+    texts = [ast.unparse(node) for node in comparisons]
+    return any("batch_idx" in text and "len(" in text and "%" not in text for text in texts)
 
 
 def _name_called(node: ast.AST) -> str | None:
@@ -103,6 +110,6 @@ def _name_called(node: ast.AST) -> str | None:
 def _explain(call: _Call, batches: int) -> str:
     return (
         f"len(loader) at {call.file}:{call.line} is {call.length}, but each step takes {batches} of those batches, so "
-        f"an epoch has {call.length / batches:g} steps, and a schedule from that length would end too late. Give the "
+        f"an epoch has {call.length / batches:g} steps, and a schedule or a mean from that length would be wrong. Give the "
         f"DataLoader a DistributedSampler, as under torchrun, or write math.ceil(len(loader) / {batches})"
     )

@@ -35,6 +35,9 @@ CALL = "call"
 VISIT = "visit"
 """The kind for a process that only repeats what a trial has done. Its new files always go."""
 
+REPEAT = "repeat"
+"""The kind for the steps that a trial runs again after a failure. Their new files stay."""
+
 _LOCK_SECONDS = 5
 _EXIT_SECONDS = 1
 

@@ -1,13 +1,18 @@
 """Replaces `open`, so that a block can give the user's code another file than the one that it names."""
 
 import builtins
+import contextlib
 import functools
 import io
 import os
+import weakref
 from collections.abc import Callable
 from typing import IO, Any, Protocol
 
 _MARK = "_divco_diverts"
+
+_written: weakref.WeakValueDictionary[int, IO[Any]] = weakref.WeakValueDictionary()
+"""The files that were opened for writing, by their ids."""
 
 
 class Diversion(Protocol):
@@ -26,6 +31,14 @@ def install(find: Callable[[], Diversion | None]) -> None:
             setattr(owner, "open", wrapper)  # noqa: B010 - mypy refuses an assignment
 
 
+def flush_all() -> None:
+    """Flushes each file that was opened for writing since `install`."""
+    for reference in _written.valuerefs():
+        with contextlib.suppress(OSError, ValueError):  # it may be closed
+            if file := reference():
+                file.flush()
+
+
 def _open(
     find: Callable[[], Diversion | None],
     function: Callable[..., IO[Any]],
@@ -35,11 +48,14 @@ def _open(
     *more: Any,
     **options: Any,
 ) -> IO[Any]:
-    diversion = find()
-    if diversion is None or not isinstance(file, (str, bytes, os.PathLike)) or options.get("opener"):
+    if not isinstance(file, (str, bytes, os.PathLike)) or options.get("opener"):
         return function(file, mode, *more, **options)
-    if other := diversion.locate(file, mode):
+    diversion = find()
+    if other := diversion and diversion.locate(file, mode):
         options["opener"] = lambda _, flags: os.open(other, flags)  # the open file keeps its name
     opened = function(file, mode, *more, **options)
-    diversion.note_opened(file, mode, opened)
+    if diversion:
+        diversion.note_opened(file, mode, opened)
+    if not set(mode) <= set("rbt"):
+        _written[id(opened)] = opened
     return opened

@@ -62,8 +62,11 @@ def sparing_files(kind: str = journal.CALL, keeps_new: bool = False) -> Iterator
     """Undoes what this thread does to files in an extra call. After an error of a rehearsal, its new files stay."""
     block = _begin(kind)
     has_failed = True
+
+    # TensorBoard's thread may not have written the events of the first try.
+    events = contextlib.nullcontext() if kind == journal.REPEAT else _dropping_events()
     try:
-        with handles.muting_logs(is_spared), _dropping_events(), _noting(block):
+        with handles.muting_logs(is_spared), events, _noting(block):
             yield
         has_failed = False
     finally:
@@ -122,7 +125,7 @@ def _begin(kind: str) -> Block:
     _install_audit_hook()
     opening.install(_find_diversion)
     project = _project or os.getcwd()
-    is_shared = _token is not None and kind != journal.VISIT
+    is_shared = _token is not None and kind in (journal.SETUP, journal.CALL)
     block = Block(project, kind, _token if _token and is_shared else uuid.uuid4().hex)
     with _pausing():
         for folder in journal.rescue(project):

@@ -32,6 +32,7 @@ class Checks(messages.ChecksRole):
     """The rehearsals of a training, and the experiments on its NaNs.
 
     Attributes:
+        is_strict: False if a result that is known to be wrong only gets a warning.
         first_proof: The proof of the probe, if that can stand for the new child in the audit of the first step.
     """
 
@@ -41,6 +42,7 @@ class Checks(messages.ChecksRole):
     constructor: Constructor
     device: Device
     length_calls: LengthCalls
+    is_strict: bool
     first_proof: messages.StateProof | None = None
     _originals_file: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack)
 
@@ -103,7 +105,10 @@ class Checks(messages.ChecksRole):
             self.state.wrappers.is_complete = True
             self.first_proof = proof if is_new_child else None
             self.device.check()
-        lengths = self.length_calls.list_warnings(training.feed.source.list_loaders(), training.feed.plan.turns)
+        loaders = training.feed.source.list_loaders()
+        if self.is_strict and (refusals := self.length_calls.list_refusals(loaders, training.feed.plan.turns)):
+            raise StepError(refusals[0])
+        lengths = self.length_calls.list_warnings(loaders, training.feed.plan.turns)
         length = self.constructor.length
         rare = training.validation.list_warnings(length.steps, length.epochs)
         return {
@@ -143,7 +148,7 @@ class Checks(messages.ChecksRole):
         may_train = may_train and self._has_valid_rates(step)
         collectives = self.trainer.collectives
         if may_train:
-            self.trainer.setup.accept()
+            self.trainer.files.begin(step)
         self.trainer.training.peek(step)
         with noting_step(step), collectives.connected():
             difference = data_audit.find_difference(self.state.feed, step) or self._memos.find_difference(step)
@@ -152,12 +157,15 @@ class Checks(messages.ChecksRole):
                 if difference:
                     raise difference
                 with self.device.checking():
-                    return Audit(self.rehearsals, step, self.device, collectives, span_file).run(may_train, expected)
+                    result = Audit(self.rehearsals, step, self.device, collectives, span_file).run(may_train, expected)
             except StepError as error:
                 # Its subclasses are faults of a row or of this machine.
                 if type(error) is not StepError or not transcript.is_complete:
                     raise
                 return {"proof": None, "failure": str(error), "carried": None, "record": None}
+        if result["record"]:
+            self.trainer.files.end(step)
+        return result
 
     def validate(self, *, step: int) -> dict[str, float]:
         feed = self.state.feed

@@ -108,7 +108,7 @@ class StateFiles(messages.StateRole):
         self._device.release_host_memory()
 
     def load(self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> None:
-        self._trainer.setup.undo()
+        self._trainer.files.resume()
         self.live.found.first.restore()
         files = StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"])
         weights, optimizer = StoredFile.select_shard(*files, self._collectives.shard)

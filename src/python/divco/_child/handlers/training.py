@@ -1,6 +1,6 @@
 """Answers the messages that train: see TrainingRole.cs."""
 
-from divco._child.files.sparing import Setup
+from divco._child.files.repeats import StepFiles
 from divco._child.process import breakpoints, spans
 from divco._child.process.compilations import Recompilations
 from divco._child.process.device import Device
@@ -17,8 +17,8 @@ class Trainer(messages.TrainingRole):
         route: None while the collectives travel through the server.
     """
 
-    def __init__(self, training: Runner, device: Device, setup: Setup):
-        self.setup = setup
+    def __init__(self, training: Runner, device: Device, files: StepFiles):
+        self.files = files
         self.collectives = training.collectives
         self.training = training
         self.route: Route | None = None
@@ -26,8 +26,10 @@ class Trainer(messages.TrainingRole):
         self._device = device
         self._has_unchecked_steps = False
 
+    def count_steps(self, *, file: int) -> None:
+        self.files.count_in(file)
+
     def train(self, *, step: int, end: int, span_file: int) -> messages.TrainedSteps:
-        self.setup.accept()
         self._has_unchecked_steps = True
         feed = self.training.feed
         waited = feed.wait_seconds
@@ -43,7 +45,9 @@ class Trainer(messages.TrainingRole):
             self.training.optimizers.check_rates(current)
             breakpoints.note_step(current)
             calls = self.collectives.count_calls()
+            self.files.begin(current)
             records.append(self.training.run(current))
+            self.files.end(current)
             self._recompilations.check(current)
             if current + 1 == end or records[-1].validation is not None:
                 break

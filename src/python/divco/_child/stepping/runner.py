@@ -27,6 +27,7 @@ from divco._child.training.step import Step
 from divco._core import split
 from divco._core.errors import StepError, noting_step
 from divco._core.fixed_data import FixedData
+from divco._script.loop import Loop
 
 
 @dataclasses.dataclass
@@ -39,6 +40,7 @@ class Runner:
         common: The result of `take_first_weights`.
         check_inputs: Raises StepError if the training has changed a value that the data read.
         noting_reads: Surrounds the body and the validation.
+        is_strict: False to let a loop change its Dataset.
     """
 
     step: Step
@@ -52,10 +54,12 @@ class Runner:
     check_inputs: Callable[[], None]
     validation: Validation
     noting_reads: Callable[[], contextlib.AbstractContextManager[None]]
+    is_strict: bool
 
     def __post_init__(self) -> None:
         self.recent = RecentBatches(self.feed)
         self._fixed_sampler = FixedData(self.feed.source.sampler, may_read=True)
+        self._changes = self.feed.objects.changes if self.is_strict and isinstance(self.step.module, Loop) else None
         self._calls = StepCalls(self.step, self.optimizers)
         for entry in self.optimizers.entries:
             if entry.is_schedule_free and not self.step.split.pieces.keys().isdisjoint(entry.weights):
@@ -80,7 +84,11 @@ class Runner:
         with noting_step(step), self.collectives.stepping(), interruption.allowed(), feed.drawing():
             taken = feed.take(step)
             self.recent.note(step, taken)
-            with feed.objects.refusing_changes(self.step.body) if is_checked else contextlib.nullcontext():
+            is_thorough = is_checked or taken.is_last_batch or taken.batch_idx == 0
+            with (
+                self._refusing_changes(self.step.body, is_thorough),
+                feed.objects.refusing_changes(self.step.body) if is_checked else contextlib.nullcontext(),
+            ):
                 record = self._train(step, taken, move_batch(taken.item.batch, self.device))
 
             # A script validates every few steps inside its `for`, and at the end of an epoch after it.
@@ -116,10 +124,14 @@ class Runner:
         return steps.create_record(self._call_body(batch, self.positions.select(step, taken), steps))
 
     def _validate(self, step: int, taken: Taken, record: Record) -> None:
-        with self.noting_reads():
+        is_due = self._changes and self.validation.is_due(step + 1, taken)
+        with self.noting_reads(), self._refusing_changes("validate", True) if is_due else contextlib.nullcontext():
             record.validation = self.validation.follow(step + 1, taken)
         if record.validation is not None:
             self._broadcast.end_validation()
+
+    def _refusing_changes(self, code: str, is_thorough: bool) -> contextlib.AbstractContextManager[None]:
+        return self._changes.refusing(code, is_thorough) if self._changes else contextlib.nullcontext()
 
     def _call_body(self, batch: Any, position: Mapping[str, int], on_step: OnStep) -> Curves:
         with (

@@ -88,7 +88,7 @@ class Validation:
             self._collect_workers()
             logged = module.take_validation()
             return None if logged is None else self._keep(self._read(logged))
-        return self.run(step, taken.epoch) if self._is_due(step, taken) else None
+        return self.run(step, taken.epoch) if self.is_due(step, taken) else None
 
     def run(self, step: int, epoch: int) -> dict[str, float]:
         """Validates after `step` completed steps, the last of which was in `epoch`. Only shard 0 returns metrics."""
@@ -132,7 +132,7 @@ class Validation:
             "for more points on its curves, give divco.Loop a number of steps as validate_every"
         ]
 
-    def _is_due(self, step: int, taken: Taken) -> bool:
+    def is_due(self, step: int, taken: Taken) -> bool:
         module = self._step.module
         if not isinstance(module, Loop) or not validates(module):
             return False

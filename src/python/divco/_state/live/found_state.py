@@ -91,13 +91,14 @@ class FoundState:
         if stored.nodes:
             self._values.install(stored)
 
-    def renew(self) -> None:
-        """Gives the objects what a new child would have after it has loaded their present values."""
+    def renew(self) -> Saved:
+        """Gives the objects what a new child would have after it has loaded their present values. Returns those."""
         saved = self.capture()
         changes = _leave_out(self.first.list_changes(), [*saved.tensors.values(), *self._list_saved().values()])
         for change in changes:
             change.undo()
         self.install(StoredValues(saved.nodes, saved.tensors.__getitem__))
+        return saved
 
     def take_snapshot(self, ignored: list[Tensor]) -> Snapshot:
         """Returns a snapshot that can also undo `renew`. It has all of the found state, however large that is."""

@@ -9,7 +9,7 @@ import contextlib
 import functools
 import math
 import os
-from collections.abc import Collection, Hashable, Mapping
+from collections.abc import Callable, Collection, Hashable, Mapping
 from typing import Any
 
 import torch
@@ -27,8 +27,9 @@ from divco._lightning.step import LightningStep
 from divco._script.variables import OWNER
 from divco._state import descriptions
 from divco._state.captured import Captured, format_tree, parse_tree
-from divco._state.found import FEED, FOUND, StoredValues, name_in_file
-from divco._state.live import serialization, shard_parts
+from divco._state.encoding import PREFIX
+from divco._state.found import FEED, FOUND, Saved, StoredValues, name_in_file
+from divco._state.live import serialization, shard_parts, shared_tensors
 from divco._state.live.found_state import FoundState
 from divco._state.live.leftovers import GRADIENTS
 from divco._state.object_graph import TensorCopy, find_view
@@ -249,8 +250,8 @@ class State:
     def renew(self) -> None:
         """Gives Python's objects what a new child would have after it has loaded the present state."""
         captured = self.capture()
-        self.found.renew()
-        self.install(captured.tree, captured.tensors.get)
+        shared = _locate_shared(captured, self.found.renew())
+        self.install(captured.tree, self._prefer_found(shared, captured.tensors.__getitem__))
 
     def checksum_each(self) -> dict[str, str]:
         """Returns a checksum for each tensor, optimizer and declaration of a proof, by its name."""
@@ -271,10 +272,13 @@ class State:
         facts: dict[str, object] = {"frozen": frozen, "hyperparameters": self._hyperparameters}
         if layout := self._step.split.describe_layout():
             facts["layout"] = layout
+        found = self.found.capture()
+        if shared := _locate_shared(captured, found):
+            facts["shared"] = shared
         text = format_tree(captured.tree | facts)
         tree = torch.frombuffer(bytearray(text), dtype=torch.uint8)
-        found = self.found.capture().list_file_tensors()
-        return weights, captured.tensors | found | self.feed.list_file_tensors() | {TREE: tree}, frozen
+        rest = found.list_file_tensors() | self.feed.list_file_tensors() | {TREE: tree}
+        return weights, captured.tensors | rest, frozen
 
     def borrow(self, weights: StoredFile, optimizer: StoredFile) -> None:
         """Fills `lent` with files that have the result of `list_files`, apart from the parts of split tensors.
@@ -296,8 +300,11 @@ class State:
             if name in weights:
                 self._overwrite(name, tensor, weights.read(name))
         self.found.install(read_found(optimizer))
-        self.install(tree, optimizer.read)
+        self.install(tree, self._prefer_found(tree.get("shared", {}), optimizer.read))
         self.feed.load(optimizer.entries, optimizer.read)
+
+    def _prefer_found(self, shared: Mapping[str, int], read: Callable[[str], Tensor]) -> Callable[[str], Tensor]:
+        return shared_tensors.prefer(shared, self.found.capture(), read) if shared else read
 
     def _read_averages(self, stored: Mapping[str, Tensor]) -> dict[str, Tensor]:
         """Returns what `load()` and exports use in place of some stored tensors, by the names of those."""
@@ -342,6 +349,12 @@ class State:
         for name, own in self._hyperparameters.items():
             if stored.get(name, own) != own:
                 raise ChangedError(f"your code gives {name} as {own:.60} instead of {stored[name]!s:.60}")
+
+
+def _locate_shared(captured: Captured, found: Saved) -> dict[str, int]:
+    """Only optimizers and schedulers take the tensors that they get."""
+    own = {name: one for name, one in captured.tensors.items() if not name.startswith((LEFTOVERS, PREFIX))}
+    return shared_tensors.locate(own, found)
 
 
 def _drop_owner(keys: list[str]) -> list[str]:

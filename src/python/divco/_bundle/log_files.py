@@ -1,0 +1,51 @@
+"""Gives the workers the log files that the top of a script has set up with `logging`."""
+
+import contextlib
+import fcntl
+import logging
+import os
+from typing import Any
+
+_STYLES = {logging.StrFormatStyle: "{", logging.StringTemplateStyle: "$"}
+
+
+def share() -> dict[str, Any]:
+    """Describes this process's log files for `attach`, and makes it append to them. Empty if it has none."""
+    named = [one for one in logging.root.manager.loggerDict.values() if isinstance(one, logging.Logger)]
+    loggers = {"": logging.root} | {logger.name: logger for logger in named}
+    files = [
+        _share_file(name, handler)
+        for name, logger in loggers.items()
+        for handler in logger.handlers
+        if isinstance(handler, logging.FileHandler) and not handler.baseFilename.startswith("/dev/")
+    ]
+    levels = {name: logger.level for name, logger in loggers.items() if logger.level}
+    return {"files": files, "levels": levels} if files else {}
+
+
+def attach(shared: dict[str, Any]) -> None:
+    """Leaves out a file that the logger has already, and one that this machine can't write."""
+    for name, level in shared.get("levels", {}).items():
+        logging.getLogger(name).setLevel(level)
+    for file in shared.get("files", ()):
+        logger = logging.getLogger(file["logger"])
+        if not any(getattr(handler, "baseFilename", None) == file["path"] for handler in logger.handlers):
+            with contextlib.suppress(OSError):
+                handler = logging.FileHandler(file["path"], encoding=file["encoding"])
+                handler.setLevel(file["level"])
+                handler.setFormatter(logging.Formatter(*file["format"], validate=False))
+                logger.addHandler(handler)
+
+
+def _share_file(logger: str, handler: logging.FileHandler) -> dict[str, Any]:
+    if handler.stream and not handler.stream.closed:  # with the mode "w", it would write over the workers' lines
+        fcntl.fcntl(handler.stream, fcntl.F_SETFL, fcntl.fcntl(handler.stream, fcntl.F_GETFL) | os.O_APPEND)
+    formatter = handler.formatter if hasattr(handler.formatter, "_style") else None
+    formatter = formatter or logging.Formatter()
+    return {
+        "logger": logger,
+        "path": handler.baseFilename,
+        "encoding": handler.encoding,
+        "level": handler.level,
+        "format": [formatter._fmt, formatter.datefmt, _STYLES.get(type(formatter._style), "%")],
+    }

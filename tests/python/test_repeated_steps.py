@@ -1,0 +1,98 @@
+"""Tests that the steps which run again after a failure leave the user's files as one run of the script does."""
+
+import gc
+import os
+import pathlib
+import shutil
+import tempfile
+
+import divco
+import pytest
+import torch
+from divco._child.files import journal
+from stand_in import Trial, send
+
+pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
+
+STEPS = 12
+
+
+def log_and_rotate():
+    """Never flushes its table, and fails if a folder to create exists, or if one to delete doesn't."""
+    os.makedirs("output", exist_ok=True)
+    table = open("output/table", "w")  # noqa: SIM115
+    table.write("header ")
+    model = torch.nn.Linear(4, 1)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+    saved = []
+
+    def train_step(x, step):
+        model(x).square().mean().backward()
+        optimizer.step()
+        table.write(f"{step} ")
+        with open("output/log", "a") as log:
+            log.write(f"{step} ")
+        if step % 2 == 0:
+            saved.append(f"output/checkpoint-{step}")
+            os.mkdir(saved[-1])
+            pathlib.Path(saved[-1], "step").write_text(str(step))
+        if len(saved) > 2:
+            shutil.rmtree(saved.pop(0))
+
+    return divco.Loop(train_step, torch.utils.data.DataLoader(torch.eye(4), 1))
+
+
+def read_tree():
+    return {str(path): path.read_text() for path in pathlib.Path("output").rglob("*") if path.is_file()}
+
+
+@pytest.fixture
+def expected():
+    loop = log_and_rotate()
+    for step in range(STEPS):
+        loop.train_step(torch.ones(1, 4), step)
+    del loop
+    gc.collect()  # closes the table, as the script's end does
+    files = read_tree()
+    shutil.rmtree("output")
+    assert files["output/table"].endswith("10 11 ")
+    return files
+
+
+@pytest.fixture
+def start():
+    """Returns a function that starts another process of one trial."""
+    with tempfile.TemporaryFile() as counts:
+
+        class CountingTrial(Trial):
+            def configure(self):
+                super().configure()
+                send(self.worker.training.count_steps, file=counts.fileno())
+
+        yield CountingTrial
+
+
+def test_a_file_that_stays_open_has_the_last_step(expected):
+    trial = Trial(log_and_rotate).train(STEPS)
+    assert (trial.step, read_tree()) == (STEPS, expected)
+
+
+@pytest.mark.parametrize("saved", [0, 3, 4, 9])
+def test_repeated_steps_neither_add_lines_nor_fail(expected, start, saved):
+    first = start(log_and_rotate).train(saved)
+    checkpoint = first.save() if saved else None
+    first.train(9)
+    second = start(log_and_rotate)
+    if checkpoint:
+        second.load(saved, checkpoint)
+    second.train(STEPS)
+    assert read_tree() == expected
+    assert not os.path.exists(journal.FOLDER)
+    with pytest.raises(FileNotFoundError):
+        os.remove("missing")
+
+
+def test_the_repeated_steps_of_an_inexact_trial_write_again(start):
+    start(log_and_rotate, is_exact=False).train(3)
+    start(log_and_rotate, is_exact=False).train(4)
+    assert read_tree()["output/log"] == "0 1 2 0 1 2 3 "
