@@ -115,7 +115,8 @@ internal sealed class PythonTrial(
         }
 
         var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
-        var training = Digest.Of($"{Ticket.GetClaim(Options).Identity} {Ticket.TrialId}");
+        var code = Path.GetFileName(config.Step!.File);
+        var training = Digest.Of($"{Ticket.GetClaim(Options).Identity} {Ticket.TrialId} {code}");
         var host = CreateHost() with
         {
             Gpu = Owner.Gpu?.Id,
@@ -129,7 +130,7 @@ internal sealed class PythonTrial(
             Copies = _copies,
             StepCounts = Options.Layout.GetStepCounts($"{training}"),
         };
-        config = config with { Step = config.Step! with { Sweep = sweep, Trust = Options.Trust } };
+        config = config with { Step = config.Step with { Sweep = sweep, Trust = Options.Trust } };
         var replica = new PythonReplica(config, host, _dismissed);
         try
         {

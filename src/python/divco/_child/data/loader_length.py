@@ -110,6 +110,6 @@ def _name_called(node: ast.AST) -> str | None:
 def _explain(call: _Call, batches: int) -> str:
     return (
         f"len(loader) at {call.file}:{call.line} is {call.length}, but each step takes {batches} of those batches, so "
-        f"an epoch has {call.length / batches:g} steps, and a schedule or a mean from that length would be wrong. Give the "
-        f"DataLoader a DistributedSampler, as under torchrun, or write math.ceil(len(loader) / {batches})"
+        f"an epoch has {call.length / batches:g} steps, and a schedule or a mean from that length would be wrong. "
+        f"Give the DataLoader a DistributedSampler, as under torchrun, or write math.ceil(len(loader) / {batches})"
     )
