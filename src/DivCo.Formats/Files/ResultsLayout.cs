@@ -1,3 +1,6 @@
+using System.Security.Cryptography;
+using System.Text;
+
 namespace DivCo.Formats;
 
 /// <summary>
@@ -52,7 +55,9 @@ public sealed record ResultsLayout(string Root)
     public string GetRedisNote(string cluster) => Path.Combine(Bookkeeping, $"redis-{cluster}.json");
 
     /// <summary>Returns the file in which a loop's shards count their steps.</summary>
-    public string GetStepCounts(string name) => Path.Combine(Bookkeeping, "step-counts", name);
+    /// <param name="training">A text that names one training.</param>
+    public string GetStepCounts(string training) =>
+        Path.Combine(Bookkeeping, "step-counts", Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(training))));
 
     /// <summary>Returns the file by which a joining server shows that it has these very results, and no copy.</summary>
     public string GetJoinNote(string name) => Path.Combine(Bookkeeping, $"join-{name}");

@@ -115,8 +115,6 @@ internal sealed class PythonTrial(
         }
 
         var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
-        var code = Path.GetFileName(config.Step!.File);
-        var training = Digest.Of($"{Ticket.GetClaim(Options).Identity} {Ticket.TrialId} {code}");
         var host = CreateHost() with
         {
             Gpu = Owner.Gpu?.Id,
@@ -128,9 +126,9 @@ internal sealed class PythonTrial(
             FoundReads = reads => SaveReads(() => PythonStepInputs.ShareLate(reads, sweep, Ticket.GetClaim(Options))),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Copies = _copies,
-            StepCounts = Options.Layout.GetStepCounts($"{training}"),
+            StepCounts = FindStepCounts(config),
         };
-        config = config with { Step = config.Step with { Sweep = sweep, Trust = Options.Trust } };
+        config = config with { Step = config.Step! with { Sweep = sweep, Trust = Options.Trust } };
         var replica = new PythonReplica(config, host, _dismissed);
         try
         {
@@ -156,6 +154,12 @@ internal sealed class PythonTrial(
 
         return replica;
     }
+
+    /// <summary>Returns a path that no other training or code has. Null for a sweep without an identity.</summary>
+    private string? FindStepCounts(TrainingConfig config) =>
+        Ticket.GetClaim(Options) is { } claim
+            ? Options.Layout.GetStepCounts($"{claim.Identity} {Ticket.TrialId} {Path.GetFileName(config.Step!.File)}")
+            : null;
 
     protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
     {
