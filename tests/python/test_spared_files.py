@@ -135,6 +135,19 @@ def test_a_log_that_is_open_already_gets_no_line_and_an_archive_stays_valid(save
     assert gzip.decompress(pathlib.Path("output/log.gz").read_bytes()) == b"extra\n"
 
 
+def test_an_earlier_log_that_the_setup_keeps_open_gets_no_line_of_an_extra_call(saved):
+    setup = sparing.Setup()
+    with setup.running():
+        log = open(LOG, "a")  # noqa: SIM115
+    with log:
+        log.write("1")
+        with sparing_files():
+            log.write("extra")
+        setup.accept()
+        log.write("2")
+    assert LOG.read_text() == "log12"
+
+
 @pytest.mark.parametrize("name", [LOG, "output/logs/new"])
 def test_a_logger_that_an_extra_call_has_opened_reaches_the_real_file_afterwards(saved, name):
     with sparing.Setup().running():

@@ -28,6 +28,8 @@ class _Copy:
     def __init__(self, path: str):
         self._file = tempfile.TemporaryFile()  # noqa: SIM115
         self.path = f"/proc/self/fd/{self._file.fileno()}"
+        self._name = os.readlink(self.path)
+        handles.copies.add(self._name)
         self.is_whole = os.path.getsize(path) <= _MOST_COPIED_BYTES
         if self.is_whole:
             journal.copy_file(path, self.path)
@@ -41,6 +43,7 @@ class _Copy:
             shutil.copyfileobj(self._file, target)
 
     def close(self) -> None:
+        handles.copies.discard(self._name)
         self._file.close()
 
 

@@ -14,6 +14,9 @@ _STANDARD_FILES = 3
 _texts: dict[tuple[int, int], list[weakref.ref[io.TextIOWrapper]]] = {}
 """The text files for each number and inode. Finding them takes a search of all objects."""
 
+copies: set[str] = set()
+"""The names in /proc of the private copies that stand in for the user's files."""
+
 
 def point(file: IO[Any], path: str) -> None:
     """Makes an open file append to a path, unless it's that file already."""
@@ -57,7 +60,8 @@ def _list_logs(is_users: Callable[[str], bool]) -> list[io.TextIOWrapper]:
         with contextlib.suppress(OSError):
             path = os.readlink(f"/proc/self/fd/{number}")
             is_written = fcntl.fcntl(number, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY
-            if number >= _STANDARD_FILES and is_written and os.path.isfile(path) and is_users(path):
+            is_log = path in copies or (os.path.isfile(path) and is_users(path))
+            if number >= _STANDARD_FILES and is_written and is_log:
                 keys.append((number, os.fstat(number).st_ino))
 
     if any(key not in _texts or not all(_is_plain(one()) for one in _texts[key]) for key in keys):
