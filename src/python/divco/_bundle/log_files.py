@@ -33,7 +33,8 @@ def attach(shared: dict[str, Any]) -> None:
             with contextlib.suppress(OSError):
                 handler = logging.FileHandler(file["path"], encoding=file["encoding"])
                 handler.setLevel(file["level"])
-                handler.setFormatter(logging.Formatter(*file["format"], validate=False))
+                text, date, style = file["format"]
+                handler.setFormatter(logging.Formatter(text, date, style, validate=False))
                 logger.addHandler(handler)
 
 
