@@ -1,4 +1,5 @@
 using DivCo.Api.V1;
+using DivCo.Children;
 
 namespace DivCo.Loops;
 

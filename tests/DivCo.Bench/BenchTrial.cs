@@ -1,6 +1,5 @@
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
@@ -8,6 +7,7 @@ using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Torch;
+using DivCo.Workers;
 using Google.Protobuf;
 
 namespace DivCo.Bench;

@@ -5,9 +5,9 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Bench;
 

@@ -3,6 +3,7 @@ using DivCo.Engine.Pictures;
 using DivCo.Formats;
 using DivCo.Tasks.Pictures;
 using DivCo.Tasks.Sampling;
+using DivCo.Workers;
 using Microsoft.AspNetCore.Builder;
 
 namespace DivCo.Board.Tests;

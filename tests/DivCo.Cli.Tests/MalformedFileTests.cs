@@ -18,6 +18,7 @@ using DivCo.Images.Packs;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Pictures;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Tests;
 

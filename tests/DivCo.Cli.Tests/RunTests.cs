@@ -6,9 +6,9 @@ using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Tests.Output;
 using DivCo.Cli.Tests.Spec;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Results;
 using DivCo.Formats;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Tests;
 

@@ -1,6 +1,7 @@
 using DivCo.Children;
 using DivCo.Cli.Commands;
 using DivCo.Cluster.Trials;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Tests;
 

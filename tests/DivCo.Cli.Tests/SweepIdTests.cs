@@ -4,6 +4,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;

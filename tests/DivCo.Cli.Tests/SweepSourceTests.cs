@@ -8,6 +8,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Pictures;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Tests;
 

@@ -3,7 +3,7 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Engine.Pictures;
 using DivCo.Formats;
-using DivCo.Tasks.Pictures;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

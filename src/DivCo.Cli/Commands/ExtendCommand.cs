@@ -9,6 +9,7 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

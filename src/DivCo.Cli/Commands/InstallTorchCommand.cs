@@ -1,10 +1,8 @@
 using System.CommandLine;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
-using DivCo.Cluster.Hardware;
 using DivCo.Platform;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

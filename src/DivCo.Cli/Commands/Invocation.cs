@@ -10,8 +10,6 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Evaluation;
-using DivCo.Tasks.Gan;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

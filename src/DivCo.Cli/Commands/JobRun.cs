@@ -9,13 +9,13 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

@@ -2,12 +2,11 @@ using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
-using DivCo.Cluster.Hardware;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -151,7 +150,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
 
     /// <summary>Returns true if the server only gets the GPUs that it needs, so that it may need others after a fault.</summary>
     private bool ChoosesAtEachStart(SweepSpec planned) =>
-        ChoosesGpus && _processes == 1 && LocalRuntime.Of(TrainingWay.Of(planned)).OccupiesIdleGpus;
+        ChoosesGpus && _processes == 1 && TrainingHalf.Of(TrainingWay.Of(planned)).OccupiesIdleGpus;
 
     /// <summary>Returns true for a built-in task on GPUs, unless the user has listed the devices or the processes.</summary>
     private bool MayShareGpus(SweepSpec planned) =>
@@ -215,7 +214,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
         var areAllTaken =
             given is { DependsOnGpus: true }
             || (
-                _processes == 1 && machine.Gpus.Count > 0 && !LocalRuntime.Of(TrainingWay.Of(complete)).OccupiesIdleGpus
+                _processes == 1 && machine.Gpus.Count > 0 && !TrainingHalf.Of(TrainingWay.Of(complete)).OccupiesIdleGpus
             );
         return DeviceAssignment.Assign(
             machine,

@@ -10,6 +10,7 @@ using DivCo.Formats;
 using DivCo.Images.Folders;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -108,7 +109,7 @@ internal sealed class RunCommand(
         if (written.Errors.Count == 0)
         {
             await checkMachine(DeviceAssignment.Complete(written.Resolved));
-            if (beforeSlowCheck is not null && LocalRuntime.Of(TrainingWay.Of(written.Spec)).HasSlowCheck)
+            if (beforeSlowCheck is not null && TrainingHalf.Of(TrainingWay.Of(written.Spec)).HasSlowCheck)
             {
                 await beforeSlowCheck(written.Resolved, await findEarlier());
             }

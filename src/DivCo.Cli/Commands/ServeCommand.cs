@@ -4,11 +4,11 @@ using System.Diagnostics;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Server;
 using DivCo.Cluster.Supervision;
 using DivCo.Formats;
 using DivCo.Platform;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

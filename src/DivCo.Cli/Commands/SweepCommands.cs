@@ -6,6 +6,7 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
 using DivCo.Sweeps;
+using DivCo.Workers;
 using Google.Protobuf;
 using Grpc.Core;
 

@@ -7,6 +7,7 @@ using DivCo.Cli.Verification;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

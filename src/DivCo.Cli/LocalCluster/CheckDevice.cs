@@ -1,8 +1,8 @@
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Hardware;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -64,7 +64,7 @@ internal sealed class CheckDevice(string? results, TrialRuntime runtime, Termina
             {
                 await Task.Delay(pause, stop);
                 terminal.WriteNotice($"the check on {gpu} takes long; testing whether this GPU hangs");
-                var failure = await LocalRuntime.Of(runtime).TestAsync(gpu, limit, stop);
+                var failure = await TrainingHalf.Of(runtime).TestAsync(gpu, limit, stop);
 
                 // Other failures prove nothing: the check may hold all memory of the GPU.
                 if (failure is { HasHung: true })

@@ -5,6 +5,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;

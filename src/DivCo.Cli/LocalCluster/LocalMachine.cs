@@ -1,10 +1,9 @@
 using DivCo.Cli.Output;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Results;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -57,7 +56,7 @@ internal static class LocalMachine
         CancellationToken cancel
     )
     {
-        if (!choice.IsSimulated && LocalRuntime.Of(runtime).FindProblem() is { } problem)
+        if (!choice.IsSimulated && TrainingHalf.Of(runtime).FindProblem() is { } problem)
         {
             throw new CommandException(ExitCode.Usage, problem);
         }
@@ -90,7 +89,7 @@ internal static class LocalMachine
         DeviceChoice devices,
         TrialRuntime runtime,
         CancellationToken cancel
-    ) => Computation.RunAsync(() => LocalRuntime.Of(runtime).Open(FindFirstGpu(devices, runtime)), cancel);
+    ) => Computation.RunAsync(() => TrainingHalf.Of(runtime).Open(FindFirstGpu(devices, runtime)), cancel);
 
     /// <summary>
     /// Chooses the GPUs for the next start of a server that needs only some of this machine's. It prefers free ones.

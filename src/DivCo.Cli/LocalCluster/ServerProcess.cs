@@ -4,10 +4,10 @@ using System.Text;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Supervision;
 using DivCo.Formats;
 using DivCo.Platform;
+using DivCo.Workers;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -96,7 +96,7 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
         // A run trains with the Python and the user that have checked its step.
         start.Environment.Remove("DIVCO_SERVER_PYTHON");
         start.Environment.Remove("DIVCO_SERVER_PYTHON_USER");
-        LocalRuntime.Of(options.Code.Runtime).PrepareServer(start);
+        TrainingHalf.Of(options.Code.Runtime).PrepareServer(start);
 
         if (options.KillPoint is { } point)
         {

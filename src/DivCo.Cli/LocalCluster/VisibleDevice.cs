@@ -1,3 +1,5 @@
+using DivCo.Workers;
+
 namespace DivCo.Cli.LocalCluster;
 
 /// <param name="Id">The same for all tasks that see this device.</param>

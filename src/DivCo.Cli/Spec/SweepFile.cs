@@ -1,7 +1,7 @@
 using DivCo.Api.V1;
+using DivCo.Children;
 using DivCo.Cli.Output;
 using DivCo.Formats;
-using DivCo.Loops;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 

@@ -6,8 +6,8 @@ using DivCo.Cli.Output;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
-using DivCo.Loops;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cli.Spec;

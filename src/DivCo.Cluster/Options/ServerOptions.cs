@@ -1,10 +1,10 @@
 using System.Net;
 using DivCo.Api.V1;
 using DivCo.Children;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Options;
 

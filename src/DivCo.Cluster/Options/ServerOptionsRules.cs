@@ -1,8 +1,8 @@
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
 using DivCo.Formats;
+using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Options;
 

@@ -1,8 +1,7 @@
-using DivCo.Cluster.ChildProcesses;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Cluster.Trials;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Server;
 

@@ -10,7 +10,6 @@ using DivCo.Collectives.Exchange;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Torch;
 using Microsoft.AspNetCore.Connections;
 
 namespace DivCo.Cluster.Server;

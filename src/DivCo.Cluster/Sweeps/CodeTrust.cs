@@ -1,7 +1,6 @@
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
-using DivCo.Loops;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Sweeps;
 

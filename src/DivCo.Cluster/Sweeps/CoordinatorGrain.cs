@@ -6,6 +6,7 @@ using DivCo.Cluster.Results;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Sweeps;
 

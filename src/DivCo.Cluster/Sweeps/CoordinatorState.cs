@@ -2,6 +2,7 @@ using System.Text.Json.Serialization;
 using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Sweeps;
 

@@ -1,5 +1,5 @@
 using DivCo.Api.V1;
-using DivCo.Cluster.Trials;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Sweeps;
 

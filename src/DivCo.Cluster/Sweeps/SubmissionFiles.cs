@@ -3,6 +3,7 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Sweeps;
 

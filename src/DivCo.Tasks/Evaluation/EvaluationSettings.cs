@@ -1,3 +1,4 @@
+using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;

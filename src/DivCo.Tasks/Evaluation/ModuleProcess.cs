@@ -1,4 +1,5 @@
 using DivCo.Children;
+using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using Microsoft.Win32.SafeHandles;

@@ -1,4 +1,5 @@
 using DivCo.Children;
+using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using DivCo.Children;
+using DivCo.Engine.Checkpoints;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Tasks.Evaluation;

@@ -1,7 +1,7 @@
 using DivCo.Api.V1;
-using DivCo.Cli.Commands;
 using DivCo.Cli.Spec;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests.Spec;

@@ -1,9 +1,9 @@
 using DivCo.Api.V1;
-using DivCo.Cli.Commands;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Sweeps;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests.Spec;

@@ -1,8 +1,8 @@
 using System.ComponentModel;
 using System.Diagnostics;
-using DivCo.Cluster.Hardware;
 using DivCo.Formats;
 using DivCo.Platform;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Tests.Options;
 

@@ -1,5 +1,6 @@
 using System.Globalization;
 using DivCo.Cluster.Server;
+using DivCo.Workers;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;

@@ -7,6 +7,7 @@ using DivCo.Images;
 using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
+using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Trials;

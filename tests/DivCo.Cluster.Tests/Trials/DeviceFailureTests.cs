@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using DivCo.Cluster.Trials;
 using DivCo.Platform;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Tests.Trials;
 

@@ -1,3 +1,4 @@
+using DivCo.Engine.Checkpoints;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Evaluation;
 using DivCo.Training.Tests.Gan.Unpaired;

@@ -1,3 +1,4 @@
+using DivCo.Engine.Checkpoints;
 using DivCo.Engine.RandomNumbers;
 using DivCo.Engine.Training;
 using DivCo.Formats;

@@ -3,9 +3,8 @@ using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
-using DivCo.Cluster.Hardware;
 using DivCo.Formats;
+using DivCo.Workers;
 using Google.Protobuf;
 
 namespace DivCo.Cli.Commands;

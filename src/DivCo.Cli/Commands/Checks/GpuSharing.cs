@@ -5,7 +5,6 @@ using DivCo.Cli.Output;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Gan;
 
 namespace DivCo.Cli.Commands;
 

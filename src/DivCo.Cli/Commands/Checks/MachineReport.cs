@@ -1,12 +1,9 @@
 using System.CommandLine;
 using DivCo.Children;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
-using DivCo.Cluster.Hardware;
 using DivCo.Platform;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -121,7 +118,7 @@ internal static class MachineReport
         }
 
         var report = WayReport.ForInstalled(python, python.Cuda);
-        var runtime = new LocalPython();
+        var runtime = new LoopHalf();
         report = await report.TestAsync(driver.Gpus, gpu => runtime.TestAsync(gpu, _timeout, cancel));
         if (report.Working.Count > 1 && python.NcclProblem is { } problem)
         {

@@ -7,7 +7,7 @@ using DivCo.Formats;
 using DivCo.Images.Folders;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Gan;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,5 +1,4 @@
-using DivCo.Cluster.ChildProcesses;
-using DivCo.Cluster.Hardware;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

@@ -11,7 +11,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
+using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;

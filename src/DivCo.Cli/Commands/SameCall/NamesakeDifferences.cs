@@ -2,6 +2,7 @@ using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

@@ -8,6 +8,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

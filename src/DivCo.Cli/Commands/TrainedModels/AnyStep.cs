@@ -13,6 +13,7 @@ using DivCo.Engine.Training;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

@@ -2,12 +2,10 @@ using System.CommandLine;
 using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Cli.Connection;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Formats;
-using DivCo.Loops;
-using DivCo.Tasks.Gan;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
 using DivCo.Cli.Connection;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
@@ -9,10 +8,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Evaluation;
-using DivCo.Tasks.Gan;
-using DivCo.Tasks.Sampling;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

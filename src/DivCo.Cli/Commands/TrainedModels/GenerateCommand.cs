@@ -5,8 +5,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Gan;
-using DivCo.Tasks.Pictures;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using DivCo.Cli.Connection;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
@@ -10,11 +9,8 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Images.Folders;
-using DivCo.Loops;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Gan;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

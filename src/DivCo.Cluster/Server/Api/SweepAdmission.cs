@@ -6,7 +6,7 @@ using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Gan;
+using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;

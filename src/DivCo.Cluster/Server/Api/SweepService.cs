@@ -5,8 +5,8 @@ using DivCo.Cluster.Storage;
 using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
-using DivCo.Loops;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Grpc.Core;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -6,6 +6,7 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Sweeps;

@@ -8,9 +8,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Evaluation;
-using DivCo.Tasks.Gan;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Trials;
 

@@ -9,7 +9,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Evaluation;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Trials;
 

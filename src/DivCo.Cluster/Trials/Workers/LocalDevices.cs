@@ -1,10 +1,8 @@
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Devices;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Platform;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Trials;
 

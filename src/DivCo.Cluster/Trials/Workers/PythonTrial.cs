@@ -6,9 +6,9 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Engine.Training;
 using DivCo.Formats;
-using DivCo.Loops;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Trials;
 

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
 using DivCo.Children;
+using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Images.Packs;
 using DivCo.Platform;

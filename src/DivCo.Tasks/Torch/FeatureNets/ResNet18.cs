@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using DivCo.Tasks.Evaluation;
+using DivCo.Engine.Checkpoints;
 using DivCo.Tasks.Sampling;
 using static TorchSharp.torch;
 using static TorchSharp.torch.nn;

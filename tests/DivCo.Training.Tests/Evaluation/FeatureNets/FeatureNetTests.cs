@@ -1,6 +1,6 @@
 using DivCo.Children;
+using DivCo.Engine.Checkpoints;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Evaluation;
 using DivCo.Tasks.Evaluation.FeatureNets;
 using DivCo.Tasks.Sampling;
 

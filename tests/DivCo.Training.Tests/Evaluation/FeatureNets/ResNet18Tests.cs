@@ -1,4 +1,4 @@
-using DivCo.Tasks.Evaluation;
+using DivCo.Engine.Checkpoints;
 using DivCo.Tasks.Sampling;
 using DivCo.Tasks.Torch;
 using static TorchSharp.torch;

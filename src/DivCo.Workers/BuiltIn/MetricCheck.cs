@@ -1,0 +1,83 @@
+using DivCo.Api.V1;
+using DivCo.Children;
+using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Evaluation;
+
+namespace DivCo.Workers;
+
+/// <summary>Tries a sweep's own metrics and its networks for features in a child Python. A sweep without them starts none.</summary>
+internal static class MetricCheck
+{
+    /// <param name="file">A sweep whose code this user trusts.</param>
+    /// <param name="isThorough">False to skip a check of code that has passed before.</param>
+    /// <returns>The sweep file, with an error for each module that doesn't fit a trial.</returns>
+    public static SweepFile Run(SweepFile file, bool isThorough, CancellationToken cancel)
+    {
+        var complete = file.Resolved.Complete;
+        var trials = CheckedTrials.Select(file.Resolved);
+        var checks = trials.SelectMany(ListModules, (trial, module) => (Trial: trial, module.Path, module.Value));
+        HashSet<string> failed = [];
+        foreach (var (trial, path, value) in checks.Where(check => !failed.Contains(check.Value)))
+        {
+            var field = complete.Parameters.ContainsKey(path) ? $"parameters.{path}" : $"trial.{path}";
+            try
+            {
+                if (FindError(trial, path, value, isThorough, cancel) is { } error)
+                {
+                    failed.Add(value);
+                    file = file.With([new(field, error)], []);
+                }
+            }
+            catch (DatasetException)
+            {
+                failed.Add(value);
+                file = file.With([], [new(field, "wasn't checked, because its data can't be read on this machine")]);
+            }
+        }
+
+        return file;
+    }
+
+    /// <summary>Leaves out weights with a hash, because only a server has them.</summary>
+    private static IEnumerable<(string Path, string Value)> ListModules(TrialSpec trial)
+    {
+        var networks =
+            from one in UploadFields.ValuesIn(new() { Trial = trial })
+            where one.Field.StartsWith("trial.evaluation.", StringComparison.Ordinal)
+            where !(UploadFields.IsWeights(one.Value) && UploadFields.IsUpload(one.Value))
+            select (one.Field["trial.".Length..], one.Value);
+        return networks.Concat(trial.Metrics.Select(metric => ($"metrics.{metric.Key}", metric.Value)));
+    }
+
+    private static string? FindError(
+        TrialSpec trial,
+        string path,
+        string value,
+        bool isThorough,
+        CancellationToken cancel
+    )
+    {
+        var config = PythonStepCheck.Parse(trial);
+        var module = ModuleFile.Parse(value, BundleStore.LocateTrusted);
+        var dataRoot = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
+        var program = typeof(ModuleTest).Module.ModuleVersionId;
+        var key = $"{path} {TrialHash.CanonicalText(trial)}\n{ChildEnvironment.Python} {program}";
+
+        // A path doesn't stand for the content of its weights.
+        var mayBeKnown = !isThorough && !UploadFields.IsWeights(value);
+        if (mayBeKnown && CheckCache.Read<string>(key) is not null)
+        {
+            return null;
+        }
+
+        var error = ModuleTest.FindError(path, module, config, dataRoot, cancel);
+        if (error is null)
+        {
+            CheckCache.Write(key, "passed");
+        }
+
+        return error;
+    }
+}

@@ -1,0 +1,138 @@
+using DivCo.Api.V1;
+using DivCo.Formats;
+using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
+
+namespace DivCo.Workers;
+
+/// <summary>Checks a sweep's goal against its loop, as far as that's possible before the training. The first validation shows the rest.</summary>
+public static class GoalCheck
+{
+    private const int MostNames = 20;
+
+    private const string ValidationAdvice =
+        "name one of its results with its direction, as in goal={\"val_loss\": \"minimize\"}";
+
+    /// <summary>The names that mean a loop's whole loss: two keys of a dictionary, a single result, and Lightning's loss.</summary>
+    private static readonly string[] _losses = ["loss", "train_loss", "loss_training_step"];
+
+    /// <summary>Returns true for a search of own code that names no goal.</summary>
+    public static bool IsSearchWithoutGoal(ResolvedSpec spec) =>
+        TrainingWay.Of(spec.Given) == TrainingWay.Python && spec.Given.Goal.Count == 0 && IsSearch(spec.Complete);
+
+    /// <summary>Returns true if a complete spec can draw different trials, even if its limit allows only one for now.</summary>
+    public static bool IsSearch(SweepSpec complete) => TrialCount.CountDifferent(complete) != 1;
+
+    /// <summary>Returns the sweep file with the errors and the advice about its goal.</summary>
+    /// <param name="first">Null if no step has run.</param>
+    public static SweepFile Apply(SweepFile file, bool validates, FirstStep? first)
+    {
+        var complete = file.Resolved.Complete;
+        if (!validates)
+        {
+            file = file.With(GoalRules.CheckWithoutValidation(complete), []);
+        }
+
+        var hasPatience = file.Spec.EarlyTerminate is { HasPatience: true };
+        if (file.Spec.Goal.Count > 0)
+        {
+            return validates ? file : file.With(CheckNames(complete, first?.Curves), []);
+        }
+
+        if (validates && hasPatience)
+        {
+            var error =
+                $"would watch the training's loss, because the sweep has no goal; for your validation, {ValidationAdvice}";
+            return file.With([new("early_terminate.patience", error)], []);
+        }
+
+        var needsGoal = IsSearchWithoutGoal(file.Resolved) || (hasPatience && first is not null);
+        if (needsGoal && ExplainDoubt(validates, first) is { } doubt)
+        {
+            return Refuse(file, doubt);
+        }
+
+        var notice = validates
+            ? $"the sweep has no goal, so its result is the last checkpoint; for that of the best validation, {ValidationAdvice}"
+            : $"trials are ranked by {MetricNames.RecentLoss}, {KnownMetrics.Describe(MetricNames.RecentLoss)}; "
+                + $"to rank by your validation, pass validate= to divco.Loop, and {ValidationAdvice}";
+        return validates || needsGoal ? file with { StepSummary = [.. file.StepSummary, notice] } : file;
+    }
+
+    /// <summary>Returns the sweep file of a loop that this machine couldn't even create.</summary>
+    public static SweepFile RefuseIfUnknown(SweepFile file) =>
+        IsSearchWithoutGoal(file.Resolved) ? Refuse(file, ExplainDoubt(validates: false, first: null)!) : file;
+
+    /// <summary>Refuses an extension that turns a single training into a search without a goal. It runs no step that could show the loss.</summary>
+    /// <exception cref="CommandException">The extension does that.</exception>
+    public static void RequireForNewSearch(ResolvedSpec asked, SweepSpec stored)
+    {
+        if (IsSearchWithoutGoal(asked) && !IsSearch(stored))
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"{SweepGoal.Field}: is missing, and a search needs one; {FormatAdvice(MetricNames.RecentLoss)}"
+            );
+        }
+    }
+
+    private static SweepFile Refuse(SweepFile file, string doubt) =>
+        file with
+        {
+            Refusals = [new(SweepGoal.Field, $"is missing, and {doubt}")],
+        };
+
+    /// <summary>Returns why a loop's loss may not be what its search should optimise, with the line to add. Null if it clearly is.</summary>
+    private static string? ExplainDoubt(bool validates, FirstStep? first)
+    {
+        if (validates)
+        {
+            return $"divco can't know which result of your validation should rank the trials; {FormatAdvice("val_loss")}";
+        }
+
+        var ownName = first?.Curves.FirstOrDefault(_losses.Contains) ?? "NAME";
+        var ofTraining =
+            $"{FormatAdvice(ownName)}. For the mean of the first value over the last tenth of the steps, name {MetricNames.RecentLoss}";
+        return first switch
+        {
+            null => $"this machine couldn't run a step to see what your loop returns; {ofTraining}",
+            { Curves: [] } =>
+                $"your loop returns no number that could rank the trials; return its loss, or pass validate= to divco.Loop, and {FormatAdvice("val_loss")}",
+            { Optimizers: not 1 } =>
+                $"your loop has {first.Optimizers} optimizers, so none of its losses says which trial is best; pass validate= to divco.Loop, and {FormatAdvice("val_loss")}",
+            { Curves: [var name, ..] } when !_losses.Contains(name) =>
+                $"your loop returns {CountText.List([.. first.Curves], MostNames)}, of which the first isn't called loss; {ofTraining}",
+            _ => null,
+        };
+    }
+
+    private static string FormatAdvice(string name) =>
+        $"add the metric with its direction, as in goal={{\"{name}\": \"minimize\"}} (in a sweep file, goal: {{{name}: minimize}})";
+
+    private static IEnumerable<Violation> CheckNames(SweepSpec complete, IReadOnlyList<string>? curves)
+    {
+        if (curves is null)
+        {
+            yield break;
+        }
+
+        List<string> reported = curves.Count == 0 ? [] : [.. curves, MetricNames.RecentLoss];
+        foreach (var name in complete.Goal.Select(metric => metric.Name).Except([.. reported, MetricNames.SamplesPerS]))
+        {
+            var choice =
+                reported.Count == 0
+                    ? "it reports nothing"
+                    : $"choose one of {CountText.List(reported, MostNames)}{NearestKey.Suggest(name, reported)}";
+            yield return new(
+                SweepGoal.Field,
+                $"the module doesn't report {name}; {choice}. A loop must return its loss, from its first step on. "
+                    + "For a metric that only some steps compute, pass validate= to divco.Loop"
+                    + PythonStepFields.AdviseBuiltInGoal(name)
+            );
+        }
+    }
+
+    /// <summary>The facts from the rehearsal of a loop's first step.</summary>
+    /// <param name="Curves">The names of the values that it has returned.</param>
+    public sealed record FirstStep(IReadOnlyList<string> Curves, int Optimizers);
+}
