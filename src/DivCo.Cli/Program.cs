@@ -7,7 +7,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Platform;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 using Microsoft.Extensions.Configuration;
 
 ProcessSetup.DeleteDiagnosticFiles();
@@ -88,4 +88,4 @@ static void ClearKernelVariables(Terminal terminal)
     }
 }
 
-static void PrepareForLibtorch() => TorchRuntime.RestartIfNeeded();
+static void PrepareForLibtorch() => TrainingHalf.BuiltIn.PrepareProcess();

@@ -73,9 +73,8 @@ public sealed class PythonReplica : Replica
     /// <summary>The most main memory that the children have had.</summary>
     public long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
 
-    /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
     /// <remarks>Each run creates the untrained state of several shards anew.</remarks>
-    public bool HasWholeState => !_state.IsSharded || (_state.HasFiles && HasTrained);
+    public override bool HasWholeState => !_state.IsSharded || (_state.HasFiles && HasTrained);
 
     /// <summary>Number of the shards that run on this device.</summary>
     public int ChildCount => Python.Group.Children.Count;
@@ -105,6 +104,11 @@ public sealed class PythonReplica : Replica
     private bool HasTrained => Step > 0;
 
     private bool WaitsForShards => _state.IsSharded && !_hasShards;
+
+    public override long EstimateHostBytes() => PeakChildBytes;
+
+    public override void CheckMemory(int workers, int? allWorkers) =>
+        (Memory with { AllWorkers = allWorkers }).ThrowIfAbove(HostMemory.JobBytes, workers);
 
     /// <summary>Returns a text for each library that a call has seen in another version, such as "torch 2.10.0 instead of 2.11.0".</summary>
     public IReadOnlyList<string> CompareLibraries(StepObservations call) =>

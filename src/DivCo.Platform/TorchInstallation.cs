@@ -26,7 +26,7 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
         + "import importlib.util as u; s = u.find_spec('torch'); print(s.submodule_search_locations[0] if s else '')";
     private const int BindNow = 2;
 
-    // TorchSharp's native library was compiled with the headers of this version, and this folder's classes rely on its internals.
+    // TorchSharp's native library was compiled with the headers of this version, and the classes in DivCo.Tasks/Torch rely on its internals.
     private static readonly Version _builtFor = new(2, 10);
     private static readonly TimeSpan _pythonTimeout = TimeSpan.FromSeconds(20);
 

@@ -5,71 +5,20 @@ using DivCo.Collectives.Exchange;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;
 using DivCo.Formats;
-using DivCo.Loops;
 using DivCo.Platform;
-using DivCo.Sweeps.Search;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Workers;
 
 /// <summary>Measures the time of a step on one device of this machine. It trains for some seconds in the same way as a server.</summary>
-internal static class StepMeasurement
+public static class StepTimer
 {
     /// <summary>Fewest steps of a measurement. The first ones are much slower: libtorch chooses kernels and allocates memory, and a child audits them.</summary>
     private const int FewestSteps = 4;
 
-    /// <summary>Returns the seconds of a step of the sweep's first trial. If the training fails, prints the reason and returns null.</summary>
-    /// <param name="results">The results folder, which knows the GPUs of other runs. Null for the usual one.</param>
-    public static async Task<double?> MeasureAsync(
-        ResolvedSpec resolved,
-        int seconds,
-        string? results,
-        Terminal terminal,
-        CancellationToken cancel
-    )
-    {
-        var spec = resolved.Complete;
-        var first = SearchMethods
-            .Get(spec.Method)
-            .Method.Next(
-                SweepSpace.Create(spec),
-                new SearchResults(spec.Seed, 0, [], []),
-                new Draws(spec.Seed, 0, "search")
-            );
-        var trial = SweepDefaults.Resolve(spec, first.Parameters);
-        var runtime = TrainingWay.Of(trial).Runtime;
-        try
-        {
-            var (slots, _, error) = await LocalMachine.FindAsync(ChooseDevices(spec), cancel, runtime);
-            if (slots.Count == 0)
-            {
-                throw new TorchUnusableException(error ?? "this machine has no device to train on");
-            }
-
-            var time = TimeSpan.FromSeconds(seconds);
-            return await new CheckDevice(results, runtime, terminal, cancel).RunAsync(slots, (gpu, stop) =>
-                Run(trial, spec.Resources, time, slots.First(slot => slot.Gpu == gpu), stop)
-            );
-        }
-        catch (Exception e) when (Invocation.IsExpected(e))
-        {
-            Invocation.WriteErrors(e, terminal);
-            return null;
-        }
-    }
-
-    /// <summary>Trials with several threads only train on CPUs.</summary>
-    private static DeviceChoice ChooseDevices(SweepSpec spec) =>
-        WorkerCount.FindMostThreads(spec) > 1
-            ? DeviceChoice.All.Resolve(gpus: 0, Environment.ProcessorCount)
-            : DeviceChoice.All;
-
     /// <summary>Trains for the given time, and measures the second half of the steps. Until then, .NET still compiles.</summary>
-    public static double Run(
-        TrialSpec trial,
-        Resources resources,
-        TimeSpan time,
-        DeviceSlot slot,
+    /// <param name="locate">Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</param>
+    public static double Run(TrialSpec trial, Resources resources, TimeSpan time, DeviceSlot slot, Func<string, string> locate,
         CancellationToken cancel
     )
     {
@@ -81,13 +30,9 @@ internal static class StepMeasurement
         var folder = Directory.CreateTempSubdirectory("divco-measure-").FullName;
         try
         {
-            using var replica = CreateReplica(trial, resources, slot, cancel);
-            var seconds = Measure(replica, trial, time, folder, cancel);
-
-            // Only some of the shards have trained.
-            return replica is PythonReplica { Memory.Shards: > 1 } sharded
-                ? seconds * sharded.Memory.Shards / sharded.ChildCount
-                : seconds;
+            var half = TrainingHalf.Of(trial);
+            using var replica = CreateReplica(half, TrainingConfig.Parse(trial, locate), resources, slot.Gpu, cancel);
+            return half.EstimateStepSeconds(replica, Measure(replica, trial, time, folder, cancel));
         }
         finally
         {
@@ -95,27 +40,21 @@ internal static class StepMeasurement
         }
     }
 
-    private static Replica CreateReplica(
-        TrialSpec trial,
-        Resources resources,
-        DeviceSlot slot,
-        CancellationToken cancel
-    )
+    private static Replica CreateReplica(TrainingHalf half, TrainingConfig parsed, Resources resources, Gpu? gpu, CancellationToken cancel)
     {
-        var parsed = PythonStepCheck.Parse(trial);
         var config = parsed with
         {
-            Steps = Math.Max(trial.Steps, FewestSteps),
+            Steps = Math.Max(parsed.Spec.Steps, FewestSteps),
             ReportEvery = 1,
             CheckpointEvery = int.MaxValue,
         };
-        var runtime = TrainingHalf.Of(TrainingWay.Of(trial));
-        runtime.CheckMemory(config, slot.Gpu);
-        var rows = PythonStepCheck.OpenRows(config, trial);
-        return runtime.OpenToMeasure(slot.Gpu).CreateReplica(config, rows, resources, recording: null, cancel);
+        half.CheckMemory(config, gpu?.MemoryBytes);
+        var images = half.OpenTrainingImages(config);
+        return half.OpenToMeasure(gpu).CreateReplica(config, images, resources, recording: null, cancel);
     }
 
-    private static double Measure(
+    /// <summary>Returns the seconds of each step in the second half of a training.</summary>
+    private static IEnumerable<double> Measure(
         Replica replica,
         TrialSpec trial,
         TimeSpan time,
@@ -146,11 +85,8 @@ internal static class StepMeasurement
             cancel
         );
         var steps = ends.Count / 2;
-        var durations = ends.Zip(ends.Skip(1), Stopwatch.GetElapsedTime)
+        return ends.Zip(ends.Skip(1), Stopwatch.GetElapsedTime)
             .TakeLast(steps)
             .Select(one => one.TotalSeconds);
-
-        // The slowest step of a child is probably one with an audit, and these soon become rare.
-        return trial.HasModule ? durations.Order().SkipLast(1).Average() : durations.Average();
     }
 }

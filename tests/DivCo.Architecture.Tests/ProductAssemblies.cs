@@ -19,6 +19,7 @@ internal static class ProductAssemblies
         Assembly.Load("DivCo.Children"),
         Assembly.Load("DivCo.Tasks"),
         Assembly.Load("DivCo.Loops"),
+        Assembly.Load("DivCo.Workers"),
         Assembly.Load("DivCo.Board"),
         Assembly.Load("DivCo.Cluster"),
         Assembly.Load("DivCo.Client"),

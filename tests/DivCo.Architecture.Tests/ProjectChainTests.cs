@@ -23,7 +23,8 @@ public sealed partial class ProjectChainTests
         ["Children"] = ["Engine"],
         ["Tasks"] = ["Children", "Images", "Losses"],
         ["Loops"] = ["Children"],
-        ["Cluster"] = ["Board", "Loops", "Tasks"],
+        ["Workers"] = ["Loops", "Tasks"],
+        ["Cluster"] = ["Board", "Workers"],
         ["Cli"] = ["Cluster", "Submit"],
     };
 
@@ -63,6 +64,18 @@ public sealed partial class ProjectChainTests
             where project.GetReferencedAssemblies().Any(reference => reference.Name == "TorchSharp")
             select project.GetName().Name;
         Assert.Equal(["DivCo.Losses", "DivCo.Tasks"], users.Order());
+    }
+
+    [Theory]
+    [InlineData("DivCo.Tasks")]
+    [InlineData("DivCo.Loops")]
+    public void Only_the_workers_use_a_half(string half)
+    {
+        var users =
+            from project in ProductAssemblies.All
+            where project.GetReferencedAssemblies().Any(reference => reference.Name == half)
+            select project.GetName().Name;
+        Assert.Equal(["DivCo.Workers"], users);
     }
 
     private static string NameProject(string file) => Path.GetFileNameWithoutExtension(file)["DivCo.".Length..];

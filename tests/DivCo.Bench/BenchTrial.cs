@@ -19,9 +19,9 @@ internal sealed record BenchTrial(TrialSpec Spec, TrainingConfig Config, Dataset
     /// <exception cref="CommandException">The device doesn't exist, or can't be used.</exception>
     public static ComputeDevice PlaceOn(DeviceChoice choice)
     {
-        var (devices, _, error) = DeviceSlot.FindOnThisMachine(choice);
+        var (devices, _, error) = TrainingHalf.BuiltIn.FindDevices(choice);
         return error is null
-            ? LocalDevices.PlaceOf(devices[0])
+            ? LibtorchDevice.Open(devices[0].Gpu).Compute
             : throw new CommandException(ExitCode.Usage, $"--devices {choice}: {error}");
     }
 

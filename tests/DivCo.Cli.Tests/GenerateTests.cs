@@ -3,9 +3,9 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Api.V1;
 using DivCo.Cli.Commands;
-using DivCo.Cli.Output;
 using DivCo.Formats;
 using DivCo.Tasks.Gan;
+using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;
 using SkiaSharp;
 
@@ -182,11 +182,11 @@ public sealed class GenerateTests : IDisposable
     [Fact]
     public void A_name_is_never_taken_for_a_position()
     {
-        Assert.Throws<CommandException>(() => ConditionNames.Resolve("1", ["-1", "0.5"], 2));
+        Assert.Throws<UsageException>(() => ConditionNames.Resolve("1", ["-1", "0.5"], 2));
         string[] numbered = ["1", "10", "2"];
         Assert.Equal([2], ConditionNames.Resolve("2", numbered, 3));
         Assert.Equal("2", ConditionNames.FileNameOf(1, "2"));
-        Assert.Throws<CommandException>(() => ConditionNames.Resolve("0", numbered, 3));
+        Assert.Throws<UsageException>(() => ConditionNames.Resolve("0", numbered, 3));
         Assert.Equal([1], ConditionNames.Resolve("cat", ["Cat", "cat"], 2));
         Assert.Equal([1], ConditionNames.Resolve("1", ["cat", "dog"], 2));
         Assert.Equal([1], ConditionNames.Resolve("all", ["none", "all"], 2));

@@ -80,7 +80,10 @@ internal static class ExtendCommand
         if (asked is not null)
         {
             asked = ResolvedSpec.Of(StoredChoices.Keep(asked.Given, before.Spec));
-            GoalCheck.RequireForNewSearch(asked, before.Spec);
+            if (GoalCheck.CheckNewSearch(asked, before.Spec) is { } error)
+            {
+                throw new CommandException(ExitCode.Usage, error);
+            }
         }
 
         if (connection.Folder is not null)

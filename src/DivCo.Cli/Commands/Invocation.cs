@@ -10,6 +10,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -93,7 +94,7 @@ internal sealed class Invocation(Terminal terminal)
                     ExitCode.Usage,
                     $"{Arguments.Networks.Name} {folder}: expected the folder that has the .dll of your project"
                 );
-            Environment.SetEnvironmentVariable(NetworkFolder.Variable, path);
+            Environment.SetEnvironmentVariable(BuiltInHalf.NetworksVariable, path);
         }
     }
 

@@ -115,7 +115,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
             cancel
         );
         _devices = devices;
-        var sharing = MayShareGpus(planned) ? await GpuSharing.PlanAsync(planned, devices[0], terminal, cancel) : null;
+        var sharing = MayShareGpus ? await GpuSharing.PlanAsync(planned, devices[0], terminal, cancel) : null;
         List<Gpu> used = [];
         var options = devices.Select(
             (each, i) =>
@@ -148,16 +148,12 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
 
     private bool ChoosesGpus => _machine.Gpus.Count > 0 && run.Options.Devices is null;
 
+    /// <summary>True on GPUs, unless the user has listed the devices or the processes.</summary>
+    private bool MayShareGpus => _machine.Gpus.Count > 0 && run.Options.Devices is not { IsDefinite: true } && _processes == 1;
+
     /// <summary>Returns true if the server only gets the GPUs that it needs, so that it may need others after a fault.</summary>
     private bool ChoosesAtEachStart(SweepSpec planned) =>
-        ChoosesGpus && _processes == 1 && TrainingHalf.Of(TrainingWay.Of(planned)).OccupiesIdleGpus;
-
-    /// <summary>Returns true for a built-in task on GPUs, unless the user has listed the devices or the processes.</summary>
-    private bool MayShareGpus(SweepSpec planned) =>
-        _machine.Gpus.Count > 0
-        && run.Options.Devices is not { IsDefinite: true }
-        && _processes == 1
-        && TrainingWay.Of(planned).Runtime == TrialRuntime.Libtorch;
+        ChoosesGpus && _processes == 1 && TrainingHalf.Of(planned).OccupiesIdleGpus;
 
     private IReadOnlyList<DeviceChoice> ChooseDevices(SweepSpec planned)
     {
@@ -214,7 +210,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
         var areAllTaken =
             given is { DependsOnGpus: true }
             || (
-                _processes == 1 && machine.Gpus.Count > 0 && !TrainingHalf.Of(TrainingWay.Of(complete)).OccupiesIdleGpus
+                _processes == 1 && machine.Gpus.Count > 0 && !TrainingHalf.Of(complete).OccupiesIdleGpus
             );
         return DeviceAssignment.Assign(
             machine,

@@ -109,7 +109,7 @@ internal sealed class RunCommand(
         if (written.Errors.Count == 0)
         {
             await checkMachine(DeviceAssignment.Complete(written.Resolved));
-            if (beforeSlowCheck is not null && TrainingHalf.Of(TrainingWay.Of(written.Spec)).HasSlowCheck)
+            if (beforeSlowCheck is not null && TrainingHalf.Of(written.Spec).HasSlowCheck)
             {
                 await beforeSlowCheck(written.Resolved, await findEarlier());
             }
@@ -151,8 +151,9 @@ internal sealed class RunCommand(
 
     private async Task<SweepFile> CheckCodeAsync(SweepFile written)
     {
-        var check = new PythonStepCheck(Options.Devices ?? DeviceChoice.All, terminal, cancel)
+        var check = new CodeCheck(terminal, cancel)
         {
+            Devices = Options.Devices ?? DeviceChoice.All,
             Instructions = Instructions,
             KeepsChild = SlurmJob.Current is not { Tasks: > 1 }, // otherwise, another task may get its GPU
             Results = Options.Results,

@@ -6,7 +6,6 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
 using DivCo.Sweeps;
-using DivCo.Workers;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -21,13 +20,14 @@ internal static class SweepCommands
     {
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         var file = source.Resolve();
-        file = file.Errors.Count == 0 ? await PythonStepCheck.ObserveAsync(file, terminal, cancel) : file;
+        var check = new CodeCheck(terminal, cancel);
+        file = await check.ObserveAsync(file);
         SpecInput.Read(file, terminal);
         using var connection = NearestServer.Connect(arguments, cancel);
         source = await new SweepFinder(source, connection, terminal, cancel).KeepSplitAsync();
         if (source.Continued is { Trial.Dataset.HoldOut: false })
         {
-            file = await PythonStepCheck.ObserveAsync(source.Resolve(), terminal, cancel);
+            file = await check.ObserveAsync(source.Resolve());
         }
 
         // The client chooses the id, not the server, so that a repeated call can't create a second sweep.

@@ -7,7 +7,6 @@ using DivCo.Cli.Verification;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -24,7 +23,7 @@ internal static class VerifyCommand
         file = file.RequireFolders();
         if (file.Errors.Count == 0 && EpochFields.LackRows(file.Spec))
         {
-            file = await PythonStepCheck.ObserveAsync(file, terminal, cancel);
+            file = await new CodeCheck(terminal, cancel).ObserveAsync(file);
         }
 
         var spec = SpecInput.Read(file, terminal).Given.Clone();

@@ -4,8 +4,8 @@ using DivCo.Cluster.Results;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Images.Packs;
-using DivCo.Loops;
 using DivCo.Submit;
+using DivCo.Workers;
 using Google.Protobuf;
 using Grpc.Core;
 
@@ -60,7 +60,7 @@ internal sealed class Transfer : ClusterFiles
         var sweep = new SweepFolder(to);
         try
         {
-            if (PythonCheckpoint.Exists(checkpoint) && !File.Exists(sweep.Reads))
+            if (LoopHalf.HasCheckpoint(checkpoint) && !File.Exists(sweep.Reads))
             {
                 await DownloadAsync(id, Path.GetFileName(sweep.Reads), to);
             }

@@ -67,7 +67,7 @@ internal static class LocalMachine
     /// <summary>Returns the first device of a choice, for a command that computes by itself. With <c>all</c>, that's a GPU if there is one.</summary>
     /// <exception cref="CommandException">The choice requires GPUs that are missing or can't be used.</exception>
     /// <exception cref="TorchUnusableException">libtorch can't be loaded, or can't use the GPU.</exception>
-    public static async Task<ComputeDevice> OpenDeviceAsync(
+    public static async Task<LibtorchDevice> OpenDeviceAsync(
         DeviceChoice choice,
         Terminal terminal,
         CancellationToken cancel
@@ -75,14 +75,14 @@ internal static class LocalMachine
     {
         var first = (await ResolveDevicesAsync(choice, terminal, cancel)).Take(1);
         return await Computation.RunAsync(
-            () => DeviceSlot.FindOnThisMachine(first).Devices[0].Gpu?.Open() ?? ComputeDevice.Cpu,
+            () => LibtorchDevice.Open(TrainingHalf.BuiltIn.FindDevices(first).Devices[0].Gpu),
             cancel
         );
     }
 
     /// <summary>Returns the first of some resolved devices. Null for the CPU.</summary>
     public static Gpu? FindFirstGpu(DeviceChoice devices, TrialRuntime runtime) =>
-        DeviceSlot.FindOnThisMachine(devices.Take(1), runtime).Devices[0].Gpu;
+        TrainingHalf.Of(runtime).FindDevices(devices.Take(1)).Devices[0].Gpu;
 
     /// <summary>Opens the first of some resolved devices for training.</summary>
     public static Task<OpenedDevice> OpenFirstAsync(
@@ -157,7 +157,7 @@ internal static class LocalMachine
     {
         try
         {
-            return await Task.Run(() => DeviceSlot.FindOnThisMachine(choice, runtime), cancel)
+            return await Task.Run(() => TrainingHalf.Of(runtime).FindDevices(choice), cancel)
                 .WaitAsync(_timeout, cancel);
         }
         catch (TimeoutException)

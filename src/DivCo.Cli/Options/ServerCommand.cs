@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Options;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Options;
 
@@ -9,7 +10,7 @@ namespace DivCo.Cli.Options;
 internal sealed class ServerCommand(string name, Predicate<ParseResult> computes, string description)
     : Subcommand(name, computes, description, IsPythonOnly)
 {
-    public const string PythonOnly = "--python-only";
+    public const string PythonOnly = LoopHalf.ServerOption;
 
     /// <summary>Adds an option for each setting. That loads the server's code, so call it only if the user chose this command.</summary>
     public void AddSettings()

@@ -42,13 +42,6 @@ internal sealed record BareNames(YamlTree Settings)
     public static bool MayExplain(Finding error) =>
         error.Field.Split('.', 2) is [Parameters or Trial, var path] && !PythonStepFields.HasMeaning(path);
 
-    public static Violation DescribeAmbiguity(string name) =>
-        new(
-            $"{Parameters}.{name}",
-            $"is both an argument of the module and a setting of divco; to search the argument, write {ArgumentValue.Group}.{name}. "
-                + $"To search the setting, also give {ArgumentValue.Group}.{name} a value"
-        );
-
     /// <summary>Returns the arguments that all steps of a sweep have. None before the steps are packed.</summary>
     /// <param name="packedSteps">The values that replace those that name code.</param>
     public static HashSet<string> ListArguments(YamlTree settings, IReadOnlyDictionary<string, string> packedSteps)
@@ -76,7 +69,7 @@ internal sealed record BareNames(YamlTree Settings)
         // With a DataLoader, batch_size can only mean the argument. The check of the step refuses it for other data.
         if (isField && name != BatchSize)
         {
-            return this with { Errors = [.. Errors, DescribeAmbiguity(name)] };
+            return this with { Errors = [.. Errors, PythonStepFields.DescribeAmbiguity(name)] };
         }
 
         var moved = Move(name, search, [Spec, Parameters, name], [Spec, Parameters, $"{ArgumentValue.Group}.{name}"]);

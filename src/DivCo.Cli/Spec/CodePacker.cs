@@ -43,7 +43,7 @@ internal static class CodePacker
                 ? draft.ReplaceStep(step, packed)
                 : draft with
                 {
-                    Errors = [.. draft.Errors, file.Locate(SplitField(answer.Error!, field))],
+                    Errors = [.. draft.Errors, file.Locate(Violation.Parse(answer.Error!, field))],
                 };
         }
 
@@ -102,13 +102,6 @@ internal static class CodePacker
 
     /// <summary>Returns true for a field whose errors may vanish once the step's attribute <c>goal</c> is known.</summary>
     private static bool IsAboutGoal(string field) => field == SweepGoal.Field;
-
-    /// <summary>Converts a message that may start with a field of the trial.</summary>
-    /// <param name="otherwise">The field of a message that names none.</param>
-    public static Violation SplitField(string message, string otherwise) =>
-        message.Split(": ", 2) is [var field, var rest] && field.StartsWith("trial.", StringComparison.Ordinal)
-            ? new(field, rest)
-            : new(otherwise, message);
 
     private static string GetFolder(string file) => Path.GetDirectoryName(Path.GetFullPath(file))!;
 

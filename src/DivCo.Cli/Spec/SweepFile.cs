@@ -4,6 +4,7 @@ using DivCo.Cli.Output;
 using DivCo.Formats;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Spec;
 
@@ -25,19 +26,19 @@ internal sealed record SweepFile(
     /// <summary>The fields of the trial whose values divco chose, by path, such as <c>optimizer.lr</c>.</summary>
     public IReadOnlyDictionary<string, string> Suggestions { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>Lines that say how the sweep's step is trained. Empty until a child has opened it.</summary>
+    /// <inheritdoc cref="CheckedSweep.StepSummary"/>
     public IReadOnlyList<string> StepSummary { get; init; } = [];
 
-    /// <summary>True if a check has seen that the loop has a validation.</summary>
+    /// <inheritdoc cref="CheckedSweep.Validates"/>
     public bool Validates { get; init; }
 
-    /// <summary>The errors that only keep a new sweep from starting. A sweep that exists goes on despite them.</summary>
+    /// <inheritdoc cref="CheckedSweep.Refusals"/>
     public IReadOnlyList<Violation> Refusals { get; init; } = [];
 
-    /// <summary>The facts by which the sweep's steps are compared with those of an earlier call. Null for a built-in task, and before the check.</summary>
+    /// <inheritdoc cref="CheckedSweep.Observations"/>
     public StepObservations? Observations { get; init; }
 
-    /// <summary>The searched arguments of the step that the user has named without <c>arguments</c>.</summary>
+    /// <inheritdoc cref="CheckedSweep.BareNames"/>
     public IReadOnlyList<string> BareNames { get; init; } = [];
 
     /// <summary>Reads and checks the file, and finds all errors at once. If the file isn't text, reports a single error, in line 1.</summary>
@@ -93,6 +94,28 @@ internal sealed record SweepFile(
         {
             Errors = SweepFileReader.InOrder(Errors.Concat(errors.Select(Locate))),
             Warnings = [.. Warnings, .. warnings.Select(Locate)],
+        };
+
+    /// <summary>Returns what a half needs to check a file without errors.</summary>
+    public CheckedSweep BeginCheck() =>
+        new(Resolved)
+        {
+            Refusals = Refusals,
+            StepSummary = StepSummary,
+            Validates = Validates,
+            Observations = Observations,
+            BareNames = BareNames,
+        };
+
+    /// <summary>Returns a copy with the results of a check that has started with <see cref="BeginCheck"/>.</summary>
+    public SweepFile With(CheckedSweep result) =>
+        With(result.Errors, result.Warnings) with
+        {
+            Resolved = result.Resolved,
+            Refusals = result.Refusals,
+            StepSummary = result.StepSummary,
+            Validates = result.Validates,
+            Observations = result.Observations,
         };
 
     /// <inheritdoc cref="SweepFileReader.Locate"/>

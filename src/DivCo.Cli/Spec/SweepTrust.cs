@@ -61,7 +61,7 @@ internal static class SweepTrust
         {
             var trials = new DecisionFile(sweep, NullLogger.Instance).Read()?.ListCodeInputs(SweepCall.Read(sweep))
                 ?? [];
-            Trust.User.Add([.. CodeInput.List(spec), .. trials, .. PythonStepInputs.ListStored(sweep)]);
+            Trust.User.Add([.. CodeInput.List(spec), .. trials, .. LoopHalf.ListStored(sweep)]);
         }
     }
 
@@ -76,7 +76,7 @@ internal static class SweepTrust
     /// <summary>Trusts the state of a checkpoint if the command line has --trust-code.</summary>
     public static void AcceptState(string checkpoint, ParseResult arguments)
     {
-        if (arguments.GetValue(Arguments.TrustCode) && PythonCheckpoint.FindState(checkpoint) is { } state)
+        if (arguments.GetValue(Arguments.TrustCode) && TrainingHalf.Loop.FindState(checkpoint) is { } state)
         {
             Trust.User.Add([state]);
         }

@@ -221,7 +221,7 @@ internal static class ServerOptionsRules
             return ([], null);
         }
 
-        var (devices, unused, error) = isForHere ? DeviceSlot.FindOnThisMachine(choice, runtime) : new FoundDevices([]);
+        var (devices, unused, error) = isForHere ? TrainingHalf.Of(runtime).FindDevices(choice) : new FoundDevices([]);
         if (error is not null)
         {
             configuration.AddError(nameof(ServerSettings.Devices), error);

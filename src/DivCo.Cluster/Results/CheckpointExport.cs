@@ -2,7 +2,7 @@ using System.Text;
 using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Gan;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Results;
 
@@ -39,16 +39,9 @@ internal static class CheckpointExport
                 TrialFile.Read(new StreamReader(file, Encoding.UTF8).ReadToEnd())
             )
             : null;
-        if (trial is not { HasModule: false } || SweepSpecRules.CheckResolved(trial).Count > 0)
-        {
-            throw new CheckpointException(
-                CheckpointFault.Foreign,
-                checkpoint,
-                "isn't from a built-in task of this version; download it, and use divco export"
-            );
-        }
-
-        var config = manifest.KeepPreparation(TrainingConfig.Parse(trial, locate: _ => ""));
-        return ModelExport.Write(config, checkpoint, manifest, folder);
+        var files = trial is not null && SweepSpecRules.CheckResolved(trial).Count == 0
+            ? TrainingHalf.Of(trial).ExportOnServer(trial, checkpoint, manifest, folder)
+            : null;
+        return files ?? throw new CheckpointException(CheckpointFault.Foreign, checkpoint, "isn't from a built-in task of this version; download it, and use divco export");
     }
 }

@@ -1,7 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
 using DivCo.Formats;
-using DivCo.Tasks.Pictures;
+using DivCo.Workers;
 using Google.Protobuf;
 using Google.Protobuf.WellKnownTypes;
 using Grpc.Core;
@@ -91,26 +91,13 @@ internal sealed class TrialFiles(TrialId id, TrialFolders folders)
             );
         try
         {
-            var (ending, bytes) = SelectPart(File.ReadAllBytes(sample.Path), request);
+            var (ending, bytes) = StoredPicture.SelectPart(File.ReadAllBytes(sample.Path), request);
             return new() { File = Path.ChangeExtension(sample.Name, ending), Data = ByteString.CopyFrom(bytes.Span) };
         }
         catch (InvalidDataException e)
         {
             throw new RpcException(new Status(StatusCode.NotFound, $"{id}, {sample.Name}: {e.Message}"));
         }
-    }
-
-    /// <exception cref="InvalidDataException">The file doesn't have this part.</exception>
-    private static (string Ending, ReadOnlyMemory<byte> Bytes) SelectPart(byte[] file, DownloadSampleRequest request)
-    {
-        var picture = PictureFile.Parse(file);
-        return request.Part switch
-        {
-            SamplePart.Thumbnail => (".webp", Thumbnail.Create(picture)),
-            SamplePart.Rows => (".json", picture.EncodeRows()),
-            SamplePart.Unspecified => (".png", file),
-            _ => throw new InvalidDataException($"this server doesn't know the part {request.Part} of a picture"),
-        };
     }
 
     private IReadOnlyList<TrialSkip> ReadSkips()

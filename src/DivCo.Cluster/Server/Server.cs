@@ -10,6 +10,7 @@ using DivCo.Collectives.Exchange;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Microsoft.AspNetCore.Connections;
 
 namespace DivCo.Cluster.Server;
@@ -149,7 +150,7 @@ internal static class Server
         if (options is { Devices.Count: > 0, Simulation: null, WithoutLibtorch: null })
         {
             progress.Begin($"loading {TorchInstallation.Current}");
-            await TorchRuntime.InitialiseAsync();
+            await BuiltInHalf.LoadLibtorchAsync();
             progress.Begin(CreatingServices);
         }
     }

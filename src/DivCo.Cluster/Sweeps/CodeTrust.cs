@@ -12,7 +12,7 @@ internal sealed class CodeTrust(SweepFolder folder, SweepRecord record, Trust tr
     {
         var state = record.State;
         return Task.Run(() =>
-            trust.Add([.. state.ListCodeInputs(SweepCall.Read(folder)), .. PythonStepInputs.ListStored(folder)])
+            trust.Add([.. state.ListCodeInputs(SweepCall.Read(folder)), .. LoopHalf.ListStored(folder)])
         );
     }
 

@@ -96,6 +96,12 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <inheritdoc cref="CheckpointManifest.StateDict"/>
     public virtual IReadOnlyList<StateDictEntry>? StateDict => null;
 
+    /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
+    public virtual bool HasWholeState => true;
+
+    /// <summary>Why the training waits for its data. Null if no reason is known.</summary>
+    public virtual string? DataWarning => null;
+
     /// <summary>The versions of the libraries that a loop has imported. Empty for a built-in task, whose hardware class names its libraries.</summary>
     protected IReadOnlyDictionary<string, string> Libraries { get; set; } = new Dictionary<string, string>();
 
@@ -109,6 +115,20 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// number of updates have the same hash, whether they computed, loaded or received the state.
     /// </summary>
     public abstract string Sha256();
+
+    /// <summary>Returns the main memory that another worker of this trial would take.</summary>
+    public abstract long EstimateHostBytes();
+
+    /// <summary>Throws if this replica's measured memory shows that the machine can't hold so many.</summary>
+    /// <param name="workers">The number of the trial's workers on this machine.</param>
+    /// <param name="allWorkers">Their number on all machines. Null if it may change.</param>
+    public virtual void CheckMemory(int workers, int? allWorkers) { }
+
+    /// <summary>
+    /// Returns to the last complete step, for a GPU that has run short of memory and can't finish the current one. Returns true if the replica then
+    /// has trained steps that it hasn't loaded from a checkpoint.
+    /// </summary>
+    public virtual bool ReturnToCompleteStep() => false;
 
     /// <summary>Loads the state of a checkpoint.</summary>
     /// <param name="path">The checkpoint's full path, or its name in <paramref name="checkpoints"/>.</param>

@@ -58,6 +58,8 @@ public sealed class BuiltInReplica : Replica
 
     public override long Updates => _state.Updates;
 
+    public override string? DataWarning => Dataset.Warning;
+
     /// <summary>The networks of the trial's evaluation, which all runs share. Null until a run opens them.</summary>
     internal Evaluator? Evaluator { get; set; }
 
@@ -70,11 +72,9 @@ public sealed class BuiltInReplica : Replica
 
     public override string Sha256() => EnsureState().Canonical.Sha256(Updates);
 
-    /// <summary>
-    /// Returns to the last complete step, for a GPU that has run short of memory and can't finish the current one. Returns true if the replica then
-    /// has trained steps that it hasn't loaded from a checkpoint.
-    /// </summary>
-    public bool ReturnToCompleteStep() => _state.TryUndoStep() && !IsLoaded && _state.ReadHistory().HasUpdates;
+    public override bool ReturnToCompleteStep() => _state.TryUndoStep() && !IsLoaded && _state.ReadHistory().HasUpdates;
+
+    public override long EstimateHostBytes() => Device.Gpu is null ? Memory.CpuBytes() : Memory.StateBytes;
 
     public override IStepRunner OpenSteps(TrainingRun run)
     {

@@ -10,13 +10,12 @@ namespace DivCo.Workers;
 /// <summary>Tries a sweep's own metrics and its networks for features in a child Python. A sweep without them starts none.</summary>
 internal static class MetricCheck
 {
-    /// <param name="file">A sweep whose code this user trusts.</param>
-    /// <param name="isThorough">False to skip a check of code that has passed before.</param>
-    /// <returns>The sweep file, with an error for each module that doesn't fit a trial.</returns>
-    public static SweepFile Run(SweepFile file, bool isThorough, CancellationToken cancel)
+    /// <param name="sweep">A sweep whose code this user trusts.</param>
+    /// <returns>The sweep, with an error for each module that doesn't fit a trial.</returns>
+    public static CheckedSweep Run(CheckedSweep sweep, ICheckHost host, CancellationToken cancel)
     {
-        var complete = file.Resolved.Complete;
-        var trials = CheckedTrials.Select(file.Resolved);
+        var complete = sweep.Resolved.Complete;
+        var trials = CheckedTrials.Select(sweep.Resolved);
         var checks = trials.SelectMany(ListModules, (trial, module) => (Trial: trial, module.Path, module.Value));
         HashSet<string> failed = [];
         foreach (var (trial, path, value) in checks.Where(check => !failed.Contains(check.Value)))
@@ -24,20 +23,20 @@ internal static class MetricCheck
             var field = complete.Parameters.ContainsKey(path) ? $"parameters.{path}" : $"trial.{path}";
             try
             {
-                if (FindError(trial, path, value, isThorough, cancel) is { } error)
+                if (FindError(trial, path, value, host, cancel) is { } error)
                 {
                     failed.Add(value);
-                    file = file.With([new(field, error)], []);
+                    sweep = sweep.With([new(field, error)], []);
                 }
             }
             catch (DatasetException)
             {
                 failed.Add(value);
-                file = file.With([], [new(field, "wasn't checked, because its data can't be read on this machine")]);
+                sweep = sweep.With([], [new(field, "wasn't checked, because its data can't be read on this machine")]);
             }
         }
 
-        return file;
+        return sweep;
     }
 
     /// <summary>Leaves out weights with a hash, because only a server has them.</summary>
@@ -55,18 +54,18 @@ internal static class MetricCheck
         TrialSpec trial,
         string path,
         string value,
-        bool isThorough,
+        ICheckHost host,
         CancellationToken cancel
     )
     {
-        var config = PythonStepCheck.Parse(trial);
-        var module = ModuleFile.Parse(value, BundleStore.LocateTrusted);
+        var config = TrainingConfig.Parse(trial, host.LocateTrusted);
+        var module = ModuleFile.Parse(value, host.LocateTrusted);
         var dataRoot = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
         var program = typeof(ModuleTest).Module.ModuleVersionId;
         var key = $"{path} {TrialHash.CanonicalText(trial)}\n{ChildEnvironment.Python} {program}";
 
         // A path doesn't stand for the content of its weights.
-        var mayBeKnown = !isThorough && !UploadFields.IsWeights(value);
+        var mayBeKnown = !host.IsThorough && !UploadFields.IsWeights(value);
         if (mayBeKnown && CheckCache.Read<string>(key) is not null)
         {
             return null;

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using DivCo.Api.V1;
 using DivCo.Formats;
 using DivCo.Images;
@@ -7,44 +8,40 @@ using DivCo.Tasks.Evaluation;
 namespace DivCo.Workers;
 
 /// <summary>Reader of the training and test images of one worker's trial.</summary>
-public sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, ILogger log)
+/// <param name="featureNets">The server's folder of networks for features.</param>
+/// <param name="locateUpload">Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</param>
+public sealed class WorkerImages(string trialId, DatasetRecord data, string featureNets, Func<string, string> locateUpload, ILogger log)
 {
-    private readonly DatasetRecord _data = new(
-        options.GetSweepFolder(TrialId.Parse(ticket.TrialId).Sweep),
-        options.DataRoot,
-        ticket.GetClaim(options)
-    );
-
     private Lazy<Dataset?>? _heldOut;
 
-    /// <inheritdoc cref="QuorumReport.Reading"/>
+    /// <summary>Describes how far the images are read. Empty before the first progress, and null once they are open.</summary>
     public string? Reading { get; private set; } = "";
 
     /// <summary>Null if the trial isn't evaluated.</summary>
-    public TrialEvaluation? Evaluation { get; private set; }
+    internal TrialEvaluation? Evaluation { get; private set; }
 
     /// <summary>Why the trial isn't evaluated, although its settings ask for that. Otherwise null.</summary>
-    public string? NotEvaluated { get; private set; }
+    internal string? NotEvaluated { get; private set; }
 
     /// <summary>Opens the training images and those of an evaluation, and returns the training images.</summary>
-    public Dataset Open(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
+    internal Dataset Open(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
         try
         {
             using var progress = new ReadingScope(text => Reading = text, TimeSpan.FromSeconds(2), cancel);
-            var dataset = _data.Open(config, Split.Train);
-            ReadEvaluation(trial, () => _data.Open(config, Split.Test));
-            _heldOut = new(() => Evaluation?.Test ?? _data.OpenHeldOut(config), LazyThreadSafetyMode.PublicationOnly);
+            var dataset = data.Open(config, Split.Train);
+            ReadEvaluation(trial, () => data.Open(config, Split.Test));
+            _heldOut = new(() => Evaluation?.Test ?? data.OpenHeldOut(config), LazyThreadSafetyMode.PublicationOnly);
             if (dataset.Warning is { } warning)
             {
-                log.LogWarning("{Trial} gets its images slowly: {Warning}", ticket.TrialId, warning);
+                log.LogWarning("{Trial} gets its images slowly: {Warning}", trialId, warning);
             }
 
             if (dataset.Skipped is { Count: > 0 } skipped)
             {
                 log.LogWarning(
                     "{Trial}: skipping {Count} unusable images: {Files}",
-                    ticket.TrialId,
+                    trialId,
                     skipped.Count,
                     string.Join(", ", skipped)
                 );
@@ -59,7 +56,7 @@ public sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, ILo
     }
 
     /// <summary>Returns the test split, or null if there is none. The first call opens it, so that the first step doesn't wait for it.</summary>
-    public Dataset? GetHeldOut(CancellationToken cancel)
+    internal Dataset? GetHeldOut(CancellationToken cancel)
     {
         using var reading = new ReadingScope(_ => { }, TimeSpan.FromSeconds(2), cancel);
         return _heldOut?.Value;
@@ -70,15 +67,12 @@ public sealed class WorkerImages(WorkerTicket ticket, ServerOptions options, ILo
     {
         try
         {
-            var sweep = TrialId.Parse(ticket.TrialId).Sweep;
-            Evaluation = TrialEvaluation.Parse(trial, openTest, options.FeatureNets, value =>
-                options.LocateUpload(sweep, value)
-            );
+            Evaluation = TrialEvaluation.Parse(trial, openTest, featureNets, locateUpload);
         }
         catch (DatasetException e) when (e.IsWithoutTestImages)
         {
             NotEvaluated = e.Message;
-            log.LogWarning("{Trial}: training without evaluation: {Reason}", ticket.TrialId, e.Message);
+            log.LogWarning("{Trial}: training without evaluation: {Reason}", trialId, e.Message);
         }
     }
 }

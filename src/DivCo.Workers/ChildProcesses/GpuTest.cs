@@ -57,7 +57,7 @@ public static partial class GpuTest
     /// <exception cref="TorchUnusableException">The GPU is gone, or doesn't compute correctly.</exception>
     public static void RunHere(int number)
     {
-        ExitWithParentAsync().Ignore();
+        _ = ExitWithParentAsync();
         var driver = GpuDriver.Read();
         if (driver.Gpus is not [var gpu, ..])
         {
@@ -65,7 +65,7 @@ public static partial class GpuTest
         }
 
         TorchRuntime.Initialise();
-        _ = (gpu with { Number = number }).Open().HardwareClass; // runs the kernels of a training, as a server does
+        _ = LibtorchDevice.Open(gpu with { Number = number }).HardwareClass; // runs the kernels of a training, as a server does
     }
 
     /// <summary>Keeps a test that hangs from outliving a server that is stopped during its start.</summary>
@@ -77,11 +77,14 @@ public static partial class GpuTest
             await Task.Delay(TimeSpan.FromSeconds(1), TimeProvider.System);
         }
 
-        Supervisor.Exit(1);
+        Exit(1);
     }
 
     [LibraryImport("libc", EntryPoint = "getppid")]
     private static partial int GetParentId();
+
+    [LibraryImport("libc", EntryPoint = "_exit")]
+    private static partial void Exit(int code);
 
     private static GpuTestFailure DescribeHang(Gpu gpu, TimeSpan limit) =>
         new($"{gpu} didn't finish its test within {limit.TotalSeconds:0} s; check it with nvidia-smi", HasHung: true);

@@ -1,7 +1,6 @@
 using System.Globalization;
 using DivCo.Formats;
 using DivCo.Platform;
-using DivCo.Sweeps.Settings;
 
 namespace DivCo.Workers;
 
@@ -16,14 +15,15 @@ public sealed record DeviceSlot(string Name, Gpu? Gpu)
 {
     private const int IdDigits = 8;
 
-    /// <inheritdoc cref="Devices.Device.PlaceOnGpu"/>
+    /// <summary>The number of the devices before this one that have the same GPU.</summary>
     public int PlaceOnGpu { get; init; }
 
     /// <summary>
     /// Finds the devices of this machine that the user chose with --devices. Queries GPUs and libtorch only if the choice depends on them.
     /// If the choice lists GPUs, all others are hidden from this process. Otherwise, free GPUs come first.
     /// </summary>
-    public static FoundDevices FindOnThisMachine(DeviceChoice choice, TrialRuntime runtime = TrialRuntime.Libtorch)
+    /// <param name="findLibtorch">Returns the libtorch that must support the GPUs. Null if only children compute on them.</param>
+    internal static FoundDevices FindOnThisMachine(DeviceChoice choice, Func<TorchInstallation>? findLibtorch)
     {
         if (!choice.DependsOnGpus)
         {
@@ -32,7 +32,7 @@ public sealed record DeviceSlot(string Name, Gpu? Gpu)
 
         try
         {
-            var libtorch = runtime == TrialRuntime.Python ? null : TorchInstallation.Current;
+            var libtorch = findLibtorch?.Invoke();
             var driver = GpuDriver.Start(choice.Gpus);
             var found = Resolve(
                 choice,

@@ -1,6 +1,4 @@
 using DivCo.Children;
-using DivCo.Platform;
-using DivCo.Tasks.Torch;
 
 namespace DivCo.Workers;
 
@@ -32,12 +30,9 @@ public sealed record Gpu(
     /// <summary>The children of this process that compute on this GPU. Their memory doesn't count as that of other programs.</summary>
     public GpuChildren Children => GpuChildren.For(Id);
 
-    /// <exception cref="TorchUnusableException">The GPU doesn't compute correctly.</exception>
-    public ComputeDevice Open() => ComputeDevice.OpenGpu(Number, Hardware, Index, new(Id, Children.Add));
-
     /// <summary>Returns the memory that other programs hold. 0 if the driver doesn't say, or if it's so little that it may be CUDA's own.</summary>
     /// <param name="opened">Null if this process hasn't opened the GPU.</param>
-    public long ReadTakenBytes(ComputeDevice? opened = null) => Children.FindTakenBytes(() => ReadOthers(opened));
+    public long ReadTakenBytes(LibtorchDevice? opened = null) => Children.FindTakenBytes(() => ReadOthers(opened));
 
     /// <summary>Returns why other programs leave too little of the GPU for any trial. Null if they leave enough.</summary>
     public string? ExplainFull(long takenBytes) =>
@@ -47,12 +42,12 @@ public sealed record Gpu(
 
     public override string ToString() => $"cuda:{Number} ({Model})";
 
-    private long ReadOthers(ComputeDevice? opened)
+    private long ReadOthers(LibtorchDevice? opened)
     {
         // A trial may allocate or free memory between the reads.
-        var before = opened?.ReservedBytes ?? 0;
+        var before = opened?.Compute.ReservedBytes ?? 0;
         var used = Nvml.ReadUsedBytes(Id) ?? 0;
-        var taken = used - Math.Max(before, opened?.ReservedBytes ?? 0);
+        var taken = used - Math.Max(before, opened?.Compute.ReservedBytes ?? 0);
 
         // The child of a run's check must not drive its own trial away.
         return taken > Math.Min(2L << 30, MemoryBytes / 4) && !ForkServer.KeepsChildOn(Id) ? taken : 0;

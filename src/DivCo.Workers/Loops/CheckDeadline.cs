@@ -17,9 +17,9 @@ internal sealed class CheckDeadline : IDisposable
     private readonly CancellationTokenSource _kill;
 
     /// <param name="kill">Kills the child earlier.</param>
-    public CheckDeadline(CancellationToken kill)
+    public CheckDeadline(double stallMinutes, CancellationToken kill)
     {
-        var minutes = StallFactor * ServerCommand.Configure([]).Settings.StallMinutes;
+        var minutes = StallFactor * stallMinutes;
         _limit = TimeSpan.FromMinutes(Math.Max(LeastMinutes, minutes));
         Monitor = new() { Progressed = Restart };
         _expiry.Token.Register(Monitor.Interrupt);

@@ -23,61 +23,55 @@ public static class GoalCheck
     /// <summary>Returns true if a complete spec can draw different trials, even if its limit allows only one for now.</summary>
     public static bool IsSearch(SweepSpec complete) => TrialCount.CountDifferent(complete) != 1;
 
-    /// <summary>Returns the sweep file with the errors and the advice about its goal.</summary>
+    /// <summary>Returns the sweep with the errors and the advice about its goal.</summary>
     /// <param name="first">Null if no step has run.</param>
-    public static SweepFile Apply(SweepFile file, bool validates, FirstStep? first)
+    public static CheckedSweep Apply(CheckedSweep file, bool validates, FirstStep? first)
     {
-        var complete = file.Resolved.Complete;
+        var complete = sweep.Resolved.Complete;
         if (!validates)
         {
-            file = file.With(GoalRules.CheckWithoutValidation(complete), []);
+            sweep = sweep.With(GoalRules.CheckWithoutValidation(complete), []);
         }
 
-        var hasPatience = file.Spec.EarlyTerminate is { HasPatience: true };
-        if (file.Spec.Goal.Count > 0)
+        var hasPatience = sweep.Spec.EarlyTerminate is { HasPatience: true };
+        if (sweep.Spec.Goal.Count > 0)
         {
-            return validates ? file : file.With(CheckNames(complete, first?.Curves), []);
+            return validates ? sweep : sweep.With(CheckNames(complete, first?.Curves), []);
         }
 
         if (validates && hasPatience)
         {
             var error =
                 $"would watch the training's loss, because the sweep has no goal; for your validation, {ValidationAdvice}";
-            return file.With([new("early_terminate.patience", error)], []);
+            return sweep.With([new("early_terminate.patience", error)], []);
         }
 
-        var needsGoal = IsSearchWithoutGoal(file.Resolved) || (hasPatience && first is not null);
+        var needsGoal = IsSearchWithoutGoal(sweep.Resolved) || (hasPatience && first is not null);
         if (needsGoal && ExplainDoubt(validates, first) is { } doubt)
         {
-            return Refuse(file, doubt);
+            return Refuse(sweep, doubt);
         }
 
         var notice = validates
             ? $"the sweep has no goal, so its result is the last checkpoint; for that of the best validation, {ValidationAdvice}"
             : $"trials are ranked by {MetricNames.RecentLoss}, {KnownMetrics.Describe(MetricNames.RecentLoss)}; "
                 + $"to rank by your validation, pass validate= to divco.Loop, and {ValidationAdvice}";
-        return validates || needsGoal ? file with { StepSummary = [.. file.StepSummary, notice] } : file;
+        return validates || needsGoal ? sweep with { StepSummary = [.. sweep.StepSummary, notice] } : sweep;
     }
 
-    /// <summary>Returns the sweep file of a loop that this machine couldn't even create.</summary>
-    public static SweepFile RefuseIfUnknown(SweepFile file) =>
-        IsSearchWithoutGoal(file.Resolved) ? Refuse(file, ExplainDoubt(validates: false, first: null)!) : file;
+    /// <summary>Returns the sweep of a loop that this machine couldn't even create.</summary>
+    public static CheckedSweep RefuseIfUnknown(CheckedSweep sweep) =>
+        IsSearchWithoutGoal(sweep.Resolved) ? Refuse(sweep, ExplainDoubt(validates: false, first: null)!) : sweep;
 
-    /// <summary>Refuses an extension that turns a single training into a search without a goal. It runs no step that could show the loss.</summary>
-    /// <exception cref="CommandException">The extension does that.</exception>
-    public static void RequireForNewSearch(ResolvedSpec asked, SweepSpec stored)
-    {
-        if (IsSearchWithoutGoal(asked) && !IsSearch(stored))
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"{SweepGoal.Field}: is missing, and a search needs one; {FormatAdvice(MetricNames.RecentLoss)}"
-            );
-        }
-    }
+    /// <summary>Returns the error for an extension that turns a single training into a search without a goal. It runs no step that could show the loss.</summary>
+    /// <returns>Null if the extension doesn't do that.</returns>
+    public static string? CheckNewSearch(ResolvedSpec asked, SweepSpec stored) =>
+        IsSearchWithoutGoal(asked) && !IsSearch(stored)
+            ? $"{SweepGoal.Field}: is missing, and a search needs one; {FormatAdvice(MetricNames.RecentLoss)}"
+            : null;
 
-    private static SweepFile Refuse(SweepFile file, string doubt) =>
-        file with
+    private static CheckedSweep Refuse(CheckedSweep file, string doubt) =>
+        sweep with
         {
             Refusals = [new(SweepGoal.Field, $"is missing, and {doubt}")],
         };

@@ -1,77 +1,46 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
-using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Workers;
 
-/// <summary>Writes the facts about a sweep's data below <c>trial.loader</c>. <see cref="EpochFields"/> makes steps and batch sizes of them.</summary>
+/// <summary>Writes the facts about a loop's data below <c>trial.loader</c>.</summary>
 internal static class LoaderCheck
 {
     private const string BatchSize = "batch_size";
-
-    /// <summary>Counts the images of a sweep with epochs, and checks it with the steps that follow. A step's own data are left to <see cref="Apply"/>.</summary>
-    /// <param name="file">A sweep without errors.</param>
-    public static SweepFile CountImages(SweepFile file)
-    {
-        if (!EpochFields.LackRows(file.Spec))
-        {
-            return file;
-        }
-
-        var trial = CheckedTrials.Select(file.Resolved).First();
-        try
-        {
-            if (PythonStepCheck.OpenRows(PythonStepCheck.Parse(trial), trial) is not { } images)
-            {
-                return file;
-            }
-
-            file = SetLoader(file, new() { Examples = BatchSource.For(images).Count });
-            return file.With(SweepSpecRules.Check(file.Resolved), []);
-        }
-        catch (DatasetException e)
-        {
-            var errors =
-                from error in EpochFields.CheckCounted(file.Spec)
-                select new Violation(error.Field, $"{error.Description}. Here: {e.Message.Split('\n')[0]}");
-            return file.With(errors, []);
-        }
-    }
 
     /// <summary>Adds what a child has found out about a step's own data, and refuses a batch size that nothing would use.</summary>
     /// <param name="trial">The trial that the child has constructed.</param>
     /// <param name="found">Null if there is nothing to add.</param>
     /// <param name="observe">Constructs another trial, and returns the batch size of its DataLoader. Null if that fails.</param>
-    public static SweepFile Apply(SweepFile file, TrialSpec trial, LoaderSpec? found, Func<TrialSpec, int?> observe)
+    public static CheckedSweep Apply(CheckedSweep sweep, TrialSpec trial, LoaderSpec? found, Func<TrialSpec, int?> observe)
     {
-        var given = file.Spec.Trial?.Loader;
-        if (found is not { HasBatchSize: true } && file.BareNames.Contains(BatchSize))
+        var given = sweep.Spec.Trial?.Loader;
+        if (found is not { HasBatchSize: true } && sweep.BareNames.Contains(BatchSize))
         {
-            file = file.With([BareNames.DescribeAmbiguity(BatchSize)], []);
+            sweep = sweep.With([PythonStepFields.DescribeAmbiguity(BatchSize)], []);
         }
 
         // A stored sweep has these fields already.
         if (found is null || (given is not null && (given.HasExamples || !found.HasExamples)))
         {
-            return file;
+            return sweep;
         }
 
-        if (found.HasBatchSize && !(given?.HasBatchSize ?? false) && FindBatchSizeError(file.Spec, found) is { } error)
+        if (found.HasBatchSize && !(given?.HasBatchSize ?? false) && FindBatchSizeError(sweep.Spec, found) is { } error)
         {
-            return file.With([error], []);
+            return sweep.With([error], []);
         }
 
         var loader = found.Clone();
-        var complete = file.Resolved.Complete;
+        var complete = sweep.Resolved.Complete;
         if (found.HasBatchSize && FindArgument(complete, trial, found.BatchSize, observe) is { } argument)
         {
             loader.Argument = argument;
         }
 
-        return SetLoader(file, loader);
+        return sweep.WithLoader(loader);
     }
 
     private static Violation? FindBatchSizeError(SweepSpec spec, LoaderSpec loader)
@@ -112,13 +81,5 @@ internal static class LoaderCheck
                 where observed is not null
                 select observed == number
             ).FirstOrDefault();
-    }
-
-    private static SweepFile SetLoader(SweepFile file, LoaderSpec loader)
-    {
-        var spec = file.Spec.Clone();
-        spec.Trial ??= new();
-        spec.Trial.Loader = loader;
-        return file.WithSpec(spec);
     }
 }

@@ -1,5 +1,4 @@
 using DivCo.Api.V1;
-using DivCo.Cli.Spec;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;
@@ -34,6 +33,6 @@ public sealed class DefaultGoalTests
         Assert.Equal(refusal is null ? 0 : 1, refusals.Count);
         Assert.All(refusals, one => Assert.Mentions($"{one}", "goal", refusal!));
 
-        SweepFile Check() => GoalCheck.Apply(new("sweep", ResolvedSpec.Of(spec), [], []), validates, first);
+        CheckedSweep Check() => GoalCheck.Apply(new(ResolvedSpec.Of(spec)), validates, first);
     }
 }

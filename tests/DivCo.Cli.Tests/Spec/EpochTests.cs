@@ -75,7 +75,7 @@ public sealed class EpochTests
     [InlineData("parameters: {batch_size: [8, 16]}", "parameters.batch_size")]
     public void A_batch_size_beside_a_loader_is_refused(string fields, string refused)
     {
-        var file = LoaderCheck.Apply(Resolve(fields), new TrialSpec(), new() { BatchSize = 8 }, _ => null);
+        var file = LoaderCheck.Apply(Resolve(fields).BeginCheck(), new TrialSpec(), new() { BatchSize = 8 }, _ => null);
         Assert.Equal(refused, Assert.Single(file.Errors).Field);
     }
 
@@ -139,7 +139,7 @@ public sealed class EpochTests
     private static SweepFile ApplyLoader(SweepFile file, Func<TrialSpec, int?> observe)
     {
         var first = CheckedTrials.Select(file.Resolved).First();
-        return LoaderCheck.Apply(file, first, new() { Examples = 100, BatchSize = 10 }, observe);
+        return file.With(LoaderCheck.Apply(file.BeginCheck(), first, new() { Examples = 100, BatchSize = 10 }, observe));
     }
 
     private static IEnumerable<int> ListSteps(SweepFile file, string path, params int[] values) =>

@@ -5,9 +5,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Evaluation;
-using DivCo.Tasks.Pictures;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -27,7 +25,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         var request = CreateRequest(trial, Split.Train);
         if (trial.Dataset.Name != KnownDataset.ImageFolder)
         {
-            WritePreview(preview, DatasetCatalog.Open(request), trial);
+            WritePreview(preview, BuiltInHalf.OpenImages(request), trial);
             return null;
         }
 
@@ -35,7 +33,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         WritePreview(preview, images, trial);
         CheckBatch(trial, training);
         var (heldOut, test, missing) = InspectTestImages(trial, training, needsTest);
-        var survey = DataSurvey.Create(images, heldOut);
+        var survey = new ImageSurvey(images, heldOut);
         var text = new FolderReportText(trial);
         var changes = new ImageChanges(request, training);
         var labels = new LabelReport(trial.Dataset, training, images as LabelledImages);
@@ -48,7 +46,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
                 .Concat(survey.FindWarnings())
                 .Append(WarnOfTrainingImages(training.HeldBack, request.HoldsOut))
                 .Append(DescribeCopies(training.Copies))
-                .Append(DataSurvey.FindLongRows(images))
+                .Append(survey.FindLongRows())
                 .Append(images.Warning)
                 .OfType<string>(),
         ];
@@ -61,7 +59,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
                     training,
                     test,
                     missing,
-                    survey,
+                    survey = survey.Facts,
                     changes = changes.Describe().ToList(),
                     warnings,
                     preview,
@@ -69,7 +67,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
             ),
             [
                 ofTraining[0],
-                .. survey.Training.Tensors.Select(tensor => $"  {tensor}"),
+                .. survey.Tensors.Select(tensor => $"  {tensor}"),
                 .. ofTraining.Skip(1),
                 .. labels.Describe().Select(line => $"  {line}"),
                 .. test is null ? [] : text.Lines("to compare with", test, Split.Test, withDetails),
@@ -135,7 +133,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         {
             var (rows, test) = FolderReport.Open(CreateRequest(trial, Split.Test));
             var images = trial.Task == "unpaired" ? test.Folders.Min(folder => folder.Value) : test.Count;
-            var leftOut = MetricNames.Evaluated.Where(metric => images < EvaluationSettings.MinTestImages(metric));
+            var leftOut = ImageSurvey.ListUnmeasurable(images);
             List<string> warnings = [];
             if (leftOut.Any())
             {
@@ -173,7 +171,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         {
             if (path is not null)
             {
-                File.WriteAllBytes(path, DatasetPicture.EncodePng(images, trial.Seed));
+                File.WriteAllBytes(path, ImageSurvey.DrawPreview(images, trial.Seed));
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using DivCo.Api.V1;
+using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -69,10 +70,10 @@ internal static class GpuMemoryProbe
         }
 
         await Computation.RunAsync(
-            () => StepMeasurement.Run(trial, new Resources(), TimeSpan.Zero, slots[0], cancel),
+            () => StepTimer.Run(trial, new Resources(), TimeSpan.Zero, slots[0], BundleStore.LocateTrusted, cancel),
             cancel
         );
-        terminal.Out.WriteLine(slots[0].Gpu!.Open().PeakBytes);
+        terminal.Out.WriteLine(LibtorchDevice.Open(slots[0].Gpu).PeakBytes);
         return ExitCode.Ok;
     }
 }

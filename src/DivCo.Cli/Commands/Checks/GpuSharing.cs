@@ -5,6 +5,7 @@ using DivCo.Cli.Output;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -42,7 +43,7 @@ internal sealed class GpuSharing(DeviceChoice gpus, int devices, Terminal termin
     private int _starts;
 
     /// <summary>Measures a sweep's largest trial, and decides. Null if each trial should have its own GPU.</summary>
-    /// <param name="spec">Output of <see cref="DeviceAssignment.Complete"/>, for a built-in task.</param>
+    /// <param name="spec">Output of <see cref="DeviceAssignment.Complete"/>.</param>
     /// <param name="gpus">The devices of the server, with one on each GPU.</param>
     public static async Task<GpuSharing?> PlanAsync(
         SweepSpec spec,
@@ -51,6 +52,11 @@ internal sealed class GpuSharing(DeviceChoice gpus, int devices, Terminal termin
         CancellationToken cancel
     )
     {
+        if (TrainingHalf.Of(spec).EstimateLargest(spec) is not { } least)
+        {
+            return null;
+        }
+
         var (gpu, free) = LocalMachine
             .ListGpus(gpus)
             .Select(one => (Gpu: one, Free: one.MemoryBytes - one.ReadTakenBytes()))
@@ -62,21 +68,20 @@ internal sealed class GpuSharing(DeviceChoice gpus, int devices, Terminal termin
             Environment.ProcessorCount,
             HostMemory.Bytes
         );
-        var (trial, least) = TrialMemory.FindLargest(spec);
         if (
             WorkerCount.FindLeast(spec.Resources) > 1
-            || room.CountDevices(least.GpuBytes, least.StateBytes) == gpus.Count
+            || room.CountDevices(least.GpuBytes, least.HostBytes) == gpus.Count
         )
         {
             return null;
         }
 
-        if (await GpuMemoryProbe.MeasureAsync(trial, gpu, terminal, cancel) is not { } bytes)
+        if (await GpuMemoryProbe.MeasureAsync(least.Trial, gpu, terminal, cancel) is not { } bytes)
         {
             return null;
         }
 
-        var devices = room.CountDevices(bytes, least.StateBytes);
+        var devices = room.CountDevices(bytes, least.HostBytes);
         if (devices == gpus.Count)
         {
             return null;

@@ -75,7 +75,7 @@ internal static class MachineReport
     {
         try
         {
-            await TorchRuntime.InitialiseAsync().WaitAsync(cancel);
+            await BuiltInHalf.LoadLibtorchAsync().WaitAsync(cancel);
         }
         catch (TorchUnusableException e) when (!TorchInstallation.IsNamed)
         {
@@ -118,8 +118,7 @@ internal static class MachineReport
         }
 
         var report = WayReport.ForInstalled(python, python.Cuda);
-        var runtime = new LoopHalf();
-        report = await report.TestAsync(driver.Gpus, gpu => runtime.TestAsync(gpu, _timeout, cancel));
+        report = await report.TestAsync(driver.Gpus, gpu => TrainingHalf.Loop.TestAsync(gpu, _timeout, cancel));
         if (report.Working.Count > 1 && python.NcclProblem is { } problem)
         {
             report = report with

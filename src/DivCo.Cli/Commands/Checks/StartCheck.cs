@@ -8,8 +8,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Gan;
+using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -53,16 +52,8 @@ internal static class StartCheck
         {
             var spec = file.Resolved.WithOrigin(SourceCheckpoint.OriginOf(source.Manifest));
             file = file.With(SweepSpecRules.Check(spec), []);
-            var descriptions = CheckedTrials.Select(spec).Select(trial => Describe(trial, source.Folder));
+            var descriptions = CheckedTrials.Select(spec).Select(trial => BuiltInHalf.DescribeStart(trial, source.Folder));
             taken = string.Join('\n', descriptions.Distinct());
         }
-    }
-
-    private static string Describe(TrialSpec trial, string source)
-    {
-        var config = TrainingConfig.Parse(trial, path => path);
-        var dataRoot = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
-        var dataset = DatasetCatalog.Open(config, Split.Train, dataRoot);
-        return new BuiltInSource(source, trial.Origin, config, dataset).Describe();
     }
 }

@@ -26,18 +26,15 @@ internal static class ValidateCommand
     {
         using var snapshot = new FolderSnapshot();
         var written = (await SweepSource.OpenAsync(arguments, terminal, cancel)).Resolve();
-        var device = arguments.GetValue(Arguments.OneDevice);
-        var check = new PythonStepCheck(device ?? DeviceChoice.All, terminal, cancel)
+        var check = new CodeCheck(terminal, cancel)
         {
+            Devices = arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All,
             IsThorough = true,
             Results = arguments.GetValue(Arguments.Results),
         };
         var tested = await check.RunAsync(written);
         tested = tested.With(tested.Refusals, []);
-        var (estimated, memory) =
-            TrainingWay.Of(written.Spec) == TrainingWay.Python
-                ? (tested, null)
-                : EstimateMemory(OwnNetworkCheck.Probe(tested));
+        var (estimated, memory) = EstimateMemory(Probe(tested));
         var (file, start) = await StartCheck.RunAsync(estimated, arguments, terminal, cancel);
         if (!terminal.Json)
         {
@@ -76,9 +73,9 @@ internal static class ValidateCommand
                         ? null
                         : new
                         {
-                            cpu = memory.CpuBytes(),
+                            cpu = memory.CpuBytes,
                             gpu = memory.GpuBytes,
-                            host_of_gpu = memory.StateBytes,
+                            host_of_gpu = memory.HostBytes,
                         },
                 }
             );
@@ -95,9 +92,9 @@ internal static class ValidateCommand
             terminal.Out.WriteLine(start);
         }
 
-        if (memory?.CpuBytes() >= NotableBytes)
+        if (memory?.CpuBytes >= NotableBytes)
         {
-            terminal.Out.WriteLine($"a worker of the largest trial needs {memory}");
+            terminal.Out.WriteLine($"a worker of the largest trial needs {memory.Description}");
         }
 
         var least = WorkerCount.FindLeast(complete.Resources);
@@ -109,12 +106,15 @@ internal static class ValidateCommand
         return ExitCode.Ok;
     }
 
-    /// <returns>The file, with an error if a network has too many weights, and the memory of its largest trial. Null if the file has errors.</returns>
-    private static (SweepFile File, TrialMemory? Memory) EstimateMemory(SweepFile file)
+    private static SweepFile Probe(SweepFile file) =>
+        file.Errors.Count > 0 ? file : file.With(TrainingHalf.Of(file.Spec).Probe(file.BeginCheck()));
+
+    /// <returns>The file, with an error if a network has too many weights, and the memory of its largest trial. Null if that is unknown.</returns>
+    private static (SweepFile File, MemoryNeed? Memory) EstimateMemory(SweepFile file)
     {
         try
         {
-            return (file, file.Errors.Count == 0 ? TrialMemory.EstimateLargest(file.Resolved) : null);
+            return (file, file.Errors.Count == 0 ? TrainingHalf.Of(file.Spec).EstimateLargest(file.Resolved.Complete) : null);
         }
         catch (TrainingConfigException e)
         {

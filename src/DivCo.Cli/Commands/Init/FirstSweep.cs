@@ -2,7 +2,7 @@ using DivCo.Api.V1;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Evaluation;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -59,7 +59,7 @@ internal static class FirstSweep
     /// <summary>Returns the line that evaluates the last checkpoint, with about one image for every ten conditions of the training.</summary>
     private static string DescribeEvaluation(TrainingSize size, int heldBack)
     {
-        var samples = Math.Clamp((long)size.Steps * size.Batch / 1000 * 100, EvaluationSettings.MinSamples, 1000);
+        var samples = Math.Clamp((long)size.Steps * size.Batch / 1000 * 100, EvaluationRequest.MinSamples, 1000);
         return $"\n    evaluation: {{every: {size.Steps}, samples: {samples}}}   # compares generated images with {CountText.Format(heldBack, "validation image")}";
     }
 }

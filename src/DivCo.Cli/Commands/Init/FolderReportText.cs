@@ -1,8 +1,8 @@
 using DivCo.Api.V1;
+using DivCo.Engine.Pictures;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Images.Folders;
-using DivCo.Tasks.Pictures;
 
 namespace DivCo.Cli.Commands;
 
@@ -90,7 +90,7 @@ internal sealed class FolderReportText(TrialSpec trial)
     private static IEnumerable<string> DescribeNames(FolderReport report)
     {
         var numbered = report
-            .Names.Select((name, number) => (Name: name, Number: $"{number}", Label: SampleGrid.Label(name, number)))
+            .Names.Select((name, number) => (Name: name, Number: $"{number}", Label: RowNames.Label(name, number)))
             .Where(part => part.Label == part.Number && part.Name != part.Number)
             .Select(part => $"{part.Number} for {part.Name}")
             .ToList();

@@ -3,7 +3,6 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
-using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 

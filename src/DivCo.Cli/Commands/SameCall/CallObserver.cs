@@ -179,7 +179,7 @@ internal static class CallObserver
     {
         try
         {
-            return DatasetCatalog.Open(request).Sha256;
+            return BuiltInHalf.OpenImages(request).Sha256;
         }
         catch (DatasetException) when (request.Split == Split.Test)
         {

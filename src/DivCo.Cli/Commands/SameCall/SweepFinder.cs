@@ -74,7 +74,7 @@ internal sealed class SweepFinder(
         {
             // A new sweep gets today's validation split.
             var anew = source with { Continued = null };
-            var split = await PythonStepCheck.ObserveAsync(anew.Resolve(), terminal, cancel);
+            var split = await new CodeCheck(terminal, cancel).ObserveAsync(anew.Resolve());
             return await new SweepFinder(anew, sweeps, terminal, cancel).ChooseAsync(split);
         }
 
@@ -285,17 +285,17 @@ internal sealed class SweepFinder(
         }
 
         var names = call.ListDifferences(old.Call);
-        var hasPythonData = TrainingWay.Of(file.Spec) == TrainingWay.Python;
-        if (names.Count == 0 && hasPythonData && call.Step is not { CanCompareData: true })
+        if (names.Count == 0 && !TrainingHalf.Of(file.Spec).CanCompareData(call.Step))
         {
             return ["the data, which divco can't compare (declare them with divco.Data(..., version=))"];
         }
 
         // The call has only constructed the first trial, and others may read other files.
         var folder = old.Sweep.Status.Results;
-        if (names.Count == 0 && Directory.Exists(folder))
+        var bundle = PythonStepFields.ListSteps(file.Spec).Select(step => BundleStore.Find(step.Value)).FirstOrDefault();
+        if (names.Count == 0 && bundle is not null && Directory.Exists(folder))
         {
-            names = PythonStepCheck.ListChangedReads(file, new(folder), cancel);
+            names = LoopHalf.ListChangedReads(new(folder), bundle, cancel);
         }
 
         return [.. names.Select(Violation.Shorten)];
@@ -366,11 +366,11 @@ internal sealed class SweepFinder(
 
     private static string DescribeComparison(ChosenSweep chosen, RecordedSweep old)
     {
-        var unsampled = TrainingWay.Of(chosen.Spec) == TrainingWay.Python ? "none of the data" : "all of the data";
+        var compared = TrainingHalf.Of(chosen.Spec).DescribeComparedData(chosen.Call!.Step, old.Call.Step);
         var moves = chosen
-            .Call!.ListChangedInputs(old.Call)
+            .Call.ListChangedInputs(old.Call)
             .Select(input => $"; it takes {input.Value} for the new place of {input.Name}");
-        return $"divco has found no change in the code, the settings or the data, and has compared {chosen.Call.Step?.DescribeData(old.Call.Step) ?? unsampled}{string.Concat(moves)}";
+        return $"divco has found no change in the code, the settings or the data, and has compared {compared}{string.Concat(moves)}";
     }
 
     /// <summary>Says how to finish the last sweep with the call's name, if the user has interrupted it and then changed a setting.</summary>

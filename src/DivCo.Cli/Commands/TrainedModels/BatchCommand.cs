@@ -1,10 +1,12 @@
 using System.CommandLine;
 using DivCo.Api.V1;
-using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
+using DivCo.Engine.Training;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
@@ -27,9 +29,7 @@ internal static class BatchCommand
         );
         var path = Path.Combine(OfflineCheckpoint.CreateOutputFolder(arguments, "batch"), "examples");
         using var file = File.Create(path);
-        var batch = spec.HasModule
-            ? await RecomputeAsync(trial, spec, step, differences, file)
-            : await ReadAsync(trial, spec, step, differences, file);
+        var batch = await TrainingHalf.Of(spec).WriteBatchAsync(file, step, new PastTrial(trial, spec, differences), cancel);
         await file.FlushAsync(cancel);
         if (differences.First is { } reason)
         {
@@ -48,47 +48,30 @@ internal static class BatchCommand
         );
     }
 
-    /// <summary>Writes the batch of a built-in task, which follows from the number of its step.</summary>
-    private static async Task<StepBatch> ReadAsync(
-        OfflineTrial trial,
-        TrialSpec spec,
-        int step,
-        Differences differences,
-        FileStream file
-    )
+    private sealed class PastTrial(OfflineTrial trial, TrialSpec spec, Differences differences) : IPastTrial
     {
-        var trained = (await trial.FetchNearestAsync(step))?.Manifest;
-        var config = trial.Locate(spec, trained);
-        var dataset = await trial.OpenDatasetAsync(spec, config, trained, differences.Add);
-        return await Computation.RunAsync(() => TaskBatch.Write(file, config, dataset!, step), trial.Cancel);
-    }
-
-    /// <summary>Writes the batch of a loop. That needs the state before its step, because the steps and the data draw from the same generators.</summary>
-    private static async Task<StepBatch> RecomputeAsync(
-        OfflineTrial trial,
-        TrialSpec spec,
-        int step,
-        Differences differences,
-        FileStream file
-    )
-    {
-        var before = await AnyStep.OpenAsync(trial, step - 1);
-        if (before.Manifest.Approximation is { } approximation)
+        public async Task<(TrainingConfig Config, Dataset? Images)> OpenDataAsync(int step)
         {
-            differences.Add(approximation);
+            var trained = (await trial.FetchNearestAsync(step))?.Manifest;
+            var config = trial.Locate(spec, trained);
+            return (config, await trial.OpenDatasetAsync(spec, config, trained, differences.Add));
         }
 
-        return await AnyStep.ComputeAsync(
-            trial,
-            spec,
-            before.Manifest,
-            differences,
-            begin: () => { },
-            recomputation =>
+        public async Task<T> UseStateAsync<T>(int step, Func<Replica, T> use)
+        {
+            var checkpoint = await AnyStep.OpenAsync(trial, step);
+            if (checkpoint.Manifest.Approximation is { } approximation)
             {
-                recomputation.Load(before);
-                return LoopBatch.Write(file, (PythonReplica)recomputation.Replica);
+                differences.Add(approximation);
             }
-        );
+
+            return await AnyStep.ComputeAsync(trial, spec, checkpoint.Manifest, differences, begin: () => { }, Use);
+
+            T Use(Recomputation recomputation)
+            {
+                recomputation.Load(checkpoint);
+                return use(recomputation.Replica);
+            }
+        }
     }
 }

@@ -6,7 +6,6 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
 using DivCo.Images;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
@@ -21,9 +20,9 @@ internal static class EvaluateCommand
     public static readonly Option<int> Samples = Arguments.Count(
         "--samples",
         "Images to generate",
-        EvaluationSettings.MaxSamples,
-        EvaluationSettings.UsualSamples,
-        EvaluationSettings.MinSamples
+        EvaluationRequest.MaxSamples,
+        EvaluationRequest.UsualSamples,
+        EvaluationRequest.MinSamples
     );
     public static readonly Option<string?> Features = new("--features")
     {
@@ -69,7 +68,7 @@ internal static class EvaluateCommand
             );
         }
 
-        var settings = new EvaluationSettings
+        var request = new EvaluationRequest
         {
             Samples = arguments.GetValue(Samples),
             Metrics = arguments.GetValue(Metrics) is { Length: > 0 } some ? some : MetricNames.Evaluated,
@@ -77,40 +76,21 @@ internal static class EvaluateCommand
             PerceptualNetwork = await FindNetworkAsync(Perceptual, arguments, cancel),
             Against = against == Train ? Split.Train : Split.Test,
             Seed = arguments.GetValue(Seed) ?? 0,
-        };
-        if (against is not (Test or Train))
-        {
-            return await CompareAsync(settings, against, arguments, terminal, cancel);
-        }
-
-        var evaluation = new OfflineEvaluation(settings, terminal)
-        {
             IsReal = isReal,
             HasChosenMetrics = arguments.IsGiven(Metrics),
         };
+        if (against is not (Test or Train))
+        {
+            return await CompareAsync(request, against, arguments, terminal, cancel);
+        }
+
         const string AdviceForLoops =
             "its metrics are those of its function validate, which trial.load().validate() calls again in Python. "
             + "Or save its images in a folder, and compare that with real ones: divco evaluate FOLDER --against REAL";
         return await Inference.RunAsync(arguments, terminal, Evaluate, AdviceForLoops, cancel);
 
-        void Evaluate(Inference inference)
-        {
-            var checkpoint = inference.Checkpoint;
-            var sizes = checkpoint.Config.Model;
-            var rows = sizes.CountRowsPerCall(Evaluator.Rows);
-            var runner = inference.FitIntoMemory(
-                (long)rows * sizes.ImageSize.Pixels,
-                $"a batch of {CountText.Format(rows, "image")}"
-            );
-            terminal.WriteNotice("reading the images of the data set");
-            var images = checkpoint.OpenDataset(Split.Train);
-            var training = new DataRows(images);
-            var test = evaluation.OpenConditions(training, () => new(checkpoint.OpenDataset(Split.Test)));
-            using var model = checkpoint.CreateModel(images, inference.Device);
-            var sampler = new BuiltInSampler(model) { Printed = terminal.WriteNotice };
-            var result = evaluation.Run(sampler, model.Step, checkpoint.Config, training, test, runner);
-            Write(result, isReal ? "real images" : $"step {result.Step}", against, terminal);
-        }
+        void Evaluate(TrainedGenerator generator) =>
+            Write(new OfflineEvaluation(request, terminal.WriteNotice).Run(generator), against, terminal);
     }
 
     private static string FormatMetric(KeyValuePair<string, double> metric) =>
@@ -118,7 +98,7 @@ internal static class EvaluateCommand
 
     /// <summary>Compares the folder that is given instead of a checkpoint with another one.</summary>
     private static async Task<ExitCode> CompareAsync(
-        EvaluationSettings settings,
+        EvaluationRequest request,
         string against,
         ParseResult arguments,
         Terminal terminal,
@@ -135,35 +115,10 @@ internal static class EvaluateCommand
         }
 
         var (device, runner) = await Inference.OpenDeviceAsync(arguments, terminal, cancel);
-        return await Computation.RunAsync(Compare, cancel);
-
-        ExitCode Compare()
-        {
-            var images = new LooseImages(Path.GetFullPath(folder));
-            var real = new LooseImages(Path.GetFullPath(against));
-            if (real.ImageSize != images.ImageSize)
-            {
-                terminal.WriteNotice(
-                    $"warning: the images of {against} are resized from {real.ImageSize} to {images.ImageSize} (height x width), the size of those in {folder}. "
-                        + "Metrics are only comparable at one size; smaller images get better values"
-                );
-                real = new LooseImages(Path.GetFullPath(against), images.ImageSize);
-            }
-
-            // A thread has a batch of images, and up to three copies of it.
-            var batch = 4L * Evaluator.Rows * images.ImageLength * sizeof(float);
-            runner = runner with { Threads = (int)Math.Clamp(HostMemory.Bytes / 2 / batch, 1, runner.Threads) };
-            var result = Evaluator.Compare(
-                settings,
-                images,
-                real,
-                CacheFolder.Features,
-                new DeviceFeatureSource(device),
-                runner
-            );
-            Write(result, $"{folder} at {images.ImageSize} (height x width)", against, terminal);
-            return ExitCode.Ok;
-        }
+        var evaluation = new OfflineEvaluation(request, terminal.WriteNotice);
+        var report = await Computation.RunAsync(() => evaluation.Compare(folder, against, device, runner), cancel);
+        Write(report, against, terminal);
+        return ExitCode.Ok;
     }
 
     /// <summary>Returns the network that an option names, after packing the user's code. Null for the built-in features.</summary>
@@ -198,16 +153,16 @@ internal static class EvaluateCommand
         return ModuleFile.Parse(packed, BundleStore.LocateTrusted);
     }
 
-    private static void Write(EvaluationResult result, string subject, string against, Terminal terminal)
+    private static void Write(EvaluationReport report, string against, Terminal terminal)
     {
-        List<string> lines = [$"{subject}, {CountText.Format(result.Images, "image")}, against {against}"];
-        foreach (var set in result.Sets)
+        List<string> lines = [$"{report.Subject}, {CountText.Format(report.Images, "image")}, against {against}"];
+        foreach (var (heading, metrics) in report.Sets)
         {
-            lines.Add($"{(set.Direction is null ? "" : $"{set.Direction}: ")}{set.Net}, against {set.Against}");
-            lines.AddRange(set.Metrics.Select(FormatMetric));
+            lines.Add(heading);
+            lines.AddRange(metrics.Select(FormatMetric));
         }
 
-        var json = JsonNode.Parse(result.ToJson())!;
+        var json = JsonNode.Parse(report.Json)!;
         json["against"] = against;
         terminal.WriteResult(json, string.Join('\n', lines));
     }

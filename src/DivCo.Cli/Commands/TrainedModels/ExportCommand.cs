@@ -1,8 +1,6 @@
 using System.CommandLine;
 using DivCo.Cli.Output;
 using DivCo.Formats;
-using DivCo.Loops;
-using DivCo.Tasks.Gan;
 
 namespace DivCo.Cli.Commands;
 
@@ -22,17 +20,11 @@ internal static class ExportCommand
     {
         checkpoint.RequireValidatedWeights(arguments);
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "exported");
-        var own = checkpoint.Config.Step is null
-            ? null
-            : PythonStepExport.Write(checkpoint.Folder, checkpoint.Manifest, folder);
-        var files = own is null
-            ? ModelExport.Write(checkpoint.Config, checkpoint.Folder, checkpoint.Manifest, folder)
-            : [.. own.Files, .. ModelExport.WriteValues(checkpoint.Manifest, folder)];
-
-        string?[] notices = [checkpoint.VersionWarning, own?.Warning];
+        var export = checkpoint.Half.Export(checkpoint.Config, checkpoint.Folder, checkpoint.Manifest, folder);
+        string?[] notices = [checkpoint.VersionWarning, export.Warning];
         notices.OfType<string>().ToList().ForEach(terminal.WriteNotice);
 
-        List<string> lacks = [.. (own?.Lacks ?? []).Select(lack => $"warning: {lack}")];
+        List<string> lacks = [.. export.Lacks.Select(lack => $"warning: {lack}")];
         string?[] warnings = [AnyStep.WarnOfApproximation(checkpoint.Manifest), .. notices, .. lacks];
         foreach (var warning in warnings.OfType<string>())
         {
@@ -45,11 +37,11 @@ internal static class ExportCommand
                 checkpoint = checkpoint.Folder,
                 step = checkpoint.Manifest.Step,
                 approximation = checkpoint.Manifest.Approximation,
-                files = files.Select(file => Path.Combine(folder, file)),
-                frozen = own?.Frozen,
-                lacks = own?.Lacks ?? [],
+                files = export.Files.Select(file => Path.Combine(folder, file)),
+                frozen = export.Frozen,
+                lacks = export.Lacks,
             },
-            string.Join('\n', [$"{string.Join(", ", files)} in {folder}; README.md says how to load them", .. lacks])
+            string.Join('\n', [$"{string.Join(", ", export.Files)} in {folder}; README.md says how to load them", .. lacks])
         );
     }
 }

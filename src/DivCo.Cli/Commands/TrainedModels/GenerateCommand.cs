@@ -3,7 +3,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Formats;
 using DivCo.Images;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
@@ -14,9 +13,7 @@ namespace DivCo.Cli.Commands;
 /// </summary>
 internal static class GenerateCommand
 {
-    private const int MaxCount = 1_000_000;
-    private const int UsualCount = 16;
-    private const int MaxNamed = 5;
+    private const int MaxNamed = GenerationRequest.MaxNamed;
 
     public static readonly Option<string[]> Condition = new("--condition")
     {
@@ -47,7 +44,7 @@ internal static class GenerateCommand
     public static readonly Option<int> Count = Arguments.Count(
         "--count",
         "Images per condition (default: 16; with --input, 1)",
-        MaxCount
+        GenerationRequest.MaxCount
     );
     public static readonly Option<string> Latent = Arguments.Either(
         "--latent",
@@ -104,7 +101,7 @@ internal static class GenerateCommand
             : Inference.RunAsync(
                 arguments,
                 terminal,
-                inference => Generate(inference, arguments, terminal),
+                generator => Generate(generator, arguments, terminal),
                 adviceForLoops: "to generate with it, call its networks in Python: trial.load() returns them with their trained weights",
                 cancel
             );
@@ -119,81 +116,46 @@ internal static class GenerateCommand
         where arguments.IsGiven(option) && !arguments.IsGiven(Input)
         select $"{option.Name}: only works with --input";
 
-    private static void Generate(Inference inference, ParseResult arguments, Terminal terminal)
+    private static void Generate(TrainedGenerator generator, ParseResult arguments, Terminal terminal)
     {
-        // 1. Load the model, and choose the conditions and the latents.
-        var checkpoint = inference.Checkpoint;
-        var config = inference.Checkpoint.Config;
-        CheckInputOptions(arguments, config);
-        var scales = ScalesInputs(arguments, config);
-        var inputs = arguments.GetValue(Input) is { Length: > 0 } paths
-            ? FindInputs(paths, arguments, checkpoint, inference.Runner, terminal)
-            : null;
-        var dataset = inputs is null
-            ? Data(checkpoint, arguments.GetValue(Part)!)
-            : InputImages.CreatePlaceholder(config);
-        using var model = checkpoint.CreateModel(dataset, inference.Device);
-        var generator = new ImageGenerator(model, arguments.GetValue(Seed) ?? config.Seed);
-        var direction = arguments.GetValue(From) == "B" ? generator.Conditions - 1 : 0;
-        var conditions = inputs?.Images.Select(image => new ImageCondition(direction, image.Name, image)).ToList()
-            ?? ConditionNames.Resolve(arguments.GetValue(Condition) ?? [], generator);
-        var (count, latents) = ChooseLatents(arguments, generator, config, conditions);
-        var truncation = (float)(arguments.GetValue(Truncation) ?? 1);
-
-        // 2. Check that the largest image fits into memory.
-        var size = generator.ImageSize;
-        var others = inputs?.Images.Where(image => image.Size is { } own && own != (size.Width, size.Height)).ToList()
-            ?? [];
-        var runner =
-            !scales && others.MaxBy(image => generator.CountPixels(image.Size!.Value)) is { Size: { } largest } input
-                ? inference.FitIntoMemory(
-                    Math.Max(generator.CountPixels(largest), size.Pixels),
-                    $"{input.Path}, with {largest.Width} x {largest.Height} pixels,",
-                    "scale it down, cut it into parts, or use --size model"
-                )
-                : inference.FitIntoMemory(
-                    (long)config.Model.CountRowsPerCall(generator.Rows) * size.Pixels,
-                    "a batch of images"
-                );
-        if (others.Count > 0 && scales)
-        {
-            terminal.WriteNotice(DescribeScaling(others.Count, size, config));
-        }
-
-        // 3. Write the files.
-        var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "generated");
-        var writer = new ImageWriter(generator, config, conditions, count, (condition, index) =>
-            Array.ConvertAll(latents(condition, index), value => value * truncation)
-        )
-        {
-            IsWalk = arguments.GetValue(Latent) == "walk" && count > 1,
-            ScalesInputs = scales,
-        };
-        using var interrupted = runner.Abort.Register(() => terminal.WriteNotice($"the images so far are in {folder}"));
-        var unusable = writer.Write(folder, runner);
-
-        // 4. Report what was written and what was left out.
-        List<string> leftOut = [.. unusable, .. inputs?.LeftOut ?? []];
-        ReportLeftOut(leftOut, usable: conditions.Count - unusable.Count, terminal);
-        var images = (long)(conditions.Count - unusable.Count) * count;
-        var grid = Path.Combine(folder, $"{ResultNames.Grid}.png");
-        var animation = writer.IsWalk ? Path.Combine(folder, ResultNames.Animation) : null;
+        CheckInputOptions(arguments, generator.Config);
+        var generation = new ImageGeneration(generator, ReadRequest(arguments, generator.Config));
+        var written = generation.Write(() => OfflineCheckpoint.CreateOutputFolder(arguments, "generated"));
+        ReportLeftOut(written, terminal);
+        var (folder, grid, animation, images, scaled, leftOut) = written;
         var omitted = leftOut.Count > 0 ? $"; left out: {leftOut.Count} of the files and folders" : "";
         terminal.WriteResult(
             new
             {
-                checkpoint = checkpoint.Folder,
-                step = checkpoint.Manifest.Step,
+                checkpoint = generator.Folder,
+                step = generator.Manifest.Step,
                 folder,
                 grid,
                 animation,
                 images,
-                scaled = scales ? others.Count : 0,
+                scaled,
                 leftOut,
             },
             $"{CountText.Format(images, "image")} in {folder}{omitted}; overview: {grid}{(animation is null ? "" : $"; animated: {animation}")}"
         );
     }
+
+    private static GenerationRequest ReadRequest(ParseResult arguments, TrainingConfig config) =>
+        new()
+        {
+            Conditions = arguments.GetValue(Condition) ?? [],
+            Split = arguments.GetValue(Part) == "train" ? Split.Train : Split.Test,
+            Inputs = arguments.GetValue(Input) ?? [],
+            InputHalf = arguments.GetValue(Arguments.InputHalf),
+            IsFromB = arguments.GetValue(From) == "B",
+            ScalesInputs = ScalesInputs(arguments, config),
+            Count = arguments.GetValue(Count),
+            IsWalk = arguments.GetValue(Latent) == "walk",
+            LatentsFile = arguments.GetValue(Latents),
+            StyleFile = arguments.GetValue(Style),
+            Truncation = (float)(arguments.GetValue(Truncation) ?? 1),
+            Seed = arguments.GetValue(Seed),
+        };
 
     private static void CheckInputOptions(ParseResult arguments, TrainingConfig config)
     {
@@ -223,199 +185,18 @@ internal static class GenerateCommand
     }
 
     /// <exception cref="CommandException">No input is usable.</exception>
-    private static void ReportLeftOut(List<string> reasons, int usable, Terminal terminal)
+    private static void ReportLeftOut(GeneratedFiles written, Terminal terminal)
     {
+        var reasons = written.LeftOut;
         reasons.Take(MaxNamed).ToList().ForEach(reason => terminal.WriteNotice($"left out: {reason}"));
         if (reasons.Count > MaxNamed)
         {
             terminal.WriteNotice($"left out: {reasons.Count - MaxNamed} more");
         }
 
-        if (usable == 0)
+        if (!written.HasUsableConditions)
         {
             throw new CommandException(ExitCode.Failed, "--input: none of the files is usable");
         }
     }
-
-    /// <summary>Returns the classes of a checkpoint. Null if the trial has none.</summary>
-    private static LabelledImages? CreateLabels(OfflineCheckpoint checkpoint) =>
-        checkpoint.Manifest.ClassNames is { } names
-            ? LabelledImages.WithoutImages(names, checkpoint.Config.Model.Channels, checkpoint.Config.Model.ImageSize)
-            : null;
-
-    private static InputImages FindInputs(
-        string[] paths,
-        ParseResult arguments,
-        OfflineCheckpoint checkpoint,
-        BatchRunner runner,
-        Terminal terminal
-    )
-    {
-        int? half = arguments.GetValue(Arguments.InputHalf) switch
-        {
-            ImagePatterns.Left => 0,
-            ImagePatterns.Right => 1,
-            _ => null,
-        };
-        var inputs = InputImages.Find(paths, runner, half);
-        if (half is null && checkpoint.Config.Dataset.InputHalf is { } trained)
-        {
-            terminal.WriteNotice(
-                $"translating each file as a whole; if it holds a pair, as the training's files did, add {Arguments.InputHalf.Name} {trained}"
-            );
-        }
-
-        return inputs.Images.Count > 0
-            ? inputs
-            : throw new CommandException(
-                ExitCode.Usage,
-                [
-                    $"--input: found no PNG, JPEG or WebP files in {string.Join(", ", paths)}; convert other formats to one of these",
-                    .. inputs.LeftOut.Take(MaxNamed),
-                ]
-            );
-    }
-
-    private static string DescribeScaling(int inputs, ImageSize trained, TrainingConfig config)
-    {
-        var change = config.Dataset switch
-        {
-            { HasPatches: true } => "cropping the middle of",
-            { Crop: false } => "scaling",
-            _ => "scaling the middle part of",
-        };
-        return $"{change} {CountText.Format(inputs, "image")} to {trained.Width} x {trained.Height}, as in training";
-    }
-
-    /// <summary>Returns the number of images for each condition, and their latents.</summary>
-    private static (int Count, LatentSource Latents) ChooseLatents(
-        ParseResult arguments,
-        ImageGenerator generator,
-        TrainingConfig config,
-        List<ImageCondition> conditions
-    )
-    {
-        var file = arguments.GetValue(Latents);
-        var style = arguments.GetValue(Style);
-        try
-        {
-            if (style is not null)
-            {
-                var encoded = conditions
-                    .DistinctBy(condition => condition.Number)
-                    .ToDictionary(
-                        one => one.Number,
-                        one => ImageWriter.ReadStyle(style, generator, config, one.Number)
-                    );
-                return (1, (condition, _) => encoded[condition]);
-            }
-
-            if (file is not null)
-            {
-                var given = ImageWriter.ReadLatents(file, generator.LatentDim, MaxCount);
-                return (given.Length, (_, index) => given[index]);
-            }
-        }
-        catch (InvalidDataException e)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"{(style is null ? Latents : Style).Name} {style ?? file}: {e.Message}"
-            );
-        }
-
-        var walks = arguments.GetValue(Latent) == "walk";
-        var usual = generator.LatentDim == 0 || (conditions[0].Input is not null && !walks) ? 1 : UsualCount;
-        var count = arguments.GetValue(Count) is > 0 and var asked ? asked : usual;
-        if (count > 1 && generator.LatentDim == 0)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"--count {count}: the model has no latents, so all images of a condition would be equal; use 1"
-            );
-        }
-
-        return walks
-            ? (count, (condition, index) => generator.Interpolate(condition, (double)index / Math.Max(1, count - 1)))
-            : (count, (condition, index) => generator.RandomLatents(condition, count: 1, index));
-    }
-
-    /// <summary>
-    /// Returns the data set that defines the conditions. Reads the images only if the checkpoint contains no class names, because the conditions are
-    /// images.
-    /// </summary>
-    private static Dataset Data(OfflineCheckpoint checkpoint, string split)
-    {
-        if (CreateLabels(checkpoint) is { } labels)
-        {
-            return labels;
-        }
-
-        try
-        {
-            return checkpoint.OpenDataset(split == "train" ? Split.Train : Split.Test);
-        }
-        catch (DatasetException e) when (e.IsWithoutTestImages)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
-                "the data set has no validation images to translate; name images with --input, or use --split train"
-            );
-        }
-    }
-}
-
-/// <summary>Conditions as users write them: the name of a class, a number, or <c>all</c>.</summary>
-internal static class ConditionNames
-{
-    private const int MaxListed = 20;
-    private const int MaxLetters = 50;
-
-    /// <exception cref="CommandException">One of the given conditions doesn't exist. The message lists the existing conditions.</exception>
-    public static List<ImageCondition> Resolve(IReadOnlyList<string> given, ImageGenerator generator)
-    {
-        var names = generator.ConditionNames;
-        var numbers = given switch
-        {
-            [] => generator.PictureConditions,
-            _ => given.SelectMany(name => Resolve(name, names, generator.Conditions)),
-        };
-        return [.. numbers.Distinct().Select(number => new ImageCondition(number, FileNameOf(number, names?[number])))];
-    }
-
-    /// <summary>Returns the conditions that a word means. If a class is named by a number, no number means a position.</summary>
-    internal static IEnumerable<int> Resolve(string word, IReadOnlyList<string>? names, int count)
-    {
-        var name = ImageReader.Latest.Normalize(word);
-        var known = names?.Select(ImageReader.Latest.Normalize).ToList() ?? [];
-        var named = known.Contains(name)
-            ? known.IndexOf(name)
-            : known.FindIndex(one => one.Equals(name, StringComparison.OrdinalIgnoreCase));
-        if (named >= 0 || name == "all")
-        {
-            return named >= 0 ? [named] : Enumerable.Range(0, count);
-        }
-
-        var hasPositions = !known.Exists(one => ClassName.ToNumber(one) is not null);
-        if (hasPositions && int.TryParse(name, out var number) && number >= 0 && number < count)
-        {
-            return [number];
-        }
-
-        var positions = hasPositions ? $", a number from 0 to {count - 1}" : "";
-        var listed =
-            string.Concat(known.Take(MaxListed).Select(one => $", {one}")) + (known.Count > MaxListed ? ", ..." : "");
-        throw new CommandException(
-            ExitCode.Usage,
-            $"--condition {name}: there is no such condition; use all{positions}{listed}{NearestKey.Suggest(name, known)}"
-        );
-    }
-
-    /// <summary>Returns the start of the file names of a condition. It has only letters, digits and dashes, and is different for each condition.</summary>
-    internal static string FileNameOf(int condition, string? name) =>
-        name is null || IsNumber(name)
-            ? name ?? $"{condition}"
-            : $"{condition}-{string.Concat(name.Take(MaxLetters).Select(c => char.IsLetterOrDigit(c) ? c : '-'))}";
-
-    private static bool IsNumber(string name) => name.Length is > 0 and <= MaxLetters && name.All(char.IsAsciiDigit);
 }

@@ -1,7 +1,8 @@
 using System.CommandLine;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Loops;
+using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -14,20 +15,15 @@ internal static class LoadCommand
     private static void Prepare(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
     {
         var name = arguments.GetValue(Arguments.Checkpoint);
-        if (checkpoint.Config.Step is null)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
+        var required = new RequiredWay(TrainingWay.Python,
                 $"{name} trains a built-in task, which is compiled into divco, so there is no PyTorch module to load; "
-                    + "trial.export(folder) writes its weights and generator.py, whose load(folder) returns the generator"
-            );
-        }
-
+                    + "trial.export(folder) writes its weights and generator.py, whose load(folder) returns the generator");
+        required.Check(TrainingWay.Of(checkpoint.Config.Spec));
         checkpoint.RequireValidatedWeights(arguments);
         var config = checkpoint.LocateCode(arguments.GetValue(Arguments.TrustCode)).Config;
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "loaded");
         terminal.WriteResult(
-            PythonStepLoading.Write(config, checkpoint.Folder, checkpoint.Manifest, folder),
+            LoopHalf.PrepareLoading(config, checkpoint.Folder, checkpoint.Manifest, folder),
             $"copied {name} to {folder}; to build its module, call Trial.load in Python"
         );
     }

@@ -25,6 +25,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <summary>Null unless <see cref="Config"/> has defaults in place of another version's settings.</summary>
     public string? VersionWarning { get; private init; }
 
+    public TrainingHalf Half => TrainingHalf.Of(Config.Spec);
+
     private static string? DataRoot => Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
 
     /// <summary>The folder of the checkpoint's sweep, if the user has named its trial. Otherwise null.</summary>
@@ -41,7 +43,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         Config.Dataset.Path is null ? "" : "; to name the folder of the images that it was trained on, use --dataset";
 
     /// <summary>Opens the checkpoint that a command or <paramref name="name"/> names, and calls <paramref name="use"/>. Downloads or recomputes it first, if necessary.</summary>
-    /// <param name="refuseLoop">Returns the error for the checkpoint of a loop. Null if the command takes those too.</param>
+    /// <param name="required">Null if the command takes the checkpoints of both ways.</param>
     public static async Task<ExitCode> UseAsync(
         ParseResult arguments,
         Terminal terminal,
@@ -49,7 +51,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         CancellationToken cancel,
         string? name = null,
         bool onlyWeights = false,
-        Func<CommandException>? refuseLoop = null
+        RequiredWay? required = null
     )
     {
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
@@ -60,7 +62,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 temporary,
                 arguments,
                 terminal,
-                refuseLoop,
+                required,
                 cancel
             );
             var (folder, sweep, listed, reads) = place;
@@ -68,11 +70,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 () =>
                 {
                     var checkpoint = Open(folder, sweep, onlyWeights);
-                    if (refuseLoop is not null && checkpoint.Config.Step is not null)
-                    {
-                        throw refuseLoop();
-                    }
-
+                    required?.Check(TrainingWay.Of(checkpoint.Config.Spec));
                     if (listed is not null && checkpoint.Manifest.StateSha256 != listed.StateSha256)
                     {
                         throw new CommandException(
@@ -106,7 +104,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <exception cref="CommandException">They wouldn't give the trial's metrics.</exception>
     public void RequireValidatedWeights(ParseResult arguments)
     {
-        var mismatch = Config.Step is null ? null : PythonCheckpoint.FindMismatch(Folder, Manifest);
+        var mismatch = Half.FindMismatch(Folder, Manifest);
         if (mismatch is not null && !arguments.GetValue(Arguments.Inexact))
         {
             throw new CommandException(
@@ -214,8 +212,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     public OfflineCheckpoint LocateCode(bool trustsCode)
     {
         var stored = DownloadedReads ?? Sweep ?? SweepFolder.Containing(Folder);
-        var bundle = SweepTrust.RequireStep(Trial!, stored, Folder, trustsCode);
-        return this with { Config = Config with { Step = Config.Step! with { File = bundle, Sweep = stored } } };
+        return this with { Config = Half.LocateCode(Config, stored, () => SweepTrust.RequireStep(Trial!, stored, Folder, trustsCode)) };
     }
 
     /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>
@@ -263,7 +260,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     {
         try
         {
-            var training = DatasetCatalog.Open(Manifest.KeepReader(Config), Split.Train, DataRoot);
+            var training = BuiltInHalf.OpenImages(Manifest.KeepReader(Config), Split.Train);
             var place = Config.Dataset.Path ?? training.Name;
             if (
                 training is LabelledImages { ClassNames: var classes }
@@ -285,20 +282,13 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
             return split == Split.Train
                 ? training
-                : DatasetCatalog.Open(Manifest.KeepReader(Config), Split.Test, DataRoot);
+                : BuiltInHalf.OpenImages(Manifest.KeepReader(Config), Split.Test);
         }
         catch (DatasetException e) when (!e.IsWithoutTestImages)
         {
             throw new CommandException(ExitCode.Failed, (e.Message.TrimEnd('.') + Advice).Split('\n'));
         }
     }
-
-    /// <exception cref="CheckpointException">The file has changed since it was verified.</exception>
-    public TrainingSnapshot LoadWeights() => CheckpointFolder.LoadWeights(Folder, Manifest);
-
-    /// <exception cref="CheckpointException">The weights don't fit the networks.</exception>
-    public TrainedModel CreateModel(Dataset dataset, ComputeDevice device) =>
-        new(Config, dataset, LoadWeights(), Folder, device);
 
     /// <summary>
     /// Returns the folder of the checkpoint that the user named. If the checkpoint is on a cluster, downloads it to <paramref name="temporary"/>.
@@ -308,7 +298,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         string temporary,
         ParseResult arguments,
         Terminal terminal,
-        Func<CommandException>? refuseLoop,
+        RequiredWay? required,
         CancellationToken cancel
     )
     {
@@ -338,9 +328,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
         // Refuse before a long download or recomputation.
         var sweep = await connection.GetSweepAsync(address.Sweep, cancellationToken: cancel);
-        if (refuseLoop is not null && sweep.Spec is { } spec && TrainingWay.Of(spec) == TrainingWay.Python)
+        if (sweep.Spec is { } spec)
         {
-            throw refuseLoop();
+            required?.Check(TrainingWay.Of(spec));
         }
 
         if (await AnyStep.FindUnsavedAsync(connection, address, arguments, terminal, cancel) is var (trial, step))

@@ -193,14 +193,8 @@ internal sealed class OfflineTrial(
     public TrainingConfig Locate(TrialSpec spec, CheckpointManifest? trained)
     {
         spec = SweepCall.Locate(Folder, spec);
-        var config = TrainingConfig.Parse(spec, locate: _ => "");
-        if (spec.HasModule)
-        {
-            var sweep = connection.Folder is null ? new(_downloads) : Folder;
-            var bundle = SweepTrust.RequireStep(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode));
-            config = config with { Step = config.Step! with { File = bundle, Sweep = sweep } };
-        }
-
+        var sweep = connection.Folder is null ? new(_downloads) : Folder;
+        var config = TrainingHalf.Of(spec).LocateCode(TrainingConfig.Parse(spec, locate: _ => ""), sweep, () => SweepTrust.RequireStep(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode)));
         var given = arguments.GetValue(Arguments.Dataset);
         return OfflineCheckpoint.LocateImages(config, Folder, trained?.DatasetSha256, given);
     }
@@ -216,15 +210,12 @@ internal sealed class OfflineTrial(
         Action<string> differs
     )
     {
-        if (spec.HasModule)
+        var dataset = await Computation.RunAsync(() => TrainingHalf.Of(spec).OpenTrainingImages(trained?.KeepReader(config) ?? config), cancel);
+        if (dataset is null)
         {
             return null;
         }
 
-        var dataset = await Computation.RunAsync(
-            () => DatasetCatalog.Open(trained?.KeepReader(config) ?? config, Split.Train, DataRoot),
-            cancel
-        );
         var hasChanged = trained is null
             ? await IsOtherThanRecordedAsync()
             : Recomputation.HasOtherData(trained, dataset.Describe());

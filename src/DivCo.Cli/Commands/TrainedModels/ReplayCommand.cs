@@ -5,7 +5,8 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Engine.Training;
 using DivCo.Formats;
-using DivCo.Loops;
+using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -19,16 +20,11 @@ internal static class ReplayCommand
         using var connection = NearestServer.Connect(arguments, cancel);
         using var trial = await OfflineTrial.OpenAsync(connection, id, arguments, terminal, cancel);
         var spec = await trial.ReadSpecAsync();
-        if (!spec.HasModule)
-        {
-            throw new CommandException(
-                ExitCode.Usage,
+        var required = new RequiredWay(TrainingWay.Python,
                 $"{id} trains a built-in task, which is compiled into divco, so there is no Python code to replay; "
                     + $"trial.batch({step}) returns the step's examples, trial.export(folder, at_step={step - 1}) writes the networks before it "
-                    + $"for PyTorch, and divco why {id} explains a NaN"
-            );
-        }
-
+                    + $"for PyTorch, and divco why {id} explains a NaN");
+        required.Check(TrainingWay.Of(spec));
         trial.RequireTrained(spec, step, allowsStart: false);
         var recording = new StepRecording(OfflineCheckpoint.CreateOutputFolder(arguments, "replay"));
         var before = await AnyStep.OpenAsync(trial, step - 1);
@@ -60,7 +56,7 @@ internal static class ReplayCommand
         bool Record(Recomputation recomputation)
         {
             recomputation.Load(before);
-            ((PythonReplica)recomputation.Replica).RecordStep(recomputation, recording);
+            LoopHalf.RecordStep(recomputation, recording);
             return true;
         }
     }

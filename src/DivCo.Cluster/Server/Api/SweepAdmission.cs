@@ -33,7 +33,7 @@ internal sealed class SweepAdmission(
         try
         {
             var isDue = OwnNetworkFields.AreSet(spec.Complete) && SweepSpecRules.Check(spec).Count == 0;
-            return isDue ? await Task.Run(() => NetworkCheck.Resolve(spec)) : spec;
+            return isDue ? await Task.Run(() => BuiltInHalf.ResolveNetworks(spec)) : spec;
         }
         catch (TrainingConfigException e)
         {
@@ -269,7 +269,7 @@ internal sealed class SweepAdmission(
     {
         if (OwnNetworkFields.AreSet(spec) && options is { WithoutLibtorch: null, Simulation: null })
         {
-            NetworkCheck.Probe(ResolvedSpec.Of(spec), options.DataRoot, Locate);
+            BuiltInHalf.ProbeNetworks(ResolvedSpec.Of(spec), options.DataRoot, Locate);
         }
 
         TrainingConfig Locate(TrainingConfig config)

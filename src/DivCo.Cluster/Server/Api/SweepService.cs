@@ -90,8 +90,8 @@ internal sealed class SweepService(
         options.Trust.Admit(CodeInput.List(spec));
 
         // Only somebody who may run code can vouch for a state.
-        var vouches = spec.Trial.HasModule && (sent is not null || request.TrustCode);
-        if (vouches && source is not null && PythonCheckpoint.FindState(source) is { } state)
+        var vouches = sent is not null || request.TrustCode;
+        if (vouches && source is not null && TrainingHalf.Of(spec.Trial).FindState(source) is { } state)
         {
             options.Trust.Add([state]);
         }

@@ -1,11 +1,9 @@
 using DivCo.Api.V1;
-using DivCo.Children;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Collectives;
 using DivCo.Engine.Training;
 using DivCo.Formats;
-using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
@@ -15,7 +13,7 @@ namespace DivCo.Cluster.Trials;
 /// <summary>A trial of one of DivCo's built-in tasks. It computes in this process, so a fault of its GPU costs a new server.</summary>
 internal sealed class BuiltInTrial(
     WorkerTicket ticket,
-    ComputeDevice device,
+    LibtorchDevice device,
     LocalDevice owner,
     ServerOptions options,
     ServerRestart restart,
@@ -24,9 +22,9 @@ internal sealed class BuiltInTrial(
     IGrainFactory grains,
     TimeProvider time,
     ILogger<BuiltInTrial> log
-) : DeviceTrial<BuiltInReplica>(ticket, owner, options, hub, grains, time, log)
+) : DeviceTrial(ticket, owner, options, hub, grains, time, log)
 {
-    private readonly WorkerImages _images = new(ticket, options, log);
+    private readonly WorkerImages _images = CreateImages(ticket, options, log);
 
     /// <summary>True if the GPU had run short of memory before this trial got it.</summary>
     private bool _wasShortBefore;
@@ -72,38 +70,18 @@ internal sealed class BuiltInTrial(
         restart.Request(cause);
     }
 
-    protected override BuiltInReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
+    protected override Replica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
-        if (NetworkFolder.FindLack(config.Model) is { } lack)
-        {
-            throw ChildException.Missing(lack);
-        }
-
         var id = TrialId.Parse(Ticket.TrialId);
-        var dataset = _images.Open(trial, config, cancel);
-        CheckModules(config, dataset, cancel);
-        return new(config, dataset, device)
+        var worker = new BuiltInWorker
         {
+            Device = device,
+            Images = _images,
+            SweepKey = $"{id.Sweep} {Ticket.Identity}",
             Printed = line => trialLog.WriteOutput(id, line),
-            Measurement = new()
-            {
-                Evaluation = _images.Evaluation,
-                GetHeldOut = _images.GetHeldOut,
-                NotEvaluated = _images.NotEvaluated,
-                Memo = new($"{id.Sweep} {Ticket.Identity}"),
-            },
+            TestedModules = Owner.TestedModules,
         };
-    }
-
-    protected override void CheckMemory(TrainingConfig config, int workers) =>
-        TrialMemory
-            .Estimate(config)
-            .ThrowIfAbove(Options.Devices.Max(slot => slot.Gpu?.MemoryBytes), HostMemory.Bytes, workers);
-
-    protected override long EstimateHostBytes(BuiltInReplica replica)
-    {
-        var memory = replica.Memory;
-        return Owner.Gpu is null ? memory.CpuBytes() : memory.StateBytes;
+        return BuiltInHalf.OpenReplica(trial, config, worker, cancel);
     }
 
     protected override TrainingRun CreateRun(Communicator communicator) =>
@@ -115,7 +93,7 @@ internal sealed class BuiltInTrial(
     protected override (QuorumExit Exit, string Reason) ClassifyFault(Exception failure)
     {
         Log.LogError(failure, "{Trial} failed", Ticket.TrialId);
-        if (DeviceFailure.FindLoss(device.ThrowIfLost) is { } loss)
+        if (device.FindLoss() is { } loss)
         {
             EndProcess($"{device} of {Options.Name} no longer works in its process ({loss})");
         }
@@ -138,17 +116,9 @@ internal sealed class BuiltInTrial(
 
     protected override IEnumerable<string> FindWarnings()
     {
-        if (Assignment is { Members.Count: > 1 })
+        foreach (var warning in device.ListWarnings(hasPeers: Assignment is { Members.Count: > 1 }))
         {
-            foreach (var warning in device.CopyWarnings)
-            {
-                yield return warning;
-            }
-        }
-
-        if (device.PinWarning is { } unpinned)
-        {
-            yield return unpinned;
+            yield return warning;
         }
 
         if (Owner.Gpu is { HasBf16: false } gpu && Replica?.Config.Precision == Precision.Bf16)
@@ -156,7 +126,7 @@ internal sealed class BuiltInTrial(
             yield return $"the {gpu.Model} has no hardware for bf16, so it may be slower than float32; remove precision: bf16";
         }
 
-        if (Replica?.Dataset.Warning is { } reason)
+        if (Replica?.DataWarning is { } reason)
         {
             yield return $"gets its images slowly: {reason}";
         }
@@ -184,20 +154,11 @@ internal sealed class BuiltInTrial(
         }
     }
 
-    /// <summary>Throws if this machine lacks something for the trial's metrics or networks for features. Any worker may become rank 0, which runs all of them.</summary>
-    private void CheckModules(TrainingConfig config, Dataset dataset, CancellationToken cancel)
+    private static WorkerImages CreateImages(WorkerTicket ticket, ServerOptions options, ILogger log)
     {
-        var host = new ChildHost(HardwareClass: "");
-        var modules = ModuleTest.ListModules(config, _images.Evaluation?.Settings);
-        foreach (var (path, module) in modules.Where(one => !Owner.TestedModules.Contains((host.Python, one.Module))))
-        {
-            if (ModuleTest.FindLack(path, module, config, dataset, host, cancel) is { } lack)
-            {
-                throw ChildException.Missing(lack);
-            }
-
-            Owner.TestedModules.Add((host.Python, module));
-        }
+        var sweep = TrialId.Parse(ticket.TrialId).Sweep;
+        var data = new DatasetRecord(options.GetSweepFolder(sweep), options.DataRoot, ticket.GetClaim(options));
+        return new(ticket.TrialId, data, options.FeatureNets, value => options.LocateUpload(sweep, value), log);
     }
 
     /// <summary>Ends this process at once, which asks for a restart. First notifies the trial, which would otherwise only see a crash without a cause.</summary>

@@ -14,7 +14,7 @@ using DivCo.Workers;
 namespace DivCo.Cluster.Trials;
 
 /// <summary>A trial that trains on a real device. Its networks and optimizer state (the replica) stay in memory when other workers join or leave.</summary>
-internal abstract class DeviceTrial<TReplica>(
+internal abstract class DeviceTrial(
     WorkerTicket ticket,
     LocalDevice owner,
     ServerOptions options,
@@ -23,7 +23,6 @@ internal abstract class DeviceTrial<TReplica>(
     TimeProvider time,
     ILogger log
 ) : WorkerTrial(ticket, hub, grains, time, log)
-    where TReplica : Replica
 {
     /// <summary>Time that the worker waits for the trial's grain to record a failure.</summary>
     private static readonly TimeSpan _reportDeadline = TimeSpan.FromSeconds(5);
@@ -71,7 +70,9 @@ internal abstract class DeviceTrial<TReplica>(
     public override string? Reading => _recomputing?.Describe(Time);
 
     /// <summary>Null until an action needs it, and after a failure.</summary>
-    protected TReplica? Replica { get; private set; }
+    protected Replica? Replica { get; private set; }
+
+    protected override bool HasWholeState => Replica?.HasWholeState != false;
 
     protected LocalDevice Owner => owner;
 
@@ -258,13 +259,15 @@ internal abstract class DeviceTrial<TReplica>(
     protected abstract (QuorumExit Exit, string Reason) ClassifyFault(Exception failure);
 
     /// <param name="trial">The settings from which <paramref name="config"/> was read.</param>
-    protected abstract TReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel);
+    protected abstract Replica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel);
 
     /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
-    protected virtual void CheckMemory(TrainingConfig config, int workers) { }
-
-    /// <summary>Returns the main memory that another worker of this trial would take.</summary>
-    protected abstract long EstimateHostBytes(TReplica replica);
+    private void CheckMemory(TrainingConfig config, int workers)
+    {
+        var gpuBytes = options.Devices.Max(slot => slot.Gpu?.MemoryBytes);
+        TrainingHalf.Of(Ticket.Trial).CheckMemory(config, gpuBytes, workers);
+        Replica?.CheckMemory(workers, WorkerCount.IsRange(Resources) ? null : Assignment?.Members.Count);
+    }
 
     /// <summary>Records what this machine lacks. The trial then leaves this server, and tries others.</summary>
     protected void ReportLack(string lack, bool isFailedUpgrade = false)
@@ -396,12 +399,12 @@ internal abstract class DeviceTrial<TReplica>(
         }
 
         // Leave half of it for copies of the state, and for other trials that grow at the same moment.
-        var workers = HostMemory.MeasureFreeBytes() / 2 / Math.Max(1, EstimateHostBytes(Replica!));
+        var workers = HostMemory.MeasureFreeBytes() / 2 / Math.Max(1, Replica!.EstimateHostBytes());
         _room = (int)Math.Min(workers, SweepLimits.MaxWorkers);
         _roomMeasuredAt = Time.GetTimestamp();
     }
 
-    private DeviceExit Receive(TReplica replica, QuorumSource source, uint epoch, CancellationToken abort)
+    private DeviceExit Receive(Replica replica, QuorumSource source, uint epoch, CancellationToken abort)
     {
         var member = source.Member!;
         using var state = Hub.FetchState(
@@ -430,7 +433,7 @@ internal abstract class DeviceTrial<TReplica>(
         return new DeviceExit(QuorumExit.Received, Held, $"received {source}");
     }
 
-    private DeviceExit Load(TReplica replica, QuorumSource source, uint epoch, CancellationToken abort)
+    private DeviceExit Load(Replica replica, QuorumSource source, uint epoch, CancellationToken abort)
     {
         var here = Assignment!.Members.Count(member => member.Silo == options.Name);
         CheckMemory(replica.Config, here);
@@ -461,7 +464,7 @@ internal abstract class DeviceTrial<TReplica>(
     }
 
     /// <summary>Returns the hash of the loaded state.</summary>
-    private string LoadCheckpoint(TReplica replica, string name, CancellationToken abort)
+    private string LoadCheckpoint(Replica replica, string name, CancellationToken abort)
     {
         var checkpoint = _checkpoints.Find(name, Ticket.TrialHash);
         var doubt = CheckBuild(replica, checkpoint, abort);
@@ -474,7 +477,7 @@ internal abstract class DeviceTrial<TReplica>(
     }
 
     /// <inheritdoc cref="BuildCheck.FindDoubt"/>
-    private string? CheckBuild(TReplica replica, WrittenCheckpoint checkpoint, CancellationToken abort)
+    private string? CheckBuild(Replica replica, WrittenCheckpoint checkpoint, CancellationToken abort)
     {
         var began = Time.GetTimestamp();
         var check = new BuildCheck(replica, _checkpoints, Ticket.TrialHash, abort)
@@ -507,7 +510,7 @@ internal abstract class DeviceTrial<TReplica>(
         }
     }
 
-    private void StartFromSource(TReplica replica)
+    private void StartFromSource(Replica replica)
     {
         var sweep = options.GetSweepFolder(TrialId.Parse(Ticket.TrialId).Sweep);
         var origin = Ticket.Trial.Origin;
@@ -527,7 +530,7 @@ internal abstract class DeviceTrial<TReplica>(
         }
     }
 
-    private TReplica GetOrCreateReplica(CancellationToken cancel)
+    private Replica GetOrCreateReplica(CancellationToken cancel)
     {
         if (Fitness?.Lack is { } lack)
         {

@@ -58,7 +58,7 @@ internal sealed class LocalDevice(
     public HashSet<(string Python, ModuleFile Module)> TestedModules { get; } = [];
 
     /// <summary>The device in libtorch, for the built-in tasks. Null if the server has no libtorch, or hasn't tested the device.</summary>
-    public ComputeDevice? Compute { get; private set; }
+    public LibtorchDevice? Compute { get; private set; }
 
     /// <summary>The hardware class of the trials whose step runs in Python.</summary>
     public string StepHardwareClass { get; } =
@@ -80,7 +80,7 @@ internal sealed class LocalDevice(
     {
         if (Gpu is null)
         {
-            Use(Device, UsesLibtorch(options) ? ComputeDevice.Cpu : null);
+            Use(Device, UsesLibtorch(options) ? LibtorchDevice.Open(gpu: null) : null);
             return null;
         }
 
@@ -180,7 +180,7 @@ internal sealed class LocalDevice(
         _testedAt = time.GetTimestamp();
     }
 
-    private void Use(Device device, ComputeDevice? compute)
+    private void Use(Device device, LibtorchDevice? compute)
     {
         Compute = compute;
         Session ??= openSession(this, device);
@@ -227,9 +227,9 @@ internal sealed class LocalDevice(
 
         return test.Exception?.InnerException;
 
-        ComputeDevice Open()
+        LibtorchDevice Open()
         {
-            var opened = Gpu!.Open();
+            var opened = LibtorchDevice.Open(Gpu);
             _ = opened.HardwareClass; // the first read computes on the GPU
             return opened;
         }

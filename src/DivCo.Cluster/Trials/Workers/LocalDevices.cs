@@ -46,10 +46,6 @@ internal sealed class LocalDevices : IDisposable
 
     public IEnumerable<TrainingSession> Sessions => Members.Select(member => member.Session).OfType<TrainingSession>();
 
-    /// <summary>Returns where a device's trials compute: on its GPU or on the CPU.</summary>
-    /// <exception cref="TorchUnusableException">The GPU doesn't compute correctly.</exception>
-    public static ComputeDevice PlaceOf(DeviceSlot slot) => slot.Gpu?.Open() ?? ComputeDevice.Cpu;
-
     /// <exception cref="ArgumentException">This process doesn't have the device, because its silo restarted with fewer devices.</exception>
     public TrainingSession GetSession(string deviceId) =>
         _byId.GetValueOrDefault(deviceId)?.Session

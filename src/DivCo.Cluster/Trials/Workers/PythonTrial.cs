@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Cluster.Options;
@@ -6,7 +5,6 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Engine.Training;
 using DivCo.Formats;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
@@ -23,7 +21,7 @@ internal sealed class PythonTrial(
     TimeProvider time,
     ILogger<PythonTrial> log,
     TrialSpaces? spaces = null
-) : DeviceTrial<PythonReplica>(ticket, owner, options, hub, grains, time, log)
+) : DeviceTrial(ticket, owner, options, hub, grains, time, log)
 {
     /// <summary>Kills the present child. It has no timer, so it needn't be disposed.</summary>
     private readonly CancellationTokenSource _kill = new();
@@ -104,9 +102,7 @@ internal sealed class PythonTrial(
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure) =>
         _exhaustion is { } exhaustion ? (QuorumExit.Refused, exhaustion.Reason) : base.Classify(failure);
 
-    protected override bool HasWholeState => Replica?.HasWholeState != false;
-
-    protected override PythonReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
+    protected override Replica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
         // The child of Preload was killed.
         if ((_hang ?? _exhaustion?.Reason) is { } cause)
@@ -114,44 +110,36 @@ internal sealed class PythonTrial(
             throw new ChildException(ChildFault.Crash, cause);
         }
 
-        var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
+        var id = TrialId.Parse(Ticket.TrialId);
         var host = CreateHost() with
         {
             Gpu = Owner.Gpu?.Id,
             DataloaderWorkers = ChildHost.ReadDataloaderWorkers(Resources),
-            Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
+            Printed = line => trialLog.WriteOutput(id, line),
             Alerted = warning => Deliver(Grain.ReportWarning(warning)),
             FoundCarriedState = warning => Deliver(Grain.ReportCarriedState(warning)),
             Warned = warning => Deliver(Grain.ReportWarning(warning)),
-            FoundReads = reads => SaveReads(() => PythonStepInputs.ShareLate(reads, sweep, Ticket.GetClaim(Options))),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Copies = _copies,
         };
-        config = config with { Step = config.Step! with { Sweep = sweep, Trust = Options.Trust } };
-        var replica = new PythonReplica(config, host, _dismissed);
-        try
+        var worker = new LoopWorker(id, Options.Layout.GetSweep(id.Sweep), Ticket.GetClaim(Options), Time, Log)
         {
-            WarnOfLibraries(replica, sweep);
-            ShareInputs(replica, sweep);
-        }
-        catch
-        {
-            replica.Dispose();
-            throw;
-        }
-
-        Fitness = new() { Versions = replica.Versions };
-        foreach (var line in replica.Summary)
+            Trust = Options.Trust,
+            IsShared = Options.IsShared,
+        };
+        var loop = LoopHalf.OpenReplica(config, host, worker, _dismissed);
+        Fitness = new() { Versions = loop.Versions };
+        foreach (var line in loop.Summary)
         {
             Log.LogInformation("{Trial}: {Line}", Ticket.TrialId, line);
         }
 
-        foreach (var line in replica.Warnings)
+        foreach (var line in loop.Warnings)
         {
             Log.LogWarning("{Trial}: {Line}", Ticket.TrialId, line);
         }
 
-        return replica;
+        return loop.Replica;
     }
 
     protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
@@ -214,20 +202,6 @@ internal sealed class PythonTrial(
         };
         return base.CreateRun(communicator) with { Route = route };
     }
-
-    protected override void CheckMemory(TrainingConfig config, int workers)
-    {
-        if (Replica is { } replica)
-        {
-            var memory = replica.Memory with
-            {
-                AllWorkers = WorkerCount.IsRange(Resources) ? null : Assignment?.Members.Count,
-            };
-            memory.ThrowIfAbove(HostMemory.JobBytes, workers);
-        }
-    }
-
-    protected override long EstimateHostBytes(PythonReplica replica) => replica.PeakChildBytes;
 
     protected override (QuorumExit Exit, string Reason) ClassifyFault(Exception failure)
     {
@@ -296,48 +270,6 @@ internal sealed class PythonTrial(
             MeasuredStep = (failure as ChildException)?.MeasuredStep,
             HasEnded = failure is ChildException { Fault: ChildFault.Crash or ChildFault.Device },
         };
-
-    private void WarnOfLibraries(PythonReplica replica, SweepFolder sweep)
-    {
-        if (
-            Options.IsShared
-            && SweepCall.Read(sweep)?.Step is { } submitted
-            && replica.CompareLibraries(submitted) is [_, ..] differences
-        )
-        {
-            Deliver(
-                Grain.ReportWarning(
-                    $"trains with other libraries than its submitter has: {string.Join(", ", differences)}; to choose others, set {ClusterFields.Python} or {ClusterFields.Groups}"
-                )
-            );
-        }
-    }
-
-    /// <summary>Throws if the replica's inputs aren't those of the sweep's start.</summary>
-    private void ShareInputs(PythonReplica replica, SweepFolder sweep)
-    {
-        // A call that continues a sweep starts new servers, perhaps after it has copied the files.
-        using var server = Process.GetCurrentProcess();
-        var trial = TrialId.Parse(Ticket.TrialId).Index;
-        SaveReads(() =>
-        {
-            DateTimeOffset[] starts = [server.StartTime, File.GetLastWriteTimeUtc(sweep.SpecPath)];
-            PythonStepInputs.Share(replica, trial, Ticket.GetClaim(Options), starts.Max(), Time.GetUtcNow());
-        });
-    }
-
-    private void SaveReads(Action save)
-    {
-        try
-        {
-            save();
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            // The training waits for a full or lost disk by itself, and the next child saves them.
-            Log.LogWarning("{Trial}: can't save which files it has read: {Cause}", Ticket.TrialId, e.Message);
-        }
-    }
 
     private void ReportRouteFault(string cause)
     {

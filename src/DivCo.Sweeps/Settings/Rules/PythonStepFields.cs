@@ -53,6 +53,14 @@ public static class PythonStepFields
     public static bool HasMeaning(string path) =>
         _fields.Contains(path.Split('.')[0]) || (ParameterPath.Find(path) is not null && IsShared(path));
 
+    /// <summary>Returns the error for a searched name that both the loop and divco have.</summary>
+    public static Violation DescribeAmbiguity(string name) =>
+        new(
+            $"parameters.{name}",
+            $"is both an argument of the module and a setting of divco; to search the argument, write {ArgumentValue.Group}.{name}. "
+                + $"To search the setting, also give {ArgumentValue.Group}.{name} a value"
+        );
+
     /// <summary>Returns true if a field means the same with and without an own step.</summary>
     internal static bool IsShared(string path) => _fields.Contains(path) || _groups.Contains(path.Split('.')[0]);
 

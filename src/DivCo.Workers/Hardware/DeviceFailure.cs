@@ -4,7 +4,7 @@ using DivCo.Platform;
 namespace DivCo.Workers;
 
 /// <summary>The errors of a device in libtorch.</summary>
-internal static class DeviceFailure
+public static class DeviceFailure
 {
     /// <summary>Returns the reason for a failure in one line.</summary>
     public static string Describe(Exception failure) =>
