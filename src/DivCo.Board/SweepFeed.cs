@@ -91,9 +91,9 @@ internal sealed class SweepFeed(Api cluster, string id, ulong after, CurveChoice
     private async Task<SweepOverview> ReadOverview(Sweep sweep)
     {
         var best = await ChooseBest(cluster, sweep);
-        var isBuiltIn = TrainingWay.Of(sweep.Spec) == TrainingWay.BuiltIn;
-        var pictured = best.Where(trial => trial.Sample != "" || isBuiltIn).ToList();
-        if (isBuiltIn && sweep.Status.Counts?.Total > best.Count && !best.Any(trial => trial.IsBaseline))
+        var way = TrainingWay.Of(sweep.Spec);
+        var pictured = best.Where(way.ExpectsPictures).ToList();
+        if (way.MayHaveBaseline && sweep.Status.Counts?.Total > best.Count && !best.Any(trial => trial.IsBaseline))
         {
             var first = await cluster.ListFirstTrials(id, [], BaselineReach);
             var baselines = first.Where(trial => trial.HasRank && !trial.Deleted && trial.IsBaseline);

@@ -134,13 +134,13 @@ internal static class TrialCurves
 
     private static Group FindGroup(string name, Curve curve, SweepSpec spec)
     {
-        var isBuiltIn = TrainingWay.Of(spec) == TrainingWay.BuiltIn;
+        var isOurs = TrainingWay.Of(spec).Defines(name);
         return name switch
         {
             _ when spec.Goal.Any(goal => goal.Name == name) => Group.Goal,
             _ when MetricNames.IsDiagnostic(name) || MetricNames.IsAuxiliary(name) => Group.Diagnostic,
-            _ when isBuiltIn && MetricNames.IsError(name) => Group.Diagnostic,
-            _ when isBuiltIn && MetricNames.IsLoss(name) => Group.BuiltInLoss,
+            _ when isOurs && MetricNames.IsError(name) => Group.Diagnostic,
+            _ when isOurs && MetricNames.IsLoss(name) => Group.BuiltInLoss,
             _ => curve.HasMeans ? Group.Training : Group.Validation,
         };
     }

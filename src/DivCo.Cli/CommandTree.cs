@@ -4,6 +4,7 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
+using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli;
 
@@ -42,7 +43,7 @@ internal static class CommandTree
                 "run",
                 Computes.Always,
                 "Train a sweep on this machine or in a Slurm job, without a cluster.",
-                SweepSource.NamesLoop
+                SweepSource.GuessWay
             )
             {
                 Arguments.Source,
@@ -369,7 +370,7 @@ internal static class CommandTree
                 "validate",
                 Computes.Always,
                 "Check a sweep file, its images, its module and its metrics, and report all errors at once.",
-                SweepSource.NamesLoop
+                SweepSource.GuessWay
             )
             {
                 Arguments.Source,
@@ -393,8 +394,7 @@ internal static class CommandTree
             }
                 .WithAction(invoke, BatchCommand.RunAsync)
                 .Hide(),
-            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.", isForLoop: _ =>
-                true
+            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.", findWay: _ => TrainingWay.Python
             )
             {
                 Arguments.Checkpoint,
@@ -406,7 +406,7 @@ internal static class CommandTree
             }
                 .WithAction(invoke, LoadCommand.RunAsync)
                 .Hide(),
-            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.", isForLoop: _ => true)
+            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.", findWay: _ => TrainingWay.Python)
             {
                 Arguments.Trial,
                 Arguments.Step,

@@ -1,3 +1,4 @@
+using System.CommandLine;
 using System.Runtime.InteropServices;
 using DivCo.Board;
 using DivCo.Cli;
@@ -35,10 +36,7 @@ if (Subcommand.WillCompute(parsed))
     }
 
     ClearKernelVariables(terminal);
-    if (Subcommand.MayLoadLibtorch(parsed))
-    {
-        PrepareForLibtorch();
-    }
+    PrepareProcess(parsed);
 }
 
 ProcessSetup.BypassProxyLocally();
@@ -88,4 +86,4 @@ static void ClearKernelVariables(Terminal terminal)
     }
 }
 
-static void PrepareForLibtorch() => TrainingHalf.BuiltIn.PrepareProcess();
+static void PrepareProcess(ParseResult parsed) => TrainingHalf.Of(Subcommand.FindWay(parsed)).PrepareProcess();

@@ -3,12 +3,6 @@ namespace DivCo.Formats;
 /// <summary>Names of a trial's metrics. They are part of the API. A loop may use any name for its own values, so ask the trial's way first.</summary>
 public static class MetricNames
 {
-    /// <summary>
-    /// Version of the metrics. Raise it if a metric of the same weights gets another value, so that cached statistics are computed again. Then adapt
-    /// <see cref="AreOutdated"/>.
-    /// </summary>
-    public const int Version = 14;
-
     /// <summary>Start of the name of a loss or of one of its terms, such as loss_g.</summary>
     public const string LossPrefix = "loss_";
 
@@ -166,48 +160,6 @@ public static class MetricNames
         MaxPrefix,
         MaxStepPrefix,
     ];
-
-    private static readonly Dictionary<string, string> _elsewhere = new()
-    {
-        ["fid"] = Frechet,
-        ["fid_score"] = Frechet,
-        ["frechet_inception_distance"] = Frechet,
-        ["kid"] = Kernel,
-        ["lpips"] = Perceptual,
-        ["l1"] = TargetError,
-        ["loss"] = LossG,
-        ["g_loss"] = LossG,
-        ["d_loss"] = LossD,
-    };
-
-    /// <summary>Returns our name for a metric that has another name in other tools, such as FID. Null if the name is unknown.</summary>
-    public static string? FindByOtherName(string name) => _elsewhere.GetValueOrDefault(name.ToLowerInvariant());
-
-    /// <summary>Returns true if the metrics of a checkpoint can't be compared with those that this build computes.</summary>
-    /// <param name="version">The <see cref="Version"/> with which their sweep began.</param>
-    public static bool AreOutdated(int version, IEnumerable<string> names) => version != Version && names.Any();
-
-    /// <summary>Returns a warning if at least a quarter of a checkpoint's images copy training images. Otherwise null.</summary>
-    public static string? WarnOfCopies(IReadOnlyDictionary<string, double> metrics) =>
-        metrics.GetValueOrDefault(CopiedShare) >= 0.25
-            ? $"copies its training images (see {CopiedShare}); use an earlier checkpoint, or train on more images"
-            : null;
-
-    /// <summary>Returns a warning if no network has had a gradient in the steps of a trial's last report. Null otherwise.</summary>
-    public static string? WarnOfNoGradient(IReadOnlyDictionary<string, double> report)
-    {
-        var norms = report.Where(one => one.Key.StartsWith(MaxPrefix + NormPrefix, StringComparison.Ordinal)).ToList();
-        return norms.Count > 0 && norms.TrueForAll(norm => norm.Value == 0)
-            ? "has had no gradient in its last steps, so it may have learned nothing; check that the loss depends on its weights, without item() or detach() on the way, and that backward() comes before optimizer.step()"
-            : null;
-    }
-
-    /// <summary>Formats an image distance with two decimals, because the third one is noise.</summary>
-    public static string FormatImageDistance(double value)
-    {
-        var rounded = Math.Round(value, 2, MidpointRounding.AwayFromZero);
-        return (rounded + 0.0).ToString("0.00"); // adding 0 turns -0 into 0
-    }
 
     /// <summary>Returns true if higher values of a built-in metric are better.</summary>
     public static bool IsMaximized(string metric) =>

@@ -27,11 +27,7 @@ public static class SweepDatasets
     /// <param name="spec">A complete spec.</param>
     public static IEnumerable<DatasetRequest> List(SweepSpec spec, string? dataRoot)
     {
-        // It matters that a trial has a step, but not which one.
-        KeyValuePair<string, Value>[] step = spec.Parameters.TryGetValue(PythonStepFields.Path, out var files)
-            ? [new(PythonStepFields.Path, files.Values[0])]
-            : [];
-        IEnumerable<KeyValuePair<string, Value>[]> drawn = [step];
+        IEnumerable<KeyValuePair<string, Value>[]> drawn = [[]];
         foreach (var path in _fields.Where(spec.Parameters.ContainsKey))
         {
             drawn = drawn.SelectMany(
@@ -40,9 +36,7 @@ public static class SweepDatasets
             );
         }
 
-        return drawn
-            .Select(values => SweepDefaults.Resolve(spec, values))
-            .Where(trial => !trial.HasModule)
+        return TrainingWay.Of(spec).ResolveImageTrials(spec, drawn)
             .Select(trial => DatasetRequest.For(trial, Split.Train, dataRoot));
     }
 

@@ -42,7 +42,7 @@ internal sealed class LoopMeasurement(
         results?.AddMetrics(saved!, _none);
         if (!LacksValidation)
         {
-            RequireGoals(state.ReadHistory().Validation);
+            RequireGoals(state.History.Current.Validation);
         }
     }
 
@@ -89,7 +89,7 @@ internal sealed class LoopMeasurement(
 
     private void WritePicture()
     {
-        if (state.TakePicture() is { } png)
+        if (state.History.TakePicture() is { } png)
         {
             results?.WritePicture(run.Replica.Step, png);
         }
@@ -98,7 +98,7 @@ internal sealed class LoopMeasurement(
     /// <exception cref="ChildException">The sweep can't rank the loop by one of its goals. The checkpoint is reported first.</exception>
     private void RequireGoals(LatestValidation? validation)
     {
-        var curves = state.LossNames.Union(state.ReadHistory().Losses.Keys);
+        var curves = state.LossNames.Union(state.History.Current.Losses.Keys);
         if (LoopMetrics.ExplainWrongGoal(run.Goals, validation, curves) is { } problem)
         {
             exchange.WaitForResults(unfinished: 0, abort);

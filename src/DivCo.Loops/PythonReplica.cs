@@ -74,7 +74,7 @@ public sealed class PythonReplica : Replica
     public long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
 
     /// <remarks>Each run creates the untrained state of several shards anew.</remarks>
-    public override bool HasWholeState => !_state.IsSharded || (_state.HasFiles && HasTrained);
+    public override bool HasWholeState => !_state.IsSharded || (_state.Tensors.HasFiles && HasTrained);
 
     /// <summary>Number of the shards that run on this device.</summary>
     public int ChildCount => Python.Group.Children.Count;
@@ -91,7 +91,7 @@ public sealed class PythonReplica : Replica
     internal StateProof FirstProof => _state.Probe.Proof;
 
     /// <remarks>A proof is only a sample, so it can't show that other libraries compute the same.</remarks>
-    protected override bool HasLostExactness => _state.HasFailedAudit || _libraryChange is not null;
+    protected override bool HasLostExactness => _state.Audits.HasFailedAudit || _libraryChange is not null;
 
     protected override int UpdatesPerStep => 1;
 
@@ -116,14 +116,14 @@ public sealed class PythonReplica : Replica
             $"{name} {own} instead of {theirs}"
         );
 
-    public override string Sha256() => _state.Sha256();
+    public override string Sha256() => _state.Tensors.Sha256();
 
     /// <summary>Recomputes the next step, which the child reports to <paramref name="recording"/>, and ends the recording.</summary>
     public void RecordStep(Recomputation recomputation, StepRecording recording)
     {
         if (_state.IsSharded)
         {
-            _state.Reload(); // a recording has no rehearsals, and the proof's has read the next batch
+            _state.Tensors.Reload(); // a recording has no rehearsals, and the proof's has read the next batch
         }
 
         try
@@ -166,7 +166,7 @@ public sealed class PythonReplica : Replica
         CanCompareRehearsal(checkpoint.Manifest)
         && PythonStepOutline.Read(checkpoint.Path, checkpoint.Manifest) is { Proof: not null, IsLast: false };
 
-    public override void PrepareCheckpoint() => _state.PrepareCheckpoint();
+    public override void PrepareCheckpoint() => _state.Audits.PrepareCheckpoint();
 
     /// <summary>Waits until the host has room for a copy of a large state, if a checkpoint or an audit is about to make one.</summary>
     public override void FollowStep(TrainingRun run, DueWork due, PauseExchange exchange, CancellationToken abort)
@@ -187,27 +187,27 @@ public sealed class PythonReplica : Replica
 
         if (due.End == RunEnd.Stop)
         {
-            _state.Assemble();
-            _state.ProveStop();
+            _state.Tensors.Assemble();
+            _state.Audits.ProveStop(_state.ValidatesNext);
         }
         else if (due.Checkpoint && (due.End == RunEnd.Close || !SkipsChecks))
         {
             // Save the state that the shards have just compared. An audit may rename found values, or leave the children ahead.
-            _state.Assemble();
+            _state.Tensors.Assemble();
 
             // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
-            _state.Audit(mayTrain: due.End == RunEnd.None && Memory.IsOnGpu, abort);
+            _state.Audits.Audit(mayTrain: due.End == RunEnd.None && Memory.IsOnGpu, abort);
         }
     }
 
-    /// <inheritdoc cref="PythonState.FetchFiles"/>
-    internal StateFiles FetchFiles() => _state.FetchFiles();
+    /// <inheritdoc cref="StateTensors.FetchFiles"/>
+    internal StateFiles FetchFiles() => _state.Tensors.FetchFiles();
 
-    public override TrainingHistory ReadHistory() => _state.ReadHistory();
+    public override TrainingHistory ReadHistory() => _state.History.Current;
 
-    public override IReadOnlyList<string> ListNonFinite() => _state.ListNonFinite();
+    public override IReadOnlyList<string> ListNonFinite() => _state.Tensors.ListNonFinite();
 
-    public override byte[] ComputeChecksum() => _state.ComputeChecksum();
+    public override byte[] ComputeChecksum() => _state.Tensors.ComputeChecksum();
 
     public override IReadOnlyList<string> NameRows(int step, Deadline deadline)
     {
@@ -227,7 +227,7 @@ public sealed class PythonReplica : Replica
     public override IReadOnlyDictionary<string, double> ListRates() =>
         _state.Definition.Networks.ToDictionary(
             network => $"the learning rate of {network}",
-            network => _state.KnownGauges.GetValueOrDefault(MetricNames.RatePrefix + network, double.NaN)
+            network => _state.History.Current.Gauges.GetValueOrDefault(MetricNames.RatePrefix + network, double.NaN)
         );
 
     public override ICheckpointContent Copy(bool isRecomputed = false)
@@ -244,9 +244,9 @@ public sealed class PythonReplica : Replica
         return new Content(Step, files, outline) { Write = lacksRoom ? _state.Copies.BeginWrite() : null };
     }
 
-    protected override void ReplaceHistory(TrainingHistory history) => _state.ReplaceHistory(history);
+    protected override void ReplaceHistory(TrainingHistory history) => _state.History.Current = history;
 
-    protected override long CountTensorBytes() => _state.FetchFiles().Bytes;
+    protected override long CountTensorBytes() => _state.Tensors.FetchFiles().Bytes;
 
     protected override void ResetTensors()
     {
@@ -309,13 +309,13 @@ public sealed class PythonReplica : Replica
                 "that build has seeded each step anew, so the checkpoint has no random generators to go on with",
 
             // The proof would hold, because it's computed with the checkpoint's values.
-            _ when isKept && _state.ListOverwritten(outline) is [var name, ..] =>
+            _ when isKept && _state.Tensors.ListOverwritten(outline) is [var name, ..] =>
                 $"the module now gives other values to the untrained tensor {ChildFinding.Clean(name)}, but the checkpoint restores the old ones",
             _ when hasProof && !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
                 "the Dataset has other examples",
             { Proof: { } proof, IsLast: false } => PythonStepOutline.FindChange(
                 proof,
-                _state.Prove(isLast: false),
+                _state.Audits.Prove(isLast: false),
                 "next"
             ),
             _ => CompareFirstStep() ?? CompareLastStep(),
@@ -339,7 +339,7 @@ public sealed class PythonReplica : Replica
         // Another build may have had other checksums, and a BuildCheck has recomputed its steps.
         string? CompareLastStep() =>
             outline.Proof is { } proof && !manifest.IsOfOtherBuild
-                ? PythonStepOutline.FindChange(proof, _state.Prove(isLast: true), "last")
+                ? PythonStepOutline.FindChange(proof, _state.Audits.Prove(isLast: true), "last")
                 : null;
     }
 
@@ -351,7 +351,7 @@ public sealed class PythonReplica : Replica
         return $"takes the state of step {manifest.Step}";
     }
 
-    protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.FetchFiles().Encode();
+    protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.Tensors.FetchFiles().Encode();
 
     protected override StateTrailer ReceiveTensors(StateTransfer transfer)
     {
@@ -383,7 +383,7 @@ public sealed class PythonReplica : Replica
     {
         var history = ReadHistory();
         var hasSign = !history.Losses.Values.Concat(history.Gauges.Values).All(double.IsFinite);
-        return (hasSign || Step % DueWork.CheckEvery == 0) && !_state.IsFinite();
+        return (hasSign || Step % DueWork.CheckEvery == 0) && !_state.Tensors.IsFinite();
     }
 
     private static StateFiles ReadFiles(StateTransfer transfer)
@@ -457,14 +457,14 @@ public sealed class PythonReplica : Replica
             }
             else if (hasTrained)
             {
-                shards.Load(before.FetchFiles().Share(), before.Step, before.ReadHistory());
+                shards.Load(before.Tensors.FetchFiles().Share(), before.Step, before.History.Current);
                 Array.ForEach(ranks, rank => Python.Note(rank.Carried));
                 IsInexact |= HasUnsavedState;
             }
 
             _libraryChange = ranks.Select(rank => rank.LibraryChange).FirstOrDefault(change => change is not null)
                 ?? LibraryVersions.DescribeMixture(ranks.Select(rank => rank.Libraries));
-            shards.Assemble();
+            shards.Tensors.Assemble();
         }
         finally
         {
@@ -520,7 +520,7 @@ public sealed class PythonReplica : Replica
             return BuildCheck.CreateRefusal(manifest, cause.Message, cause);
         }
 
-        var message = DescribeChange(manifest, cause.Message, fits);
+        var message = DescribeChange(manifest, cause.Message, fits, start: "load_state_dict");
         var mayFitElsewhere = versions.Count > 0 && manifest.KeptFrom is null;
         return mayFitElsewhere ? ChildException.Missing(message, cause) : new TrainingConfigException(message, cause);
     }

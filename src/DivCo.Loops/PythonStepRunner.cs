@@ -45,7 +45,7 @@ internal sealed class PythonStepRunner : IStepRunner
         if (_state.IsAuditDue && !stops)
         {
             // The untrained state gets no checkpoint, so the first step is never left out.
-            _state.Audit(mayTrain: true, abort, first > 0 ? () => ReadWish(stopRequested).Stops : null);
+            _state.Audits.Audit(mayTrain: true, abort, first > 0 ? () => ReadWish(stopRequested).Stops : null);
             stops = Group.Gather(ReadWish(stopRequested))[0].Stops;
         }
 
@@ -64,7 +64,7 @@ internal sealed class PythonStepRunner : IStepRunner
 
         if (_state.IsSharded && AuditSchedule.IsCompared(_state.Step))
         {
-            _state.CompareShards();
+            _state.Tensors.CompareShards();
         }
 
         // A stop may have ended the span.
@@ -122,7 +122,7 @@ internal sealed class PythonStepRunner : IStepRunner
                 return wishes[0].Stops;
             }
 
-            _state.Assemble();
+            _state.Tensors.Assemble();
             _halt?.Release();
             abort.ThrowIfCancellationRequested();
         }

@@ -97,6 +97,8 @@ public sealed class LoopHalf : TrainingHalf
     public override Task<CheckedSweep> ObserveAsync(CheckedSweep sweep, ICheckHost host, CancellationToken cancel) =>
         new LoopCheck(host, cancel).ObserveAsync(sweep);
 
+    public override string? CheckNewSearch(ResolvedSpec asked, SweepSpec stored) => GoalCheck.CheckNewSearch(asked, stored);
+
     public override bool CanCompareData(StepObservations? observed) => observed is { CanCompareData: true };
 
     public override string DescribeComparedData(StepObservations? observed, StepObservations? earlier) =>

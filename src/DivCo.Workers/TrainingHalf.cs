@@ -66,6 +66,9 @@ public abstract class TrainingHalf
     /// <summary>Runs what <see cref="CheckAsync"/> leaves to a server's admission of the sweep.</summary>
     public virtual CheckedSweep Probe(CheckedSweep sweep) => sweep;
 
+    /// <summary>Returns the error for an extension that turns a single training into a search whose trials nothing could rank. Otherwise null.</summary>
+    public virtual string? CheckNewSearch(ResolvedSpec asked, SweepSpec stored) => null;
+
     /// <summary>Returns the least memory of a sweep's largest trial. Null if its settings don't show that.</summary>
     /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
     public virtual MemoryNeed? EstimateLargest(SweepSpec complete) => null;

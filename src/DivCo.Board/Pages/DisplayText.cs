@@ -26,7 +26,7 @@ internal static class DisplayText
     /// <summary>Formats a value of a sweep's goal. Image distances only get two decimals, because further digits are random.</summary>
     public static string Metric(double? value, SweepSpec spec, int digits = ValueDigits.Usual) =>
         value is { } number && double.IsFinite(number) && IsRankedByDistance(spec)
-            ? MetricNames.FormatImageDistance(number).Replace('-', '−')
+            ? ImageDistanceText.Format(number).Replace('-', '−')
             : Number(value, digits);
 
     /// <summary>Returns the heading for the values of a sweep's goal. Empty for a damaged sweep.</summary>

@@ -80,7 +80,7 @@ internal static class ExtendCommand
         if (asked is not null)
         {
             asked = ResolvedSpec.Of(StoredChoices.Keep(asked.Given, before.Spec));
-            if (GoalCheck.CheckNewSearch(asked, before.Spec) is { } error)
+            if (TrainingHalf.Of(asked.Given).CheckNewSearch(asked, before.Spec) is { } error)
             {
                 throw new CommandException(ExitCode.Usage, error);
             }

@@ -68,7 +68,7 @@ internal sealed class RunCommand(
             return new(stored.Id, resumed.Resolved, Call: null);
         }
 
-        var source = await SweepSource.OpenAsync(arguments, terminal, cancel, () => ForkServer.Prepare(Instructions));
+        var source = await SweepSource.OpenAsync(arguments, terminal, cancel, half => half.PrepareCheck(Instructions));
         source = await new SweepFinder(source, sweeps, terminal, cancel).KeepSplitAsync();
         var results = new ResultsLayout(Path.GetFullPath(Options.Results));
         var own = arguments.GetValue(Arguments.Id) is { } id ? results.GetSweep(id) : null;
@@ -90,11 +90,7 @@ internal sealed class RunCommand(
     private SweepFile ReadStored(SweepFolder sweep)
     {
         var draft = SweepTrust.ReadFile(sweep.SpecPath, sweep.Id, Options.TrustsCode);
-        if (draft.IsGiven(PythonStepFields.Path))
-        {
-            ForkServer.Prepare(Instructions);
-        }
-
+        TrainingHalf.Of(draft.Way).PrepareCheck(Instructions);
         return OwnNetworkCheck.Resolve(Locate(draft.Resolve().RequireFolders(), sweep));
     }
 

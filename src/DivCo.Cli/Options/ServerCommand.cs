@@ -2,16 +2,15 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Options;
+using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
 namespace DivCo.Cli.Options;
 
 /// <summary>A command that takes the settings of a server. Every setting can also come from the environment.</summary>
 internal sealed class ServerCommand(string name, Predicate<ParseResult> computes, string description)
-    : Subcommand(name, computes, description, IsPythonOnly)
+    : Subcommand(name, computes, description, ReadWay)
 {
-    public const string PythonOnly = LoopHalf.ServerOption;
-
     /// <summary>Adds an option for each setting. That loads the server's code, so call it only if the user chose this command.</summary>
     public void AddSettings()
     {
@@ -31,8 +30,8 @@ internal sealed class ServerCommand(string name, Predicate<ParseResult> computes
         }
     }
 
-    private static bool IsPythonOnly(ParseResult parsed) =>
-        parsed.GetResult(PythonOnly) is OptionResult { Implicit: false };
+    private static TrainingWay ReadWay(ParseResult parsed) =>
+        parsed.GetResult(LoopHalf.ServerOption) is OptionResult { Implicit: false } ? TrainingWay.Python : TrainingWay.BuiltIn;
 
     public static ServerConfiguration Configure(ParseResult parsed)
     {

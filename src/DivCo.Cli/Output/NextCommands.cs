@@ -22,11 +22,6 @@ internal sealed class NextCommands(string place = "")
     /// <param name="address">Its id, or the path of its folder.</param>
     public string UseAt(string address, Sweep sweep) =>
         Format(
-            sweep switch
-            {
-                _ when TrainingWay.Of(sweep.Spec ?? new()) == TrainingWay.Python => $"export {address}",
-                { Spec.Trial.Task: TaskKinds.Paired or TaskKinds.Unpaired } => $"generate {address} --input FOLDER",
-                _ => $"generate {address}",
-            }
+            TrainingWay.Of(sweep.Spec).AdviseUse(address, sweep.Spec?.Trial)
         );
 }

@@ -496,7 +496,7 @@ internal static class SweepTables
 
         var digits = _digits.GetValue(sweep.Status, status => new(ValueDigits.Count(status.Trials))).Value;
         return TrainingWay.Of(sweep.Spec).IsImageDistance(metric)
-            ? MetricNames.FormatImageDistance(value)
+            ? ImageDistanceText.Format(value)
             : Terminal.FormatNumber(value, digits);
     }
 }

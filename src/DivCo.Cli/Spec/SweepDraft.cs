@@ -38,6 +38,9 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
     /// <summary>True for the spec.yaml in a sweep's folder. Only that file may have <see cref="SpecNotes"/>.</summary>
     public bool IsStored { get; init; }
 
+    /// <summary>The way of the sweep's trials. It's known even if the settings have errors.</summary>
+    public TrainingWay Way => IsGiven(PythonStepFields.Path) ? TrainingWay.Python : TrainingWay.BuiltIn;
+
     private YamlTree Suggested { get; init; } = FieldChanges.None;
 
     /// <summary>The name and the hash of each step or metric that was packed, by the text that names its file.</summary>
@@ -49,7 +52,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         return new(path, SweepFileReader.ParseTree(text, errors), errors);
     }
 
-    /// <summary>Returns a copy that suggests the trial of another sweep file.</summary>
+    /// <summary>Returns a copy that suggests the trial of another sweep file. Only built-in tasks get suggestions.</summary>
     public SweepDraft Suggest(string sweepFile)
     {
         var trial = Parse(Path, sweepFile).Given.At(TrialKeys(""))!;
@@ -183,19 +186,13 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             .ListEntries()
             .Aggregate(Suggested, (rest, parameter) => rest.Without(TrialKeys(parameter.Key)));
 
-        // A step has its own optimizers and metrics, and its samples decide how often it can afford a checkpoint.
-        if (IsGiven(PythonStepFields.Path))
-        {
-            suggested = Remove(suggested, ["optimizer", "evaluation", "checkpoint"]);
-        }
-
         if (IsGiven(EpochFields.Path))
         {
             suggested = suggested.Without(TrialKeys("steps"));
         }
 
         // The suggested rates of single networks would come before the user's rate for all of them.
-        if (IsGiven(PythonStepFields.Path) || IsGiven("optimizer.lr"))
+        if (IsGiven("optimizer.lr"))
         {
             suggested = suggested.Without(TrialKeys("optimizers"));
         }
@@ -210,8 +207,8 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
             suggested = suggested.Without(TrialKeys("dataset.label_map")).Without(TrialKeys("model.channels"));
         }
 
-        // The suggested shards divide the suggested batch, and a step has its own default.
-        if (IsGiven("batch_size") || IsGiven(PythonStepFields.Path))
+        // The suggested shards divide the suggested batch.
+        if (IsGiven("batch_size") )
         {
             suggested = suggested.Without(TrialKeys("shards"));
         }

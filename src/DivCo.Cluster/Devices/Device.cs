@@ -66,6 +66,14 @@ public sealed record Device(string Id, string Silo, string HardwareClass, Uri Ex
             TrialRuntime.Libtorch => HardwareClass,
         };
 
+    /// <summary>Returns why the device can't train with a runtime, and what to do. Null if it can.</summary>
+    public string? FindLack(TrialRuntime runtime) =>
+        runtime switch
+        {
+            TrialRuntime.Python => null,
+            TrialRuntime.Libtorch => WithoutLibtorch,
+        };
+
     /// <summary>Returns the device after a restart that leaves its process alone. Its workers have lost their states, and it needs a test.</summary>
     /// <param name="count">The number of such restarts in this process, including this one.</param>
     public Device Restart(int count) =>

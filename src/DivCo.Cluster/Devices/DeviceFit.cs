@@ -35,10 +35,10 @@ internal sealed class DeviceFit
     /// <summary>The most GPUs that the trial could have at once, without its suspects and without changing its hardware class.</summary>
     public int MostGpus => _mostGpus ??= CountWorkers(IsSoundGpu).Values.DefaultIfEmpty().Max();
 
-    /// <summary>Returns why the devices of a server can't train the built-in tasks, and what to do. Null if all devices can.</summary>
-    public static string? ExplainWithoutLibtorch(IEnumerable<Device> devices) =>
-        devices.FirstOrDefault(device => device.WithoutLibtorch is not null) is { } limited
-            ? $"server {limited.Silo} only trains PyTorch modules: {limited.WithoutLibtorch}"
+    /// <summary>Returns why the devices of a server can't train with a runtime, and what to do. Null if all devices can.</summary>
+    public static string? ExplainLack(IEnumerable<Device> devices, TrialRuntime runtime) =>
+        devices.FirstOrDefault(device => device.FindLack(runtime) is not null) is { } limited
+            ? $"server {limited.Silo} only trains PyTorch modules: {limited.FindLack(runtime)}"
             : null;
 
     public bool Allows(Device device) => _partitions.Contains(GetPartition(device)) && Suits(device);
@@ -133,7 +133,7 @@ internal sealed class DeviceFit
     private string ExplainAbsence(Device? absent) =>
         absent switch
         {
-            null when Request.Runtime == TrialRuntime.Libtorch && ExplainWithoutLibtorch(_announced) is { } limit =>
+            null when ExplainLack(_announced, Request.Runtime) is { } limit =>
                 $"; {limit}",
             null when Request.Threads > 1 => $"; {ExplainThreads(Request.Threads)}",
             null => "",

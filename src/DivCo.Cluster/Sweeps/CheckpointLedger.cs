@@ -67,9 +67,9 @@ internal static class CheckpointLedger
         );
     }
 
-    /// <summary>Counts the changes of code or data since a step got its metrics. A built-in task measures again after each, so it has none.</summary>
+    /// <summary>Counts the changes of code or data since a step got its metrics.</summary>
     public static int CountLaterChanges(SweepSpec spec, IReadOnlyList<InputChange> changes, int step) =>
-        TrainingWay.Of(spec).MeasuresCheckpoints ? 0 : changes.Count(change => change.Step >= step);
+        TrainingWay.Of(spec).ListMetricBreaks(changes).Count(change => change.Step >= step);
 
     private static double? GetMetricValue(CheckpointEntry entry, SweepSpec spec) =>
         Estimate.Read(entry.Metrics, spec.Goal[0].Name).Value is var value && double.IsFinite(value) ? value : null;

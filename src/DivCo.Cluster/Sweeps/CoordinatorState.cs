@@ -80,7 +80,7 @@ public sealed record CoordinatorState
     /// <summary>True until all <see cref="KeptTrials"/> have passed their check.</summary>
     public bool ChecksKeptTrials { get; init; }
 
-    /// <summary>The <see cref="Formats.MetricNames.Version"/> with which the sweep began.</summary>
+    /// <summary>The <see cref="Formats.MetricVersion.Current"/> with which the sweep began.</summary>
     public int MetricsVersion { get; init; }
 
     /// <summary>False for a stored sweep that has ranked each trial by its last measurement. It keeps that ranking.</summary>

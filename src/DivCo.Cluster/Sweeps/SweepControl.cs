@@ -138,11 +138,10 @@ internal static class SweepControl
     public static string? FindOutdatedMetrics(CoordinatorState state, string id)
     {
         var checkpoints = state.Trials.SelectMany(trial => trial.Checkpoints);
-        var areOutdated =
-            TrainingWay.Of(state.Spec).MeasuresCheckpoints
-            && checkpoints.Any(entry => MetricNames.AreOutdated(state.MetricsVersion, entry.Metrics.Keys));
+        var way = TrainingWay.Of(state.Spec);
+        var areOutdated = checkpoints.Any(entry => way.AreOutdated(state.MetricsVersion, entry.Metrics.Keys));
         return areOutdated
-            ? $"the sweep began with another definition of the metrics than this build's version {MetricNames.Version}, so its values can't be ranked against new ones; "
+            ? $"the sweep began with another definition of the metrics than this build's version {MetricVersion.Current}, so its values can't be ranked against new ones; "
                 + $"to measure its checkpoints again and go on, repeat its command with resume=\"{id}\" (--resume-id {id})"
             : null;
     }

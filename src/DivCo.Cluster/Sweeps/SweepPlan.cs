@@ -19,7 +19,7 @@ internal static class SweepPlan
             RunningSince = now,
             Reason = "submitted",
             Trace = trace,
-            MetricsVersion = MetricNames.Version,
+            MetricsVersion = MetricVersion.Current,
             RanksByBest = true,
         };
 

@@ -53,14 +53,11 @@ internal static class RouteFallback
         return changed;
     }
 
-    /// <summary>
-    /// Returns true before a trial's last try, because the host is much slower, and most failures have other causes. One hang of a built-in task is
-    /// enough, because the next one would take an hour. NCCL has its own deadline.
-    /// </summary>
+    /// <summary>Returns true before a trial's last try, because the host is much slower, and most failures have other causes.</summary>
     private static bool KeepsFailing(TrialState state) =>
         state
             is { Crashes.IsLastTry: true }
                 or { Retries: { Training.Count: RetryLimit.MaxTries - 1, Last.HasEnded: true } }
                 or { Quorum.Failures: >= TrialLifecycle.MaxFailures - 1, Retries.Last: null or { MemoryAdvice: null } }
-        || (state.Retries.Hangs > 0 && TrainingWay.Of(state.Order!.Trial).Runtime == TrialRuntime.Libtorch);
+        || TrainingWay.Of(state.Order?.Trial).LeavesDirectRoute(state.Retries.Hangs);
 }

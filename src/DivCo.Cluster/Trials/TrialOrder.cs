@@ -73,7 +73,5 @@ public sealed record TrialOrder(
 
     /// <summary>True for a loop with several shards, unless the user has chosen its number of workers.</summary>
     internal bool WantsGpuForEachShard =>
-        TrainingWay.Of(Trial).Runtime == TrialRuntime.Python
-        && WorkerCount.CountShards(Trial) > 1
-        && WorkerCount.IsOpen(WorkerCount.OpenIfAbsent(Resources));
+        TrainingWay.Of(Trial).WantsGpuForEachShard(Trial, Resources);
 }

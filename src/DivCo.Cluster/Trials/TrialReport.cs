@@ -112,7 +112,7 @@ public sealed record TrialReport(
             LacksGoal = state.LacksGoal,
             IsOutOfMemory = state.Retries.IsOutOfMemory,
             StartMetrics = metrics.Start,
-            ValidationMetrics = TrainingWay.Of(state.Order?.Trial).MeasuresCheckpoints ? null : metrics.OfCheckpoints,
+            ValidationMetrics = TrainingWay.Of(state.Order?.Trial).ListValidated(metrics.OfCheckpoints),
             FirstSkip = metrics.FirstSkip,
             Warning = state.Warning,
             DevicesReason = state.Growth.Reason,

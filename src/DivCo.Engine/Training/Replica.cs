@@ -330,13 +330,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Returns why a trial can't continue exactly, with the user's choices.</summary>
     /// <param name="fits">False if the checkpoint can't even be loaded.</param>
-    protected string DescribeChange(CheckpointManifest manifest, string change, bool fits)
+    /// <param name="start">Names the means by which a new sweep starts from these weights.</param>
+    protected static string DescribeChange(CheckpointManifest manifest, string change, bool fits, string start)
     {
         var problem = $"the trial can't continue exactly from step {manifest.Step}: {change}";
         var inexact = fits ? "go on as inexact by adding inexact=True (--inexact), " : "";
-        var start = Config.Step is null
-            ? $"{StartFields.Field}: {manifest.TrialId}@{manifest.Step}"
-            : "load_state_dict";
         return $"{problem}. Its checkpoints are kept. You can undo the change, {inexact}train anew with resume=False (--no-resume), "
             + $"or train on in a new sweep with {start}";
     }

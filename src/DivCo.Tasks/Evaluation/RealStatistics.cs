@@ -113,7 +113,7 @@ internal sealed class RealStatistics
     {
         string[] key =
         [
-            $"{MetricNames.Version} {subject}",
+            $"{MetricVersion.Current} {subject}",
             FeatureCache.Describe(images.Rows.Dataset),
             $"{images.Names[_direction]} {images.Form} {rows.Length} {_seed}",
             ChildHardware.DescribeClass(gpu: null),

@@ -111,7 +111,7 @@ public sealed class OfflineEvaluation(EvaluationRequest request, Action<string> 
             writeNotice($"warning: {BadRowText.Describe(set.BadRows)}");
         }
 
-        if (MetricNames.WarnOfCopies(set.Metrics) is { } warning)
+        if (MetricWarnings.FindCopies(set.Metrics) is { } warning)
         {
             writeNotice($"warning: the generator {warning}");
         }

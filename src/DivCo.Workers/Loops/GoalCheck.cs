@@ -6,7 +6,7 @@ using DivCo.Sweeps.Settings;
 namespace DivCo.Workers;
 
 /// <summary>Checks a sweep's goal against its loop, as far as that's possible before the training. The first validation shows the rest.</summary>
-public static class GoalCheck
+internal static class GoalCheck
 {
     private const int MostNames = 20;
 
@@ -16,16 +16,13 @@ public static class GoalCheck
     /// <summary>The names that mean a loop's whole loss: two keys of a dictionary, a single result, and Lightning's loss.</summary>
     private static readonly string[] _losses = ["loss", "train_loss", "loss_training_step"];
 
-    /// <summary>Returns true for a search of own code that names no goal.</summary>
+    /// <summary>Returns true for a search that names no goal.</summary>
     public static bool IsSearchWithoutGoal(ResolvedSpec spec) =>
-        TrainingWay.Of(spec.Given) == TrainingWay.Python && spec.Given.Goal.Count == 0 && IsSearch(spec.Complete);
-
-    /// <summary>Returns true if a complete spec can draw different trials, even if its limit allows only one for now.</summary>
-    public static bool IsSearch(SweepSpec complete) => TrialCount.CountDifferent(complete) != 1;
+        spec.Given.Goal.Count == 0 && TrialCount.IsSearch(spec.Complete);
 
     /// <summary>Returns the sweep with the errors and the advice about its goal.</summary>
     /// <param name="first">Null if no step has run.</param>
-    public static CheckedSweep Apply(CheckedSweep file, bool validates, FirstStep? first)
+    public static CheckedSweep Apply(CheckedSweep sweep, bool validates, FirstStep? first)
     {
         var complete = sweep.Resolved.Complete;
         if (!validates)
@@ -66,11 +63,11 @@ public static class GoalCheck
     /// <summary>Returns the error for an extension that turns a single training into a search without a goal. It runs no step that could show the loss.</summary>
     /// <returns>Null if the extension doesn't do that.</returns>
     public static string? CheckNewSearch(ResolvedSpec asked, SweepSpec stored) =>
-        IsSearchWithoutGoal(asked) && !IsSearch(stored)
+        IsSearchWithoutGoal(asked) && !TrialCount.IsSearch(stored)
             ? $"{SweepGoal.Field}: is missing, and a search needs one; {FormatAdvice(MetricNames.RecentLoss)}"
             : null;
 
-    private static CheckedSweep Refuse(CheckedSweep file, string doubt) =>
+    private static CheckedSweep Refuse(CheckedSweep sweep, string doubt) =>
         sweep with
         {
             Refusals = [new(SweepGoal.Field, $"is missing, and {doubt}")],

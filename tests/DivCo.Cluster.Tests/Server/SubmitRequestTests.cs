@@ -14,12 +14,12 @@ public sealed class SubmitRequestTests
     [InlineData("", "first", "first")]
     [InlineData("own", "first", "own")]
     public void The_name_defaults_to_the_id(string name, string id, string expected) =>
-        Assert.Equal(expected, Cluster.Server.SweepService.Resolve(new SweepSpec { Name = name }, id).Complete.Name);
+        Assert.Equal(expected, Cluster.Server.SweepSubmitter.Resolve(new SweepSpec { Name = name }, id).Complete.Name);
 
     [Fact]
     public void The_longest_id_gives_a_valid_name() =>
         Assert.Empty(
-            SweepSpecRules.Check(Cluster.Server.SweepService.Resolve(new(), new string('a', SweepId.MaxLength)))
+            SweepSpecRules.Check(Cluster.Server.SweepSubmitter.Resolve(new(), new string('a', SweepId.MaxLength)))
         );
 
     [Fact]

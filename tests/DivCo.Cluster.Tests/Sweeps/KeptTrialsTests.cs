@@ -54,9 +54,9 @@ public sealed class KeptTrialsTests
     }
 
     [Theory]
-    [InlineData(MetricNames.Version - 1, true)]
-    [InlineData(MetricNames.Version, false)]
-    [InlineData(MetricNames.Version + 1, true)]
+    [InlineData(MetricVersion.Current - 1, true)]
+    [InlineData(MetricVersion.Current, false)]
+    [InlineData(MetricVersion.Current + 1, true)]
     public void Metrics_of_another_version_halt_a_sweep_but_not_its_successor(int version, bool halts)
     {
         var state = SweepPlan.Next(SweepPlan.Create(Specs.Random(), DateTimeOffset.UnixEpoch));

@@ -56,7 +56,6 @@ internal static class DataCheck
         var code = ExitCode.Ok;
         var needsTest = spec.Given.Goal.Any(metric => MetricNames.IsEvaluated(metric?.Name ?? ""));
         var trials = SelectTrials(spec.Complete)
-            .Where(trial => !trial.HasModule)
             .Where(trial =>
                 trial.Dataset.Name == KnownDataset.ImageFolder || preview is not null || (withNamed && HasFiles(trial))
             )
@@ -124,11 +123,10 @@ internal static class DataCheck
             where value is not null
             select KeyValuePair.Create(field, value)
         ).ToList();
-        return spec.Parameters.TryGetValue("dataset.path", out var paths)
-            ? paths.Values.Select(path =>
-                SweepDefaults.Resolve(spec, first.Append(KeyValuePair.Create("dataset.path", path)))
-            )
-            : [SweepDefaults.Resolve(spec, first)];
+        var drawn = spec.Parameters.TryGetValue("dataset.path", out var paths)
+            ? paths.Values.Select(path => first.Append(KeyValuePair.Create("dataset.path", path)))
+            : [first];
+        return TrainingWay.Of(spec).ResolveImageTrials(spec, drawn);
     }
 
     /// <summary>Returns whether a trial's data set consists of files. The images of the synthetic data sets are computed.</summary>

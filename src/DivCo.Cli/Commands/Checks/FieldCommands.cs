@@ -27,7 +27,7 @@ internal static class FieldCommands
         {
             var nearest = SweepFields.FindByOtherName(asked!)?.Path
                 ?? SweepFields.CorrectOtherName(asked!)
-                ?? MetricNames.FindByOtherName(asked!)
+                ?? MetricAliases.Find(asked!)
                 ?? NearestKey.Find(asked!, SweepFields.All.Select(field => field.Path));
             throw new CommandException(
                 ExitCode.Usage,

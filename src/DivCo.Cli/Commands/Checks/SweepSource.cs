@@ -7,6 +7,7 @@ using DivCo.Cli.Spec;
 using DivCo.Formats;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -50,19 +51,19 @@ internal sealed record SweepSource(
         static bool HasStart(string text) => text.Contains("start_from", StringComparison.Ordinal);
     }
 
-    /// <summary>Returns true if a command line surely names a user's loop. It reads no pipe, because that only works once.</summary>
-    public static bool NamesLoop(ParseResult arguments)
+    /// <summary>Returns the way of the sweep that a command line names, or the built-in one if that's unclear. It reads no pipe, because that only works once.</summary>
+    public static TrainingWay GuessWay(ParseResult arguments)
     {
         var source = arguments.GetValue(Arguments.Source)!;
         try
         {
             var isFile = File.Exists(source) && new FileInfo(source).Length > 0;
             var draft = isFile ? SweepFile.ReadDraft(source) : SweepDraft.Empty;
-            return draft.Change(FieldChanges.Parse(ListChanges(arguments))).IsGiven(PythonStepFields.Path);
+            return draft.Change(FieldChanges.Parse(ListChanges(arguments))).Way;
         }
         catch (CommandException)
         {
-            return false; // the command reports this
+            return TrainingWay.BuiltIn; // the command reports this
         }
     }
 
@@ -73,16 +74,16 @@ internal sealed record SweepSource(
         return arguments.GetValue(Arguments.Confirm) ? [.. changes, "confirm=true"] : changes;
     }
 
-    /// <param name="foundStep">Called before any slow work if the sweep has a Python step.</param>
+    /// <param name="prepare">Called with the sweep's half before any slow work.</param>
     /// <exception cref="CommandException">The source doesn't exist or can't be read, or a value of <c>--set</c> isn't YAML.</exception>
     public static async Task<SweepSource> OpenAsync(
         ParseResult arguments,
         Terminal terminal,
         CancellationToken cancel,
-        Action? foundStep = null
+        Action<TrainingHalf>? prepare = null
     )
     {
-        var source = await ReadAsync(arguments, terminal, cancel, foundStep);
+        var source = await ReadAsync(arguments, terminal, cancel, prepare);
         var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), cancel);
         return source with { Given = packed };
     }
@@ -93,7 +94,7 @@ internal sealed record SweepSource(
         ParseResult arguments,
         Terminal terminal,
         CancellationToken cancel,
-        Action? foundStep = null
+        Action<TrainingHalf>? prepare = null
     )
     {
         var resume = ResumeChoice.Read(arguments);
@@ -101,19 +102,12 @@ internal sealed record SweepSource(
         var changes = FieldChanges.Parse(ListChanges(arguments));
         var namesImages = NamesImages(arguments);
         var given = (namesImages ? SweepDraft.Empty : ReadDraft(source, arguments)).Change(changes);
-        if (given.IsGiven(PythonStepFields.Path))
+        if (namesImages && given.Way.RefuseFolder(source) is { } refusal)
         {
-            if (namesImages)
-            {
-                throw new CommandException(
-                    ExitCode.Usage,
-                    $"only the built-in tasks read a folder such as {source}; {PythonStepFields.DataAdvice}"
-                );
-            }
-
-            foundStep?.Invoke();
+            throw new CommandException(ExitCode.Usage, refusal);
         }
 
+        prepare?.Invoke(TrainingHalf.Of(given.Way));
         if (!namesImages)
         {
             return new(arguments, resume, given, Proposal: null);

@@ -78,7 +78,7 @@ internal sealed class SweepFinder(
             return await new SweepFinder(anew, sweeps, terminal, cancel).ChooseAsync(split);
         }
 
-        var becomesSearch = decision.Action == CallAction.KeepTrials && !GoalCheck.IsSearch(old!.Sweep.Spec);
+        var becomesSearch = decision.Action == CallAction.KeepTrials && !TrialCount.IsSearch(old!.Sweep.Spec);
         if (decision.Action == CallAction.Begin || becomesSearch)
         {
             SpecInput.ThrowIfRefused(file, terminal);
@@ -245,7 +245,7 @@ internal sealed class SweepFinder(
             trial.Metrics.Keys.Concat(trial.Checkpoint?.Metrics.Keys ?? [])
         );
         var areOutdated =
-            TrainingWay.Of(old.Spec).MeasuresCheckpoints && MetricNames.AreOutdated(old.Status.MetricsVersion, names);
+            TrainingWay.Of(old.Spec).AreOutdated(old.Status.MetricsVersion, names);
         return areOutdated ? ["divco's definition of the metrics"] : [];
     }
 

@@ -228,10 +228,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <param name="given">The folder that the user named. Null to look in the places that the sweep knows.</param>
     public static TrainingConfig LocateImages(TrainingConfig config, SweepFolder sweep, string? sha256, string? given)
     {
-        if (given is not null && config.Dataset.Path is null)
+        if (config.Dataset.Path is not { } recorded)
         {
-            throw new CommandException(
-                ExitCode.Usage,
+            return given is null ? config : throw new CommandException(ExitCode.Usage,
                 $"--dataset {given}: only for image folders, but the trial was trained on {config.Dataset.Name}; remove the option"
             );
         }
@@ -241,7 +240,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             : Path.GetFullPath(given);
         if (
             given is null
-            && UploadName.Split(config.Dataset.Path ?? "") is (var origin, not null)
+            && UploadName.Split(recorded) is (var origin, not null)
             && !ImageFolder.Exists(path!)
         )
         {

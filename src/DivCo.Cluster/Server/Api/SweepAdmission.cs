@@ -98,7 +98,7 @@ internal sealed class SweepAdmission(
         var devices = (await grains.GetGrain<IDevicePoolGrain>(0).List()).Select(use => use.Device).ToList();
         if (
             devices.TrueForAll(device => device.WithoutLibtorch is not null)
-            && DeviceFit.ExplainWithoutLibtorch(devices) is { } reason
+            && DeviceFit.ExplainLack(devices, TrialRuntime.Libtorch) is { } reason
         )
         {
             throw ApiErrors.Refused($"a trial without trial.module needs libtorch, but {reason}");

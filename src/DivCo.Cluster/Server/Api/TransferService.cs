@@ -101,9 +101,7 @@ internal sealed class TransferService(
         );
         if (first.Folder != "")
         {
-            // The checkpoint of a step can't generate without the step's code.
-            var own = TrainingWay.Of(sweep.Spec) == TrainingWay.Python ? used : [];
-            var bundles = own.Where(name => Path.GetExtension(name) == UploadFields.BundleEnding);
+            var bundles = TrainingWay.Of(sweep.Spec).ListCodeOfCheckpoint(used);
             await Send(download.ListUploads(bundles));
             return;
         }

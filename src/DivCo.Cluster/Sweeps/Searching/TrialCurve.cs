@@ -31,7 +31,7 @@ internal static class TrialCurve
     {
         var way = TrainingWay.Of(spec);
         var resolved = SweepPlan.Resolve(spec, trial);
-        var needsValidation = !way.MeasuresCheckpoints && TrialResult.HasMeasuredGoal(spec, trial);
+        var needsValidation = trial.Report.ValidationMetrics?.Contains(spec.Goal[0].Name) == true;
         var isDue = entry.IsRegular(resolved) && entry.Step % way.FindPeriod(resolved, spec.Goal) == 0;
         var values = spec.Goal.Select(metric => entry.Metrics.GetValueOrDefault(metric.Name, double.NaN));
         var variety = entry.Metrics.GetValueOrDefault(Variety.FindMetric(spec) ?? "", double.NaN);

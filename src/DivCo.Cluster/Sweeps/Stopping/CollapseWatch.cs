@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Cluster.Trials;
+using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Sweeps;
@@ -29,7 +30,8 @@ public sealed record CollapseWatch
     /// </summary>
     internal CollapseWatch Add(IReadOnlyList<CheckpointEntry> proposals, TrialSpec trial)
     {
-        if (!TrainingWay.Of(trial).MeasuresCheckpoints)
+        // The rule reads divco's own metrics. A loop may use their names for anything.
+        if (!TrainingWay.Of(trial).Defines(MetricNames.SampleVariance))
         {
             return this;
         }

@@ -239,7 +239,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         if (trial is { Changes.Count: > 0, Former: null })
         {
             var steps = trial.Changes.Select(change => $"step {change.Step} of {change.TrialId}");
-            var origin = way.MeasuresCheckpoints
+            var origin = way.ListMetricBreaks(trial.Changes).Count == 0
                 ? ""
                 : ", so its metrics up to there come from the earlier code and data";
             yield return $"was kept across a change of its code or data after {CountText.List([.. steps])}{origin}";
@@ -250,7 +250,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             yield return $"is inexact: {inexactness}, so its weights can't be reproduced bit for bit";
         }
 
-        yield return way.Defines(MetricNames.CopiedShare) ? MetricNames.WarnOfCopies(trial.Report.Metrics) : null;
+        yield return way.Defines(MetricNames.CopiedShare) ? MetricWarnings.FindCopies(trial.Report.Metrics) : null;
         yield return trial.LastMeasured?.BadRows;
         foreach (var metric in spec.Goal)
         {

@@ -48,14 +48,8 @@ internal sealed record TrialValues(
 
     private IEnumerable<LiveValue> ListLosses()
     {
-        if (TrainingWay.Of(State.Order!.Trial).MeasuresCheckpoints)
-        {
-            return ListNamed(LiveGauge.Loss, "divco.loss", Latest, MetricNames.LossPrefix);
-        }
-
-        // Only the values of a loop's training have a mean.
-        var curves = Latest.Where(metric => LastReport.ContainsKey(MetricNames.MeanPrefix + metric.Key));
-        return ListNamed(LiveGauge.Loss, "divco.loss", curves.ToDictionary(), prefix: "");
+        var losses = TrainingWay.Of(State.Order!.Trial).SelectLosses(Latest, LastReport.ContainsKey);
+        return ListNamed(LiveGauge.Loss, "divco.loss", losses, prefix: "");
     }
 
     private IEnumerable<LiveValue> ListResults()

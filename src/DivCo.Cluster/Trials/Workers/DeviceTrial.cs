@@ -7,7 +7,6 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;
 using DivCo.Formats;
 using DivCo.Images;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
@@ -27,8 +26,6 @@ internal abstract class DeviceTrial(
     /// <summary>Time that the worker waits for the trial's grain to record a failure.</summary>
     private static readonly TimeSpan _reportDeadline = TimeSpan.FromSeconds(5);
 
-    private static readonly TimeSpan _roomPeriod = TimeSpan.FromSeconds(10);
-
     /// <summary>The skips that this worker has reported. A lost peer ends its sender, which may not have delivered all of them.</summary>
     private IReadOnlyList<TrialSkip> _skips = [];
 
@@ -39,20 +36,14 @@ internal abstract class DeviceTrial(
         ticket.GetClaim(options)
     );
 
-    private volatile bool _isPreloading = true;
+    private readonly StartingPoint _start = new(ticket, options, time, log);
+    private readonly RoomGauge _room = new(time);
 
-    /// <summary>Null unless a <see cref="BuildCheck"/> is recomputing steps.</summary>
-    private volatile Recomputing? _recomputing;
+    private volatile bool _isPreloading = true;
 
     /// <summary>Null while the worker doesn't train.</summary>
     private volatile StepFlag? _stepFlag;
     private volatile bool _awaitsExplanation;
-
-    /// <inheritdoc cref="QuorumReport.Room"/>
-    private volatile int _room;
-
-    /// <summary>Timestamp of the last measurement of the room. Null if this quorum has none.</summary>
-    private long? _roomMeasuredAt;
 
     public override bool IsPreloading => _isPreloading;
 
@@ -60,14 +51,14 @@ internal abstract class DeviceTrial(
 
     public override bool IsInStep => _stepFlag?.IsInStep == true;
 
-    public override int? Room => _roomMeasuredAt is null ? null : _room;
+    public override int? Room => _room.Workers;
 
     public override string? Warning =>
         FindWarnings().ToList() is [_, ..] warnings ? string.Join("; it ", warnings) : null;
 
     public override long Updates => Replica?.Updates ?? 0;
 
-    public override string? Reading => _recomputing?.Describe(Time);
+    public override string? Reading => _start.Progress;
 
     /// <summary>Null until an action needs it, and after a failure.</summary>
     protected Replica? Replica { get; private set; }
@@ -161,10 +152,10 @@ internal abstract class DeviceTrial(
             Report = report =>
             {
                 reports.EnqueueStep(report);
-                MeasureRoom();
-                if (report.Step == Ticket.Trial.Steps && MetricNames.WarnOfNoGradient(report.Metrics) is { } warning)
+                _room.Measure(Replica!, Resources);
+                if (report.Step == Ticket.Trial.Steps && MetricWarnings.FindNoGradient(report.Metrics) is { } warning)
                 {
-                    Grain.ReportWarning(warning).Ignore();
+                    Warn(warning);
                 }
             },
             StartMeasured = Ticket.Trial.HasOrigin ? reports.EnqueueStep : null,
@@ -187,10 +178,10 @@ internal abstract class DeviceTrial(
                 ? TimeSpan.Zero
                 : TimeSpan.FromMinutes(2 * options.Settings.RecoveryMinutes),
         };
-        _roomMeasuredAt = null;
+        _room.Reset();
         if (communicator.Rank == 0)
         {
-            MeasureRoom(); // the first report may be far away
+            _room.Measure(Replica!, Resources); // the first report may be far away
         }
 
         _stepFlag = run.StepFlag;
@@ -224,35 +215,14 @@ internal abstract class DeviceTrial(
 
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure)
     {
-        // The test of a module can miss a lack, such as a file that only real images need.
-        if (failure is EvaluationException { InnerException: ChildException { IsMissing: true } })
+        if (SharedFailures.FindUnfitness(failure) is { } unfitness)
         {
-            ReportLack(failure.Message);
+            ReportLack(unfitness.Lack!, unfitness.IsFailedUpgrade);
         }
 
-        if (failure is TrainingConfigException { IsFailedUpgrade: true })
-        {
-            ReportLack(failure.Message, isFailedUpgrade: true);
-        }
-
-        if (Fitness?.Lack is { } lack)
-        {
-            return (QuorumExit.Interrupted, lack);
-        }
-
-        switch (failure)
-        {
-            case TrainingConfigException { InnerException: not (IOException or UnauthorizedAccessException) }:
-                return (QuorumExit.Refused, failure.Message);
-            case DivergedException:
-                return (QuorumExit.Diverged, failure.Message);
-            case StoredFileException:
-                return (QuorumExit.Failed, failure.Message);
-            case EvaluationException:
-                return (QuorumExit.Refused, $"evaluation: {failure.Message}");
-        }
-
-        return ClassifyFault(failure);
+        return Fitness?.Lack is { } lack
+            ? (QuorumExit.Interrupted, lack)
+            : SharedFailures.Classify(failure) ?? ClassifyFault(failure);
     }
 
     /// <summary>Like <see cref="Classify"/>, for a failure that the trial's settings and files don't explain.</summary>
@@ -321,12 +291,12 @@ internal abstract class DeviceTrial(
     protected void SaveAlone(uint epoch)
     {
         var perStep = TaskKinds.UpdatesPerStep(Ticket.Trial);
-        if (IsSavedByOthers((int)((Updates + perStep - 1) / perStep), epoch))
+        if (SavingTurn.IsTakenByOthers(_checkpoints, (int)((Updates + perStep - 1) / perStep), epoch, Assignment!.Rank, Time))
         {
             return;
         }
 
-        var self = Assignment!.Member;
+        var self = Assignment.Member;
         var quorum = new Quorum(Ticket.TrialId, epoch, [self.Id], [self.Exchange]);
         using var alone = new ExchangeHub().Join(quorum, 0, ExchangeTimeouts.Default, CancellationToken.None);
 
@@ -355,32 +325,10 @@ internal abstract class DeviceTrial(
             Output = Output,
             RecoveryInterval = TimeSpan.FromMinutes(options.Settings.RecoveryMinutes),
             ExplanationTime = TimeSpan.FromMinutes(Math.Min(1, options.Patience.TotalMinutes / 5)),
-            StartFromSource = () => StartFromSource(Replica!),
+            StartFromSource = () => _start.StartFromSource(Replica!, Warn),
             StopRequested = () => false,
             EndsAfter = Ticket.PauseStep ?? options.StopAfterStep,
         };
-
-    /// <summary>
-    /// Returns true if the folder has this checkpoint or a newer one. If all workers of a trial shut down at once, one of them should write it, and
-    /// not all of them over the same network. So lower ranks go first, and a worker waits up to ten seconds for another one that has begun.
-    /// </summary>
-    private bool IsSavedByOthers(int step, uint epoch)
-    {
-        var turn = TimeSpan.FromMilliseconds(250) * Math.Clamp(Assignment!.Rank, 0, 8);
-        var start = Time.GetTimestamp();
-        while (!_checkpoints.HasReached(step, epoch))
-        {
-            var patience = _checkpoints.HasBegun(step, epoch) ? TimeSpan.FromSeconds(10) : turn;
-            if (Time.GetElapsedTime(start) >= patience)
-            {
-                return false;
-            }
-
-            Task.Delay(TimeSpan.FromMilliseconds(50), Time).GetAwaiter().GetResult();
-        }
-
-        return true;
-    }
 
     /// <summary>Marks a kept checkpoint as inexact in its report. A trial without further steps saves none that could say so.</summary>
     private static WrittenCheckpoint MarkIfKept(WrittenCheckpoint checkpoint) =>
@@ -390,19 +338,6 @@ internal abstract class DeviceTrial(
             {
                 Manifest = checkpoint.Manifest with { Inexact = true },
             };
-
-    private void MeasureRoom()
-    {
-        if (!WorkerCount.IsRange(Resources) || (_roomMeasuredAt is { } last && Time.GetElapsedTime(last) < _roomPeriod))
-        {
-            return;
-        }
-
-        // Leave half of it for copies of the state, and for other trials that grow at the same moment.
-        var workers = HostMemory.MeasureFreeBytes() / 2 / Math.Max(1, Replica!.EstimateHostBytes());
-        _room = (int)Math.Min(workers, SweepLimits.MaxWorkers);
-        _roomMeasuredAt = Time.GetTimestamp();
-    }
 
     private DeviceExit Receive(Replica replica, QuorumSource source, uint epoch, CancellationToken abort)
     {
@@ -440,7 +375,7 @@ internal abstract class DeviceTrial(
 
         if (source.Checkpoint is null && Ticket.Trial.HasOrigin)
         {
-            StartFromSource(replica);
+            _start.StartFromSource(replica, Warn);
         }
         else if (source.Checkpoint is null && (replica.Updates > 0 || !HasWholeState))
         {
@@ -467,7 +402,7 @@ internal abstract class DeviceTrial(
     private string LoadCheckpoint(Replica replica, string name, CancellationToken abort)
     {
         var checkpoint = _checkpoints.Find(name, Ticket.TrialHash);
-        var doubt = CheckBuild(replica, checkpoint, abort);
+        var doubt = _start.CheckBuild(replica, _checkpoints, checkpoint, () => Held = null, Warn, abort);
         if (doubt is not null && !Latest.Inexact)
         {
             throw BuildCheck.CreateRefusal(checkpoint.Manifest, doubt);
@@ -476,59 +411,7 @@ internal abstract class DeviceTrial(
         return replica.Load(_checkpoints, name, Ticket.TrialHash, Latest.Inexact, isUnproven: doubt is not null);
     }
 
-    /// <inheritdoc cref="BuildCheck.FindDoubt"/>
-    private string? CheckBuild(Replica replica, WrittenCheckpoint checkpoint, CancellationToken abort)
-    {
-        var began = Time.GetTimestamp();
-        var check = new BuildCheck(replica, _checkpoints, Ticket.TrialHash, abort)
-        {
-            StartFromSource = () => StartFromSource(replica),
-            Recomputing = (from, to) =>
-            {
-                Held = null;
-                _recomputing = from < to ? new(from, to, began) : _recomputing;
-            },
-        };
-        try
-        {
-            var doubt = check.FindDoubt(checkpoint);
-            if (doubt is null && _recomputing is { } done)
-            {
-                Log.LogInformation(
-                    "{Trial}: this build has recomputed the steps from {From} to {To} of another build, and got the same bits",
-                    Ticket.TrialId,
-                    done.From,
-                    done.To
-                );
-            }
-
-            return doubt;
-        }
-        finally
-        {
-            _recomputing = null;
-        }
-    }
-
-    private void StartFromSource(Replica replica)
-    {
-        var sweep = options.GetSweepFolder(TrialId.Parse(Ticket.TrialId).Sweep);
-        var origin = Ticket.Trial.Origin;
-        try
-        {
-            var folder = sweep.GetSource(origin);
-            sweep.CheckLinks(folder);
-            var taken = replica.StartFrom(folder, origin);
-            Log.LogInformation("{Trial} {Taken}", Ticket.TrialId, taken);
-            Grain.ReportWarning(taken).Ignore();
-        }
-        catch (CheckpointException e) when (e.Fault != CheckpointFault.Storage)
-        {
-            throw new TrainingConfigException(
-                $"the checkpoint that this trial starts from can't be used: {e.Message}; restore it, or start a new trial from another one"
-            );
-        }
-    }
+    private void Warn(string warning) => Grain.ReportWarning(warning).Ignore();
 
     private Replica GetOrCreateReplica(CancellationToken cancel)
     {
@@ -541,22 +424,7 @@ internal abstract class DeviceTrial(
         {
             if (Replica is null)
             {
-                var sweep = TrialId.Parse(Ticket.TrialId).Sweep;
-                var trial = SweepCall.Locate(options.GetSweepFolder(sweep), Ticket.Trial);
-                if (options.CheckCode(new() { Trial = trial }) is [var refusal, ..])
-                {
-                    throw ChildException.Missing($"{refusal}");
-                }
-
-                if (
-                    options.Trust.FindRefusal(CodeInput.List(new() { Trial = trial, Resources = Ticket.Resources })) is
-                    { } distrust
-                )
-                {
-                    throw ChildException.Missing(distrust);
-                }
-
-                var config = TrainingConfig.Parse(trial, value => options.LocateUpload(sweep, value));
+                var (trial, config) = TrustedTrial.Read(Ticket, options);
                 CheckMemory(config, workers: 1);
                 Replica = CreateReplica(trial, config, cancel);
             }
@@ -572,13 +440,5 @@ internal abstract class DeviceTrial(
             ReportLack(e.Message);
             throw;
         }
-    }
-
-    /// <param name="Began">A timestamp.</param>
-    private sealed record Recomputing(int From, int To, long Began)
-    {
-        /// <summary>The trial waits for as long as this text changes. <see cref="StallWatch"/> ends a step that hangs.</summary>
-        public string Describe(TimeProvider time) =>
-            $"recomputes the steps from {From} to {To}, which another build has trained; {(int)time.GetElapsedTime(Began).TotalMinutes} min so far";
     }
 }

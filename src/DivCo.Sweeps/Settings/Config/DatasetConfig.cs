@@ -129,14 +129,7 @@ public sealed record DatasetConfig
         new("fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots")
         {
             OfTrial = trial =>
-                trial.Task switch
-                {
-                    _ when trial.HasModule => KnownDataset.Python,
-                    TaskKinds.Paired => "edges-to-fashion",
-                    TaskKinds.Unpaired => "sneakers-to-boots",
-                    TaskKinds.Tensors => KnownDataset.Python,
-                    _ => "fashion-mnist",
-                },
+                TrainingWay.Of(trial).ChooseDefaultDataset(trial),
         };
 
     internal static FieldDefault LoadSizeDefault =>

@@ -41,8 +41,6 @@ public sealed record PythonStepConfig(string File)
         WhenAbsent = true,
         When = nameof(FieldConditions.OwnStep)
     )]
-    internal static PythonStepConfig? Parse(TrialSpec trial, Func<string, string> locate) =>
-        trial.HasModule
-            ? new(locate(trial.Module)) { Arguments = trial.Arguments, IsExact = !trial.HasExact || trial.Exact }
-            : null;
+    internal static PythonStepConfig Parse(TrialSpec trial, Func<string, string> locate) =>
+        new(locate(trial.Module)) { Arguments = trial.Arguments, IsExact = !trial.HasExact || trial.Exact };
 }

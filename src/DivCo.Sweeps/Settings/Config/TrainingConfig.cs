@@ -21,7 +21,7 @@ public sealed record TrainingConfig
     /// Terms added to the generator's adversarial loss to make images of one condition differ. Without these terms, the trial trains a plain
     /// conditional GAN.
     /// </summary>
-    public required IReadOnlyList<ObjectiveTerm> Terms { get; init; }
+    public IReadOnlyList<ObjectiveTerm> Terms { get; init; } = [];
 
     /// <summary>The user's own metrics, by name.</summary>
     public IReadOnlyDictionary<string, ModuleFile> Metrics { get; init; } = new Dictionary<string, ModuleFile>();
@@ -31,10 +31,19 @@ public sealed record TrainingConfig
 
     public required DatasetConfig Dataset { get; init; }
 
-    public required ModelConfig Model { get; init; }
+    /// <summary>The built-in task's networks. A loop has none.</summary>
+    public ModelConfig Model
+    {
+        get => field ?? throw new InvalidOperationException("A loop has its own model.");
+        init;
+    }
 
-    /// <summary>The optimizer of each built-in network that <see cref="Optimizers"/> doesn't list.</summary>
-    public required OptimizerConfig Optimizer { get; init; }
+    /// <summary>The optimizer of each built-in network that <see cref="Optimizers"/> doesn't list. A loop has none.</summary>
+    public OptimizerConfig Optimizer
+    {
+        get => field ?? throw new InvalidOperationException("A loop has its own optimizers.");
+        init;
+    }
 
     /// <summary>The optimizers of the built-in networks that have settings of their own, by name.</summary>
     public IReadOnlyDictionary<string, OptimizerConfig> Optimizers { get; init; } =
@@ -287,7 +296,7 @@ public sealed record TrainingConfig
     internal static FieldDefault TaskDefault =>
         new("class_conditional")
         {
-            OfTrial = trial => trial.HasModule ? TaskKinds.Tensors : TaskKinds.ClassConditional,
+            OfTrial = trial => TrainingWay.Of(trial).DefaultTask,
         };
 
     internal static FieldDefault BatchSizeDefault => EpochFields.BatchSizeDefault;
@@ -329,31 +338,8 @@ public sealed record TrainingConfig
     public static TrainingConfig Parse(TrialSpec trial, Func<string, string> locate)
     {
         Choice.CheckNames(trial);
-        var networks = TrainedNetworks.Of(trial);
-        var named = trial.Optimizers.Keys.Union(networks.Defaults.Optimizers.Keys);
-        var shared = TrialSettings.Read<TrainingConfig>(trial) with
-        {
-            Spec = trial,
-            Step = PythonStepConfig.Parse(trial, locate),
-            Terms = ObjectiveTerm.ParseAll(trial),
-            Metrics = ModuleFile.ParseMetrics(trial, locate),
-            Dataset = DatasetConfig.Parse(trial),
-            Model = TrialSettings.Read<ModelConfig>(trial),
-            Optimizer = OptimizerConfig.Parse(trial, networks, network: null),
-        };
-        if (shared.Step is not null)
-        {
-            return shared;
-        }
-
-        return shared with
-        {
-            Optimizers = named
-                .Where(networks.Names.Contains)
-                .ToDictionary(name => name, name => OptimizerConfig.Parse(trial, networks, name)),
-            Paired = trial.Task == TaskKinds.Paired ? TrialSettings.Read<PairedConfig>(trial) : null,
-            Unpaired = trial.Task == TaskKinds.Unpaired ? UnpairedConfig.Parse(trial) : null,
-        };
+        var shared = TrialSettings.Read<TrainingConfig>(trial) with { Spec = trial, Dataset = DatasetConfig.Parse(trial) };
+        return TrainingWay.Of(trial).Complete(shared, locate);
     }
 
     /// <summary>Returns the optimizer of a built-in network, such as <see cref="TrainedNetworks.Generator"/>.</summary>

@@ -26,7 +26,6 @@ public static class CheckpointSteps
     /// <summary>Training on a row takes about three forward passes. Counting only two leaves a margin.</summary>
     private const double PassesPerRow = 2;
 
-    private const int LoopSteps = 1000;
     private const int StepsPerCost = 9;
     private const int Rounding = 500;
 
@@ -35,7 +34,7 @@ public static class CheckpointSteps
 
     /// <summary>Returns true if a spec without its defaults leaves the choice to a check of its Python step.</summary>
     public static bool DependOnStep(SweepSpec given) =>
-        TrainingWay.Of(given) == TrainingWay.Python && !new FieldValues(given).IsSet(Path);
+        TrainingWay.Of(given).LeavesToCheck(Path) && !new FieldValues(given).IsSet(Path);
 
     /// <summary>Returns a copy of a spec with this value, if its steps <see cref="DependOnStep"/>. Otherwise returns the spec.</summary>
     public static SweepSpec Fill(SweepSpec given, int? every)
@@ -55,21 +54,14 @@ public static class CheckpointSteps
     /// <summary>Returns the steps between two checkpoints for all trials of a sweep.</summary>
     /// <param name="given">A spec in which <c>checkpoint.every</c> has no value yet.</param>
     /// <param name="validates">True for a loop with a validation. Each of those gets a checkpoint, so it needs no others.</param>
-    public static int Choose(SweepSpec given, bool validates = false)
+    public static int Choose(SweepSpec given, bool validates = false) =>
+        validates ? Never : TrainingWay.Of(given).ChooseCheckpointSteps(given);
+
+    /// <summary>Returns the usual steps between two checkpoints, or fewer if the shortest trial or the evaluations need that.</summary>
+    internal static int FitToTrials(SweepSpec given, Func<FieldValues, int> chooseUsual)
     {
-        if (validates)
-        {
-            return Never;
-        }
-
-        var isLoop = TrainingWay.Of(given) == TrainingWay.Python;
-        if (isLoop && given.EarlyTerminate is null)
-        {
-            return LoopSteps;
-        }
-
         var space = new FieldValues(new(given) { Trial = given.Trial ?? new() });
-        var usual = isLoop ? LoopSteps : ChooseForSamples(space);
+        var usual = chooseUsual(space);
         var shortest = space.Corners.Min(trial => trial.Steps);
         var every = Math.Clamp(shortest / Fewest, 1, usual);
 
@@ -79,7 +71,7 @@ public static class CheckpointSteps
         return common == 0 ? every : FindDivisor(common, least: every);
     }
 
-    private static int ChooseForSamples(FieldValues space)
+    internal static int ChooseForSamples(FieldValues space)
     {
         var cost = space.Corners.Max(EstimateCost);
         return (int)Math.Clamp(Math.Ceiling(cost * StepsPerCost / Rounding) * Rounding, Rounding, Never);

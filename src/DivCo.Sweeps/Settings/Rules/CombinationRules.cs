@@ -84,15 +84,6 @@ internal static class CombinationRules
             }
         }
 
-        var sides = space.Corners.DistinctBy(trial => trial.Precision == "float32").Count();
-        if (sides > 1 && TrainingWay.Of(spec) == TrainingWay.BuiltIn)
-        {
-            yield return new(
-                "parameters.precision",
-                "trials in float32 and the other trials of a server take turns on its GPUs, and take up to twice as long; use one server for each trial (--processes)"
-            );
-        }
-
         if (spec.Parameters.Count == 0 && spec.Limits.MaxTrials > 1)
         {
             yield return new(

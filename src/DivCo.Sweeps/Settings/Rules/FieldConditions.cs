@@ -31,7 +31,7 @@ internal static class FieldConditions
 
     public static readonly FieldCondition OwnCode = new(
         "with your own module or networks",
-        trial => trial.HasModule || OwnNetworkFields.AreSet(trial),
+        trial => OwnStep.Holds(trial) || OwnNetworkFields.AreSet(trial),
         "belongs to your own module or networks; remove it, or name them in trial.module, or in model.generator and model.discriminator"
     );
 
@@ -159,7 +159,7 @@ internal static class FieldConditions
     public static bool IsPix2Pix(TrialSpec trial) => BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.Pix2Pix;
 
     public static bool IsBicycleGan(TrialSpec trial) =>
-        !trial.HasModule && BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.BicycleGan;
+        BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.BicycleGan;
 
     public static bool IsCrossCycle(TrialSpec trial) =>
         trial.Task == TaskKinds.Unpaired && trial.Reconstruction != "cycle";

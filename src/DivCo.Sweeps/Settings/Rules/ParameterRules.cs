@@ -12,9 +12,6 @@ namespace DivCo.Sweeps.Settings;
 /// </summary>
 internal static class ParameterRules
 {
-    private const string UnknownArgument =
-        "is not an argument of your main or your LightningModule; search one of the names in its signature, or add this one there";
-
     public static IEnumerable<Violation> Check(SweepSpec spec)
     {
         if (spec.Parameters.Count > SweepLimits.MaxParameters)
@@ -65,8 +62,7 @@ internal static class ParameterRules
         var isRange = parameter.HasDistribution || parameter.HasMin || parameter.HasMax;
         if (SpecNotes.Contain(path) || ParameterPath.Find(path) is not { } field)
         {
-            var isOfStep = TrainingWay.Of(spec) == TrainingWay.Python && !PythonStepFields.HasMeaning(path);
-            return [new(key, isOfStep ? UnknownArgument : UnknownPath(path))];
+            return [new(key, TrainingWay.Of(spec).DescribeUnknownParameter(path) ?? UnknownPath(path))];
         }
 
         if (parameter.Values.Count > 0)

@@ -60,7 +60,7 @@ internal static class SearchRules
             return null;
         }
 
-        var metric = MetricNames.FindByOtherName(value);
+        var metric = MetricAliases.Find(value);
         var meant = allowed.Contains(metric) ? metric : NearestKey.Find(value, allowed);
         var question = meant is null ? "" : $"; did you mean {meant}?";
         var need = MetricNames.IsEvaluated(meant ?? "")

@@ -21,6 +21,9 @@ public static class TrialCount
     public static long? CountDifferent(SweepSpec spec) =>
         _different.GetValue(spec, one => new StrongBox<long?>(Count(SweepSpace.Create(one)))).Value;
 
+    /// <summary>Returns true if a complete spec can draw different trials, even if its limit allows only one for now.</summary>
+    public static bool IsSearch(SweepSpec complete) => CountDifferent(complete) != 1;
+
     /// <summary>Returns the maximum number of trials of the sweep, with the repeats of <c>confirm</c>.</summary>
     /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     public static int Maximum(SweepSpec spec) => CountSearched(spec) + (spec.Confirm ? Repeats : 0);

@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Sweeps.Settings;
 
@@ -9,6 +10,12 @@ internal sealed class BuiltInWay : TrainingWay
     public override TrialRuntime Runtime => TrialRuntime.Libtorch;
 
     public override string DefaultGoal => MetricNames.ImageDistance;
+
+    public override string PictureCaption => "examples of the data, beside the samples for them; click or tap a row to enlarge it below";
+
+    public override bool MayHaveBaseline => true;
+
+    internal override string DefaultTask => TaskKinds.ClassConditional;
 
     public override bool MeasuresCheckpoints => true;
 
@@ -60,6 +67,31 @@ internal sealed class BuiltInWay : TrainingWay
         "for fewer activations, set resources.activation_memory: one_shard, which keeps the weights the same; then lower trial.batch_size, "
         + "or raise trial.shards, which holds one more copy of the gradient for each doubling; for fewer weights, lower trial.model.width";
 
+    /// <remarks>A task measures its checkpoints again after each change.</remarks>
+    public override IReadOnlyList<T> ListMetricBreaks<T>(IReadOnlyList<T> changes) => [];
+
+    public override bool AreOutdated(int version, IEnumerable<string> metrics) => MetricVersion.AreOutdated(version, metrics);
+
+    public override string[]? ListValidated(string[] ofCheckpoints) => null;
+
+    public override Dictionary<string, double> SelectLosses(IReadOnlyDictionary<string, double> latest, Func<string, bool> isReported) => latest.Where(metric => MetricNames.IsLoss(metric.Key)).ToDictionary(loss => loss.Key[MetricNames.LossPrefix.Length..], loss => loss.Value);
+
+    /// <remarks>Its shards share their weights, and take turns.</remarks>
+    public override bool WantsGpuForEachShard(TrialSpec trial, Resources resources) => false;
+
+    /// <remarks>The next hang would take an hour.</remarks>
+    public override bool LeavesDirectRoute(int hangs) => hangs > 0;
+
+    public override IEnumerable<string> ListCodeOfCheckpoint(IEnumerable<string> uploads) => [];
+
+    public override IEnumerable<TrialSpec> ResolveImageTrials(SweepSpec complete, IEnumerable<IEnumerable<KeyValuePair<string, Value>>> drawn) => drawn.Select(values => SweepDefaults.Resolve(complete, values));
+
+    public override bool ExpectsPictures(Trial trial) => true;
+
+    public override string AdviseUse(string address, TrialSpec? trial) => trial?.Task is TaskKinds.Paired or TaskKinds.Unpaired ? $"generate {address} --input FOLDER" : $"generate {address}";
+
+    public override string? RefuseFolder(string folder) => null;
+
     internal override int CountUpdates(TrialSpec trial) =>
         BuiltInGan.FindNearest(trial)?.Scheme switch
         {
@@ -88,6 +120,15 @@ internal sealed class BuiltInWay : TrainingWay
 
     internal override IEnumerable<Violation> Warn(SweepSpec complete)
     {
+        var space = new FieldValues(complete);
+        if (space.Corners.DistinctBy(trial => trial.Precision == "float32").Count() > 1)
+        {
+            yield return new(
+                "parameters.precision",
+                "trials in float32 and the other trials of a server take turns on its GPUs, and take up to twice as long; use one server for each trial (--processes)"
+            );
+        }
+
         if (complete.Resources.HasPython)
         {
             yield return new(
@@ -96,7 +137,6 @@ internal sealed class BuiltInWay : TrainingWay
             );
         }
 
-        var space = new FieldValues(complete);
         if (space.Corners.Any(IgnoresInputs))
         {
             yield return new(
@@ -115,6 +155,37 @@ internal sealed class BuiltInWay : TrainingWay
     }
 
     internal override bool MayReportUnlisted(string metric) => false;
+
+    internal override string ChooseDefaultDataset(TrialSpec trial) => trial.Task switch
+        {
+            TaskKinds.Paired => "edges-to-fashion",
+            TaskKinds.Unpaired => "sneakers-to-boots",
+            TaskKinds.Tensors => KnownDataset.Python,
+            _ => "fashion-mnist",
+        };
+
+    internal override int ChooseCheckpointSteps(SweepSpec given) => CheckpointSteps.FitToTrials(given, CheckpointSteps.ChooseForSamples);
+
+    internal override bool LeavesToCheck(string path) => false;
+
+    internal override string? DescribeUnknownParameter(string path) => null;
+
+    internal override TrainingConfig Complete(TrainingConfig shared, Func<string, string> locate)
+    {
+        var trial = shared.Spec;
+        var networks = TrainedNetworks.Of(trial);
+        var named = trial.Optimizers.Keys.Union(networks.Defaults.Optimizers.Keys);
+        return shared with
+        {
+            Terms = ObjectiveTerm.ParseAll(trial),
+            Metrics = ModuleFile.ParseMetrics(trial, locate),
+            Model = TrialSettings.Read<ModelConfig>(trial),
+            Optimizer = OptimizerConfig.Parse(trial, networks, network: null),
+            Optimizers = named.Where(networks.Names.Contains).ToDictionary(name => name, name => OptimizerConfig.Parse(trial, networks, name)),
+            Paired = trial.Task == TaskKinds.Paired ? TrialSettings.Read<PairedConfig>(trial) : null,
+            Unpaired = trial.Task == TaskKinds.Unpaired ? UnpairedConfig.Parse(trial) : null,
+        };
+    }
 
     /// <summary>
     /// Returns the largest of 4, 2 and 1 shards that leaves at least 16 conditions in a shard, for any batch size that a trial

@@ -1,14 +1,24 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Sweeps.Settings;
 
 /// <summary>The rules for a user's step, as far as they are known without its code. A child checks the rest.</summary>
 internal sealed class PythonWay : TrainingWay
 {
+    private const int UsualCheckpointSteps = 1000;
+
     public override TrialRuntime Runtime => TrialRuntime.Python;
 
     public override string DefaultGoal => MetricNames.RecentLoss;
+
+    public override string PictureCaption => "the images that your validation returns";
+
+    public override bool MayHaveBaseline => false;
+
+    /// <remarks>A loop has no task, but the hashes of stored trials include this name.</remarks>
+    internal override string DefaultTask => TaskKinds.Tensors;
 
     public override bool MeasuresCheckpoints => false;
 
@@ -59,6 +69,32 @@ internal sealed class PythonWay : TrainingWay
         return string.Join("; ", parts.OfType<string>());
     }
 
+    public override IReadOnlyList<T> ListMetricBreaks<T>(IReadOnlyList<T> changes) => changes;
+
+    /// <remarks>A loop's metrics come from its own code.</remarks>
+    public override bool AreOutdated(int version, IEnumerable<string> metrics) => false;
+
+    public override string[]? ListValidated(string[] ofCheckpoints) => ofCheckpoints;
+
+    /// <remarks>Only the values of a loop's training have a mean.</remarks>
+    public override Dictionary<string, double> SelectLosses(IReadOnlyDictionary<string, double> latest, Func<string, bool> isReported) => latest.Where(metric => isReported(MetricNames.MeanPrefix + metric.Key)).ToDictionary();
+
+    public override bool WantsGpuForEachShard(TrialSpec trial, Resources resources) => WorkerCount.CountShards(trial) > 1 && WorkerCount.IsOpen(WorkerCount.OpenIfAbsent(resources));
+
+    /// <remarks>NCCL has its own deadline.</remarks>
+    public override bool LeavesDirectRoute(int hangs) => false;
+
+    public override IEnumerable<string> ListCodeOfCheckpoint(IEnumerable<string> uploads) => uploads.Where(name => Path.GetExtension(name) == UploadFields.BundleEnding);
+
+    /// <remarks>A loop reads its data itself.</remarks>
+    public override IEnumerable<TrialSpec> ResolveImageTrials(SweepSpec complete, IEnumerable<IEnumerable<KeyValuePair<string, Value>>> drawn) => [];
+
+    public override bool ExpectsPictures(Trial trial) => trial.Sample != "";
+
+    public override string AdviseUse(string address, TrialSpec? trial) => $"export {address}";
+
+    public override string? RefuseFolder(string folder) => $"only the built-in tasks read a folder such as {folder}; {PythonStepFields.DataAdvice}";
+
     internal override int CountUpdates(TrialSpec trial) => 1;
 
     internal override bool Replaces(string path) => !PythonStepFields.IsShared(path);
@@ -104,6 +140,17 @@ internal sealed class PythonWay : TrainingWay
     internal override IEnumerable<Violation> Warn(SweepSpec complete) => [];
 
     internal override bool MayReportUnlisted(string metric) => PythonStepFields.IsName(metric);
+
+    /// <remarks>The hashes of stored trials include this name.</remarks>
+    internal override string ChooseDefaultDataset(TrialSpec trial) => KnownDataset.Python;
+
+    internal override int ChooseCheckpointSteps(SweepSpec given) => given.EarlyTerminate is null ? UsualCheckpointSteps : CheckpointSteps.FitToTrials(given, _ => UsualCheckpointSteps);
+
+    internal override bool LeavesToCheck(string path) => path == CheckpointSteps.Path;
+
+    internal override string? DescribeUnknownParameter(string path) => PythonStepFields.HasMeaning(path) ? null : "is not an argument of your main or your LightningModule; search one of the names in its signature, or add this one there";
+
+    internal override TrainingConfig Complete(TrainingConfig shared, Func<string, string> locate) => shared with { Step = PythonStepConfig.Parse(shared.Spec, locate) };
 
     /// <remarks>With one shard, a step computes what the user's loop computes.</remarks>
     internal override int ChooseDefaultShards(SweepSpec spec) => 1;

@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
+using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Sweeps.Settings;
 
@@ -17,6 +18,15 @@ public abstract class TrainingWay
 
     /// <summary>The metric of a sweep that names none.</summary>
     public abstract string DefaultGoal { get; }
+
+    /// <summary>Says what a trial's pictures show.</summary>
+    public abstract string PictureCaption { get; }
+
+    /// <summary>True if a search may have trials that match the <see cref="Baseline"/>.</summary>
+    public abstract bool MayHaveBaseline { get; }
+
+    /// <summary>The value of <c>task</c> in a trial that names none.</summary>
+    internal abstract string DefaultTask { get; }
 
     /// <summary>
     /// True if divco computes a checkpoint's metrics from its samples. It can then compute them again, and knows what they say about a training.
@@ -77,6 +87,41 @@ public abstract class TrainingWay
     /// <summary>Returns the changes with which a trial needs less memory than it did on so many workers.</summary>
     public abstract string AdviseMemory(TrialSpec trial, Resources resources, int workers);
 
+    /// <summary>Returns those of a trial's changes of code or data across which its metrics can't be compared.</summary>
+    public abstract IReadOnlyList<T> ListMetricBreaks<T>(IReadOnlyList<T> changes);
+
+    /// <inheritdoc cref="MetricVersion.AreOutdated"/>
+    public abstract bool AreOutdated(int version, IEnumerable<string> metrics);
+
+    /// <summary>Returns the names that a trial's own validation has returned. Null if it can't have one.</summary>
+    /// <param name="ofCheckpoints">The metrics that only its checkpoints have had.</param>
+    public abstract string[]? ListValidated(string[] ofCheckpoints);
+
+    /// <summary>Returns the losses among a trial's latest metrics, by their short names.</summary>
+    /// <param name="isReported">Returns true for the names in the trial's last report.</param>
+    public abstract Dictionary<string, double> SelectLosses(IReadOnlyDictionary<string, double> latest, Func<string, bool> isReported);
+
+    /// <summary>Returns true if a trial should spread its shards over GPUs, although the user has asked for no number of workers.</summary>
+    public abstract bool WantsGpuForEachShard(TrialSpec trial, Resources resources);
+
+    /// <summary>Returns true if a trial should copy through the host after so many hangs.</summary>
+    public abstract bool LeavesDirectRoute(int hangs);
+
+    /// <summary>Returns those of a sweep's uploads without which its checkpoints can't be used.</summary>
+    public abstract IEnumerable<string> ListCodeOfCheckpoint(IEnumerable<string> uploads);
+
+    /// <summary>Returns a complete trial for each choice of searched values, for a check of the images that it would read.</summary>
+    public abstract IEnumerable<TrialSpec> ResolveImageTrials(SweepSpec complete, IEnumerable<IEnumerable<KeyValuePair<string, Value>>> drawn);
+
+    /// <summary>Returns true if a trial has pictures, or will surely get some.</summary>
+    public abstract bool ExpectsPictures(Trial trial);
+
+    /// <summary>Returns the command that puts a trained model to use, without the name of the program.</summary>
+    public abstract string AdviseUse(string address, TrialSpec? trial);
+
+    /// <summary>Returns the error for a folder of images in the place of a sweep file. Null if that is allowed.</summary>
+    public abstract string? RefuseFolder(string folder);
+
     /// <inheritdoc cref="TaskKinds.UpdatesPerStep"/>
     internal abstract int CountUpdates(TrialSpec trial);
 
@@ -91,6 +136,22 @@ public abstract class TrainingWay
 
     /// <summary>Returns true if trials may report a metric of this name, although no list has it.</summary>
     internal abstract bool MayReportUnlisted(string metric);
+
+    /// <summary>Returns the value of <c>dataset.name</c> in a trial that names none.</summary>
+    internal abstract string ChooseDefaultDataset(TrialSpec trial);
+
+    /// <summary>Returns the default of <c>checkpoint.every</c> for trials that have no validation.</summary>
+    internal abstract int ChooseCheckpointSteps(SweepSpec given);
+
+    /// <summary>Returns true if the default of a field below <c>trial</c> depends on what the check of the user's code finds.</summary>
+    internal abstract bool LeavesToCheck(string path);
+
+    /// <summary>Returns the error for a searched name that is no field, if it must be meant for the user's code. Otherwise null.</summary>
+    internal abstract string? DescribeUnknownParameter(string path);
+
+    /// <summary>Adds the settings that only this way has.</summary>
+    /// <inheritdoc cref="TrainingConfig.Parse" path="/param"/>
+    internal abstract TrainingConfig Complete(TrainingConfig shared, Func<string, string> locate);
 
     /// <summary>Returns the default of <c>shards.data</c>. It changes the weights, so it must not depend on workers or devices.</summary>
     internal abstract int ChooseDefaultShards(SweepSpec spec);

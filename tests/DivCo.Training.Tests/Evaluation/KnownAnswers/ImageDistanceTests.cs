@@ -136,8 +136,8 @@ public sealed class ImageDistanceTests
         var copies = Spoil(CreateTruth(photos.Training, photos.Training), image => Soften(image, 32));
         var mirrored = Spoil(copies, image => [.. image.Chunk(32).SelectMany(Enumerable.Reverse)]);
         Assert.InRange(judge.Judge(copies).Metrics[MetricNames.CopiedShare], 0.9, 1);
-        Assert.NotNull(MetricNames.WarnOfCopies(judge.Judge(mirrored).Metrics));
-        Assert.Null(MetricNames.WarnOfCopies(judge.Judge(CreateTruth(photos.Test, photos.Test)).Metrics));
+        Assert.NotNull(MetricWarnings.FindCopies(judge.Judge(mirrored).Metrics));
+        Assert.Null(MetricWarnings.FindCopies(judge.Judge(CreateTruth(photos.Test, photos.Test)).Metrics));
     }
 
     [Fact]
