@@ -7,7 +7,7 @@
 # It has the precompiled program of the release archive, .NET and libtorch, which includes CUDA's libraries. The node provides the GPU driver.
 # TORCH_BACKEND says where libtorch comes from: cpu and cuda from NuGet, cuda-pip from PyPI, and cuda-conda from conda-forge.
 # NuGet's package for CUDA lacks libtorch_nvshmem.so in TorchSharp 0.107, so cuda may fail the last check of this file.
-# It has no Python, because the built-in tasks need none. For your own modules, derive an image with add-packages: see docs/kubernetes.md.
+# It has no Python, because the built-in tasks need none. For your own loops, derive an image with add-packages: see docs/kubernetes.md.
 # Always pass TORCH_BACKEND: Buildah 1.28 ignores the default when it chooses the stages.
 ARG TORCH_BACKEND=cpu
 ARG SDK=mcr.microsoft.com/dotnet/sdk:11.0.100-resolute

@@ -31,7 +31,7 @@ public sealed record ChildHost(string HardwareClass)
     public string? Results { get; init; }
 
     /// <summary>The name of the child in error messages.</summary>
-    public string Title { get; init; } = "the module's Python process";
+    public string Title { get; init; } = "the loop's Python process";
 
     /// <summary>Called on a background thread with each line that the child or its loaders print.</summary>
     public Action<string> Printed { get; init; } = _ => { };

@@ -344,7 +344,7 @@ internal static class CommandTree
             new Subcommand(
                 "install-torch",
                 Computes.Never,
-                "Install PyTorch 2.10 for the built-in tasks. Your own PyTorch stays as it is, and runs your own modules."
+                "Install PyTorch 2.10 for the built-in tasks. Your own PyTorch stays as it is, and runs your own loops."
             )
             {
                 InstallTorchCommand.Installer,
@@ -369,7 +369,7 @@ internal static class CommandTree
             new Subcommand(
                 "validate",
                 Computes.Always,
-                "Check a sweep file, its images, its module and its metrics, and report all errors at once.",
+                "Check a sweep file, its images, its loop and its metrics, and report all errors at once.",
                 SweepSource.GuessWay
             )
             {

@@ -176,7 +176,7 @@ internal sealed class DirectRoute(
         }
         catch (ChildException e) when (Volatile.Read(ref seconds) >= settings.Deadline.TotalSeconds)
         {
-            var hang = $"the module's Python process didn't answer for {settings.Deadline.TotalSeconds:0} s";
+            var hang = $"the loop's Python process didn't answer for {settings.Deadline.TotalSeconds:0} s";
             settings.Failed($"{communicator.Device}: {hang}");
             throw new ChildException(ChildFault.Crash, hang, e);
         }

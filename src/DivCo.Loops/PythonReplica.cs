@@ -310,7 +310,7 @@ public sealed class PythonReplica : Replica
 
             // The proof would hold, because it's computed with the checkpoint's values.
             _ when isKept && _state.Tensors.ListOverwritten(outline) is [var name, ..] =>
-                $"the module now gives other values to the untrained tensor {ChildFinding.Clean(name)}, but the checkpoint restores the old ones",
+                $"the loop now gives other values to the untrained tensor {ChildFinding.Clean(name)}, but the checkpoint restores the old ones",
             _ when hasProof && !isKept && outline.Rows != _state.Definition.Rows?.Fingerprint =>
                 "the Dataset has other examples",
             { Proof: { } proof, IsLast: false } => PythonStepOutline.FindChange(
@@ -511,8 +511,8 @@ public sealed class PythonReplica : Replica
     {
         var versions = LibraryVersions.ListChanges(outline.Versions, Libraries);
         var suspect = manifest.IsOfOtherBuild
-            ? "divco, or a file that the module reads,"
-            : "a file that the module reads";
+            ? "divco, or a file that the loop reads,"
+            : "a file that the loop reads";
         var guess = manifest.KeptFrom is { } old ? $"compared with {old}" : $"{suspect} may have changed";
         var cause = new ChangedTrainingException($"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})");
         if (fits && manifest is { IsOfOtherBuild: true, KeptFrom: null })

@@ -42,7 +42,7 @@ internal sealed class RankMessages(Communicator communicator, Func<long> readSte
         {
             throw new ChildException(
                 ChildFault.Crash,
-                $"the results of the module's Python process have {text.Length} bytes"
+                $"the results of the loop's Python process have {text.Length} bytes"
             );
         }
 

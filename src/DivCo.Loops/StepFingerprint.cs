@@ -24,7 +24,7 @@ internal sealed record StepFingerprint(PythonStepDefinition Definition, StatePro
         {
             throw new ChildException(
                 ChildFault.Refused,
-                $"{string.Join(", ", others)} and {communicator.Device} compute different bits from the module's initial weights and first examples. "
+                $"{string.Join(", ", others)} and {communicator.Device} compute different bits from the loop's initial weights and first examples. "
                     + $"Give all workers the same files and libraries ({communicator.Device} has {Definition.DescribeVersions()}), "
                     + "draw initial weights from PyTorch's generator, and let nothing choose kernels by the clock, as triton.autotune does"
             );

@@ -39,7 +39,7 @@ internal sealed record SweepReads(IReadOnlyList<StepRead> Reads, IReadOnlyList<S
         catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
         {
             throw ChildException.Missing(
-                $"{sweep.Reads} can't be read ({e.Message}); restore it, or delete it to use the module's files as they are now",
+                $"{sweep.Reads} can't be read ({e.Message}); restore it, or delete it to use the loop's files as they are now",
                 e
             );
         }

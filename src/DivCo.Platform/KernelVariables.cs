@@ -131,7 +131,7 @@ public static class KernelVariables
             .Select(one => $"{one.Name}={one.Value}")
             .Order(StringComparer.Ordinal);
         var hasLimit = ignored.Any(one => one.StartsWith("CUDNN_CONV_WSCAP_DBG=", StringComparison.Ordinal));
-        var advice = hasLimit ? ". To limit cuDNN's workspace for your module, set trial.cudnn_workspace_mib" : "";
+        var advice = hasLimit ? ". To limit cuDNN's workspace for your loop, set trial.cudnn_workspace_mib" : "";
         return ignored.Any()
             ? $"divco ignores {string.Join(", ", ignored)}, because variables that choose kernels would change the weights; unset them to remove this warning{advice}"
             : null;

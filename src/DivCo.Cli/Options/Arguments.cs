@@ -116,7 +116,7 @@ internal static class Arguments
     public static readonly Option<bool> Verbose = new("--verbose")
     {
         Description =
-            "Also print the data, the module's summary, all metrics and the table of trials; DIVCO_VERBOSE=1 sets the default",
+            "Also print the data, the loop's summary, all metrics and the table of trials; DIVCO_VERBOSE=1 sets the default",
         DefaultValueFactory = _ => Environment.GetEnvironmentVariable("DIVCO_VERBOSE") == "1",
     };
 
@@ -168,7 +168,7 @@ internal static class Arguments
     public static readonly Option<bool> Here = new("--here")
     {
         Description =
-            "Show this machine instead of a cluster: its driver, and a test of each GPU for the built-in tasks and for your own modules",
+            "Show this machine instead of a cluster: its driver, and a test of each GPU for the built-in tasks and for your own loops",
     };
 
     public static readonly Option<int?> Port = Number(

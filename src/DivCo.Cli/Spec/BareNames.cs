@@ -94,7 +94,7 @@ internal sealed record BareNames(YamlTree Settings)
 
         var warning = new Violation(
             $"{Trial}.{name}",
-            $"is a setting of divco, so the module's argument {name} keeps its default; to set that too, use {ArgumentValue.Group}.{name}"
+            $"is a setting of divco, so the loop's argument {name} keeps its default; to set that too, use {ArgumentValue.Group}.{name}"
         );
         var isTyped = value.Place.Kind == PlaceKind.Argument && !value.IsNull() && name != PythonStepFields.Path;
         return isTyped ? this with { Warnings = [.. Warnings, warning] } : this;

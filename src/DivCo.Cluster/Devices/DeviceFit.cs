@@ -38,7 +38,7 @@ internal sealed class DeviceFit
     /// <summary>Returns why the devices of a server can't train with a runtime, and what to do. Null if all devices can.</summary>
     public static string? ExplainLack(IEnumerable<Device> devices, TrialRuntime runtime) =>
         devices.FirstOrDefault(device => device.FindLack(runtime) is not null) is { } limited
-            ? $"server {limited.Silo} only trains PyTorch modules: {limited.FindLack(runtime)}"
+            ? $"server {limited.Silo} only trains loops: {limited.FindLack(runtime)}"
             : null;
 
     public bool Allows(Device device) => _partitions.Contains(GetPartition(device)) && Suits(device);

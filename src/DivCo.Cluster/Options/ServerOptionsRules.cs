@@ -228,6 +228,6 @@ internal static class ServerOptionsRules
         }
 
         var hasGpusForSteps = unused is not null && withoutLibtorch is null && GpuDriver.Start([]).Missing is null;
-        return (devices, hasGpusForSteps ? $"{unused}; your own modules can use them with --python-only" : unused);
+        return (devices, hasGpusForSteps ? $"{unused}; your own loops can use them with --python-only" : unused);
     }
 }

@@ -176,7 +176,7 @@ internal sealed class SweepDownload(SweepFolder sweep)
 
         if (path == sweep.Reads && IsForViewer)
         {
-            yield return LeaveOut(path, "has the module's configs, which viewers don't get");
+            yield return LeaveOut(path, "has the loop's configs, which viewers don't get");
             yield break;
         }
 

@@ -235,7 +235,7 @@ internal static class Server
 
         if (options is { WithoutLibtorch: { } cause, Settings.PythonOnly: false })
         {
-            log.LogWarning("This server only trains PyTorch modules, and no built-in tasks: {Reason}", cause);
+            log.LogWarning("This server only trains loops, and no built-in tasks: {Reason}", cause);
         }
 
         if (options.UnusedGpus is { } unused)

@@ -131,7 +131,7 @@ public sealed class Recomputation(
         }
         catch (Exception e) when (e.InnerException is ChangedTrainingException change)
         {
-            differs($"its module has changed: {change.Message}");
+            differs($"its loop has changed: {change.Message}");
             return false;
         }
     }

@@ -81,7 +81,7 @@ public sealed partial record PythonStepExport(
 
         var frozen = facts.Frozen.Keys.Select(key => key.Split('.')[0]).Distinct().ToList();
         File.WriteAllText(Path.Combine(folder, ReadmeFile), Describe(manifest.Step, names, frozen, facts));
-        var warning = facts.Carried is null ? null : $"warning: the module {facts.Carried.Warning}";
+        var warning = facts.Carried is null ? null : $"warning: the loop {facts.Carried.Warning}";
         return new(
             [.. names.Select(name => $"{name}.safetensors"), FactsFile, ReadmeFile],
             frozen,

@@ -44,7 +44,7 @@ internal sealed class StateTensors(PythonStep python, SharedCopies copies, bool 
         }
         catch (Exception e) when (e is InvalidDataException or ArgumentException or OverflowException)
         {
-            throw new ChildException(ChildFault.Refused, $"a checkpoint can't hold the module: {e.Message}", e);
+            throw new ChildException(ChildFault.Refused, $"a checkpoint can't hold the loop: {e.Message}", e);
         }
     }
 

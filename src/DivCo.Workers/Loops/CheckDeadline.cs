@@ -35,7 +35,7 @@ internal sealed class CheckDeadline : IDisposable
 
     /// <summary>Returns the error of a check that has failed after the limit.</summary>
     public string Explain(ChildException failure) =>
-        $"its check didn't end within {_limit.TotalMinutes:0.#} minutes; if the module is only slow, raise DIVCO_SERVER_STALL_MINUTES"
+        $"its check didn't end within {_limit.TotalMinutes:0.#} minutes; if the loop is only slow, raise DIVCO_SERVER_STALL_MINUTES"
         + (failure.Fault == ChildFault.Crash ? "" : $"\n{failure.Message}");
 
     public void Dispose()

@@ -116,7 +116,7 @@ internal static class GoalCheck
                     : $"choose one of {CountText.List(reported, MostNames)}{NearestKey.Suggest(name, reported)}";
             yield return new(
                 SweepGoal.Field,
-                $"the module doesn't report {name}; {choice}. A loop must return its loss, from its first step on. "
+                $"the loop doesn't report {name}; {choice}. A loop must return its loss, from its first step on. "
                     + "For a metric that only some steps compute, pass validate= to divco.Loop"
                     + PythonStepFields.AdviseBuiltInGoal(name)
             );

@@ -49,7 +49,7 @@ internal static class LoaderCheck
         {
             return new(
                 $"parameters.{BatchSize}",
-                $"the DataLoader decides the batch size; to search it, give the module an argument {BatchSize}, and create the DataLoader with it"
+                $"the DataLoader decides the batch size; to search it, give the loop an argument {BatchSize}, and create the DataLoader with it"
             );
         }
 
@@ -57,7 +57,7 @@ internal static class LoaderCheck
             ? new(
                 $"trial.{BatchSize}",
                 $"is {trial.BatchSize}, but the DataLoader decides the batch size: {loader.BatchSize} for each shard. "
-                    + $"Remove it, and change the DataLoader, or set arguments.{BatchSize} if the module has that argument"
+                    + $"Remove it, and change the DataLoader, or set arguments.{BatchSize} if the loop has that argument"
             )
             : null;
     }

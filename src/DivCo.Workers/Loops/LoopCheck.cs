@@ -243,7 +243,7 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
 
     private TrainingConfig Parse(TrialSpec trial) => TrainingConfig.Parse(trial, command.LocateTrusted);
 
-    private void Warn(string alert) => command.WriteWarning($"the module {alert}");
+    private void Warn(string alert) => command.WriteWarning($"the loop {alert}");
 
     private sealed record Rehearsal(
         IReadOnlyList<string> Summary,

@@ -38,7 +38,7 @@ internal static class MachineReport
             WriteDevices(driver, usedBytes, terminal.Out);
             terminal.Out.WriteLine();
             builtIn.Write("built-in tasks", terminal.Out);
-            steps.Write("your own modules", terminal.Out);
+            steps.Write("your own loops", terminal.Out);
             if (builtIn.Working.Count + steps.Working.Count == 0 && CpuInstructions.Advice is { } advice)
             {
                 terminal.Out.WriteLine(advice);

@@ -24,7 +24,7 @@ internal static class LoadCommand
         var folder = OfflineCheckpoint.CreateOutputFolder(arguments, "loaded");
         terminal.WriteResult(
             LoopHalf.PrepareLoading(config, checkpoint.Folder, checkpoint.Manifest, folder),
-            $"copied {name} to {folder}; to build its module, call Trial.load in Python"
+            $"copied {name} to {folder}; to build its loop, call Trial.load in Python"
         );
     }
 }

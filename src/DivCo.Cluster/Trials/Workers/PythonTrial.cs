@@ -72,7 +72,7 @@ internal sealed class PythonTrial(
             return false;
         }
 
-        _hang = $"the module's Python process on {Place} hung: it made no progress for {limit.TotalSeconds:0} s";
+        _hang = $"the loop's Python process on {Place} hung: it made no progress for {limit.TotalSeconds:0} s";
         _ = _kill.CancelAsync();
         return true;
     }

@@ -31,12 +31,12 @@ public sealed record PythonStepConfig(string File)
         "Argument of your function main, of your LightningModule's class, or of the constructors of your TorchSharp networks.",
         Type = typeof(Value),
         RuleFrom = nameof(ArgumentRule),
-        DefaultText = "the module's own",
+        DefaultText = "the loop's own",
         When = nameof(FieldConditions.OwnCode)
     )]
     [Setting(
         "exact",
-        "Check that your module gives the same weights with any number of workers and after any interruption. With false, it may hide state or use any kernel, and the trial is marked as inexact.",
+        "Check that your loop gives the same weights with any number of workers and after any interruption. With false, it may hide state or use any kernel, and the trial is marked as inexact.",
         Type = typeof(bool),
         WhenAbsent = true,
         When = nameof(FieldConditions.OwnStep)

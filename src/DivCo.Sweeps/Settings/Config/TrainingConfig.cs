@@ -133,7 +133,7 @@ public sealed record TrainingConfig
 
     [Setting(
         "cudnn_workspace_mib",
-        "Most scratch memory, in MiB, that cuDNN may take for one convolution of your module. It changes cuDNN's choice of kernels, so the weights depend on it.",
+        "Most scratch memory, in MiB, that cuDNN may take for one convolution of your loop. It changes cuDNN's choice of kernels, so the weights depend on it.",
         Min = 0,
         Max = 1_000_000,
         DefaultText = "no limit",
@@ -327,7 +327,7 @@ public sealed record TrainingConfig
     internal static FieldDefault SeedDefault => new("seed of the sweep") { OfSweep = spec => spec.Seed };
 
     internal static FieldDefault DataShardsDefault =>
-        new("1 with your own module; else 4, 2 or 1: the most that leaves at least 16 conditions in each")
+        new("1 with your own loop; else 4, 2 or 1: the most that leaves at least 16 conditions in each")
         {
             OfSweep = spec => TrainingWay.Of(spec).ChooseDefaultShards(spec),
         };

@@ -65,12 +65,12 @@ public static class EpochFields
 
     internal const int LargestBatch = 8192;
 
-    private const string Observed = "found by the check of your module";
+    private const string Observed = "found by the check of your loop";
     private const int UsualSteps = 2000;
     private const int UsualBatch = 32;
 
     internal static FieldRule ArgumentRule =>
-        new FieldRule.Text(@"^[^\x00-\x1f]{1,256}$", "the name of one of the module's arguments");
+        new FieldRule.Text(@"^[^\x00-\x1f]{1,256}$", "the name of one of the loop's arguments");
 
     /// <summary>The fields whose values may have different numbers of rows.</summary>
     private static readonly string[] _choosingRows =

@@ -18,9 +18,9 @@ internal static class FieldConditions
     );
 
     public static readonly FieldCondition OwnStep = new(
-        "with your own module",
+        "with your own loop",
         trial => trial.HasModule,
-        "belongs to your own module; remove it, or name your module in trial.module"
+        "belongs to your own loop; remove it, or name your loop in trial.module"
     );
 
     public static readonly FieldCondition OwnNetwork = new(
@@ -30,9 +30,9 @@ internal static class FieldConditions
     );
 
     public static readonly FieldCondition OwnCode = new(
-        "with your own module or networks",
+        "with your own loop or networks",
         trial => OwnStep.Holds(trial) || OwnNetworkFields.AreSet(trial),
-        "belongs to your own module or networks; remove it, or name them in trial.module, or in model.generator and model.discriminator"
+        "belongs to your own loop or networks; remove it, or name them in trial.module, or in model.generator and model.discriminator"
     );
 
     public static readonly FieldCondition BuiltInNetwork = new(

@@ -57,7 +57,7 @@ public static class PythonStepFields
     public static Violation DescribeAmbiguity(string name) =>
         new(
             $"parameters.{name}",
-            $"is both an argument of the module and a setting of divco; to search the argument, write {ArgumentValue.Group}.{name}. "
+            $"is both an argument of the loop and a setting of divco; to search the argument, write {ArgumentValue.Group}.{name}. "
                 + $"To search the setting, also give {ArgumentValue.Group}.{name} a value"
         );
 

@@ -174,7 +174,7 @@ public static class SweepFields
         new(
             "resources.route",
             new FieldRule.Names(SweepSpecRules.GrpcRoute, SweepSpecRules.DirectRoute),
-            "Exchange the gradients of your module through the servers, or directly with NCCL (gloo on CPUs). Both give the same weights. With grpc, a built-in task copies between GPUs through the host."
+            "Exchange the gradients of your loop through the servers, or directly with NCCL (gloo on CPUs). Both give the same weights. With grpc, a built-in task copies between GPUs through the host."
         )
         {
             Default = new("direct on the GPUs of one machine, else grpc"),
@@ -199,7 +199,7 @@ public static class SweepFields
         new(
             ClusterFields.Python,
             ClusterFields.PythonRule,
-            "Python that runs your module on a cluster, in an environment on a volume that the workers mount."
+            "Python that runs your loop on a cluster, in an environment on a volume that the workers mount."
         )
         {
             Default = new("that of each server"),

@@ -212,7 +212,7 @@ internal sealed class BuiltInWay : TrainingWay
         {
             yield return new(
                 $"trial.{PythonStepFields.Path}",
-                "is missing; only your own module can train on named tensors: name it, such as train.py:main, or pass main to divco.run"
+                "is missing; only your own loop can train on named tensors: name it, such as train.py:main, or pass main to divco.run"
             );
         }
     }

@@ -142,7 +142,7 @@ def _check_weights(step: Step, weights: StoredFile, frozen: Collection[str]) -> 
     for name, tensor in live.items():
         is_needed = name in stored or name in step.trained
         if is_needed and (name not in stored or stored[name]["shape"] != list(tensor.shape)):
-            raise ChangedError(f"the module's tensor {name} is new, or has another shape than in the checkpoint")
+            raise ChangedError(f"the loop's tensor {name} is new, or has another shape than in the checkpoint")
     needed = [name for name in stored if name not in frozen]
     if gone := [name for name in needed if name not in live and name.removesuffix(AVERAGE) not in live]:
-        raise ChangedError(f"the module no longer has the checkpoint's tensors {format_names(gone)}")
+        raise ChangedError(f"the loop no longer has the checkpoint's tensors {format_names(gone)}")

@@ -144,7 +144,7 @@ def run(
     """
     if os.environ.get("DIVCO_LOADS_STEP"):
         raise RuntimeError(
-            "divco.run was called while divco imported the module's file; put the call below if __name__ == '__main__':"
+            "divco.run was called while divco imported the loop's file; put the call below if __name__ == '__main__':"
         )
     _check_sources(module, data, spec)
     if trainer is not None and module is None:

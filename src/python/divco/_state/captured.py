@@ -69,7 +69,7 @@ def refusing_damage() -> Iterator[None]:
     except (ArithmeticError, AttributeError, LookupError, RuntimeError, TypeError, ValueError) as error:
         if oom.is_out_of_memory(error) or isinstance(error, torch.AcceleratorError):
             raise
-        raise ChangedError(f"the stored state doesn't fit the module: {summarize(error):.300}") from error
+        raise ChangedError(f"the stored state doesn't fit the loop: {summarize(error):.300}") from error
 
 
 def is_same_form(one: Tensor, other: Tensor) -> bool:

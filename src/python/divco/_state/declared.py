@@ -163,7 +163,7 @@ class DeclaredState:
         """
         with refusing_damage():
             if gone := self.list_undeclared(tree):
-                raise ChangedError(f"the checkpoint has {format_names(gone)}, but the module's state doesn't")
+                raise ChangedError(f"the checkpoint has {format_names(gone)}, but the loop's state doesn't")
             decoder = Decoder(self._catalog, self._originals, read)
             for path, node in tree.items():
                 self._sources[path].decode(decoder, node)

@@ -173,6 +173,6 @@ class Decoder:
 def _find_data_class(name: str) -> Any:
     if name not in _DATA_CLASSES:
         raise ValueError(
-            f"it has a {name!r:.100} that the module lacks; files hold only data, so create it before the training"
+            f"it has a {name!r:.100} that the loop lacks; files hold only data, so create it before the training"
         )
     return _DATA_CLASSES[name]

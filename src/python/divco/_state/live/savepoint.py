@@ -59,7 +59,7 @@ class Savepoint:
         except (RuntimeError, MemoryError) as error:
             if not oom.is_out_of_memory(error):
                 raise
-            raise LostStateError("the module ran out of memory while it undid a rehearsal or a validation") from error
+            raise LostStateError("the loop ran out of memory while it undid a rehearsal or a validation") from error
         for layer, mode in self._modes:
             if layer.training != mode:
                 layer.training = mode

@@ -54,7 +54,7 @@ class Wrappers:
         key = (path, form, _describe_parts(parts))
         if key not in self._known:
             raise ChangedError(
-                f"the checkpoint's {path:.100} is quantized, but the module's optimizer has another form or shape "
+                f"the checkpoint's {path:.100} is quantized, but the loop's optimizer has another form or shape "
                 "there; keep the optimizer and the classes of that trial"
             )
         kind, arguments = self._known[key]

@@ -332,10 +332,10 @@ class State:
             if is_stored and not weights.has(tensors.describe(name, tensor)):
                 raise ChangedError(f"the tensor {name} is new, or has another shape or type")
         if gone := [name for name in weights.entries if name.removesuffix(AVERAGE) not in live and name not in frozen]:
-            raise ChangedError(f"the module no longer has the tensors {format_names(gone)}")
+            raise ChangedError(f"the loop no longer has the tensors {format_names(gone)}")
         kinds = {entry.name: type(entry.optimizer).__name__ for entry in self._optimizers.entries}
         if kinds != {name: stored["kind"] for name, stored in tree["optimizers"].items()}:
-            raise ChangedError("the module has other optimizers")
+            raise ChangedError("the loop has other optimizers")
 
         # Loading would overwrite such a change, and the proof would then hold.
         stored = tree["hyperparameters"]
