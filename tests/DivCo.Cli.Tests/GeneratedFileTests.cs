@@ -37,6 +37,9 @@ public sealed class GeneratedFileTests
     public void The_messages_of_a_child_are_up_to_date() =>
         Compare("src/python/divco/_core/messages.py", PythonMessages.Generate());
 
+    [Fact]
+    public void The_advice_for_a_call_is_up_to_date() => Compare("src/python/divco/_client/keywords.py", PythonAdvice.Generate());
+
     /// <summary>A feature needs a user who asked for it. This list shows each new command or option in the review of its change.</summary>
     [Fact]
     public void The_list_of_commands_and_options_is_up_to_date()

@@ -15,6 +15,12 @@ public static class PythonStepFields
     public const string DataAdvice =
         "give your loop a DataLoader, for example of torchvision.datasets.ImageFolder; see docs/datasets.md";
 
+    internal const string StartAdvice = "to start from trained weights, call load_state_dict in main, as docs/reuse.md shows";
+
+    internal const string ClipAdvice = "call clip_grad_norm_ in your train_step";
+
+    internal const string AccumulationAdvice = "with all but the last backward() inside divco.no_sync()";
+
     /// <summary>The groups in which the user chooses the names.</summary>
     private static readonly string[] _namedGroups = [OptimizerFields.Named, ArgumentValue.Group];
 
@@ -70,11 +76,11 @@ public static class PythonStepFields
         var fix = path.Split('.') switch
         {
             ["start_from" or "origin"] =>
-                "to start from trained weights, call load_state_dict in main, as docs/reuse.md shows",
+                StartAdvice,
             ["dataset", _] or ["model", "image_size" or "channels" or "input_channels"] => DataAdvice,
             ["evaluation" or "metrics", ..] =>
                 "compute the metrics in the function validate of your loop, for example with torchmetrics, and return them",
-            [.., "max_grad_norm"] => "call clip_grad_norm_ in your loop",
+            [.., "max_grad_norm"] => ClipAdvice,
             [.., "ema_decay"] => "keep an average in your loop, such as torch.optim.swa_utils.AveragedModel",
             _ => $"to set or search a value of your own code, give main an argument, such as {path.Split('.')[^1]}",
         };

@@ -361,7 +361,7 @@ public static class SweepFields
             [.., "lambda_identity" or "lambda_idt"] =>
                 "the built-in tasks have no identity loss; add it to a copy of a script in docs/from-a-loop.md",
             [.., var last] when last.Contains("accum", StringComparison.Ordinal) =>
-                "a loop accumulates by itself, with all but the last backward() inside divco.no_sync(), and Lightning takes trainer={\"accumulate_grad_batches\": N}. "
+                $"a loop accumulates by itself, {PythonStepFields.AccumulationAdvice}, and Lightning takes trainer={{\"accumulate_grad_batches\": N}}. "
                     + "For a built-in task, raise trial.shards.data, and set resources.activation_memory: one_shard",
             [.., var last] when Simplify(last) is "lambda_gan" or "lambda_gan2" or "lambda_adv" =>
                 "the adversarial loss of a built-in task has the weight 1; change the other weights, such as lambda_contra",

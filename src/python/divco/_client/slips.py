@@ -6,32 +6,9 @@ import json
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
+from divco._client.keywords import ADVICE, LOOP_ADVICE, LOOP_SETTINGS
 from divco._core.errors import format_names
 from divco._program import InputError, Message
-
-LOOP_SETTINGS = (
-    "batch_size",
-    "checkpoint",
-    "confirm",
-    "cudnn_workspace_mib",
-    "early_terminate",
-    "epochs",
-    "exact",
-    "limits",
-    "method",
-    "note",
-    "on_collapse",
-    "order",
-    "precision",
-    "report_every",
-    "resources",
-    "seed",
-    "shards",
-    "steps",
-    "tags",
-    "threads",
-)
-"""The fields of a sweep that a call with a loop may have as keywords."""
 
 _PATH_STARTS = ("arguments.", "metadata.", "parameters.", "trial.")
 _DIRECTIONS = ("minimize", "maximize")
@@ -44,52 +21,6 @@ _GROUPS = {
     "limits": {"max_hours": 2},
     "resources": {"workers": 2},
     "shards": {"data": 4},
-}
-
-_ADVICE = {
-    "n_trials num_trials max_trials num_samples count run_cap max_runs max_evals n_iter n_calls": "use trials=",
-    "max_epochs num_epochs n_epochs num_train_epochs": "use epochs=",
-    "max_steps num_steps n_steps max_iters iterations total_steps stop": "use steps= or epochs=",
-    "direction directions metric mode monitor objective scoring": 'use goal={"val_loss": "minimize"}',
-    "param_space search_space space params param_grid hyperparameters sweep_config": (
-        'use parameters={"lr": divco.log_uniform(1e-4, 0.1)}'
-    ),
-    "sampler search_alg algo algorithm searcher": 'use method=, such as "tpe", "random" or "grid"',
-    "pruner scheduler": 'to stop bad trials early, use early_terminate={"type": "asha"}',
-    "patience early_stopping": 'use early_terminate={"patience": 3}',
-    "timeout max_time time_budget time_budget_s": 'use limits={"max_hours": 2}',
-    "n_jobs max_concurrent max_concurrent_trials": 'use limits={"max_concurrent": 2}',
-    "accelerator device gpus num_gpus use_gpu": 'use devices=, such as "cuda:0,1" or "cpu:4"',
-    "strategy num_nodes world_size nproc_per_node workers resources_per_trial scaling_config": (
-        'to train each trial on several devices, use shards={"data": 4}'
-    ),
-    "study_name project experiment_name run_name entity": "use name=",
-    "storage storage_path local_dir default_root_dir output_dir log_dir save_dir dir": "use results=",
-    "load_if_exists ckpt_path resume_from_checkpoint restore": "the same call resumes; see also resume=True",
-    "callbacks logger loggers report_to": "use callback=, with one function, such as divco.WandbLogger()",
-    "show_progress_bar enable_progress_bar verbose": "use progress=",
-    "log_every_n_steps logging_steps": "use report_every=",
-    "random_state random_seed": "use seed=",
-    "fast_dev_run": "divco tries a step before each training; for a short training, use steps=",
-}
-"""By the keywords of Optuna, Lightning, Ray Tune, W&B and others."""
-
-_LOOP_ADVICE = {
-    "config args kwargs hparams": "use arguments= for fixed values, and parameters= for searched ones",
-    "train_dataloaders train_dataloader train_loader loader dataloader dataset datamodule": (
-        "give your DataLoader to divco.Loop in main, or use data="
-    ),
-    "val_dataloaders val_loader validation validation_data validate evaluation metrics": (
-        "compute your metrics in a function, and give that to divco.Loop as validate="
-    ),
-    "validate_every val_check_interval check_val_every_n_epoch eval_steps": "give divco.Loop validate_every=",
-    "gradient_clip_val max_grad_norm": "call clip_grad_norm_ in your train_step",
-    "accumulate_grad_batches gradient_accumulation_steps": (
-        "accumulate in your train_step, with all but the last backward() inside divco.no_sync()"
-    ),
-    "amp fp16 bf16 mixed_precision": "use torch.autocast in your train_step",
-    "num_workers": "give that to your DataLoader",
-    "start_from": "to start from trained weights, call load_state_dict in main, as docs/reuse.md shows",
 }
 
 
@@ -184,13 +115,13 @@ def _check_repeats(keywords: Mapping[str, Any], main: Main, own_keywords: Collec
 def _find_unknown(name: str, main: Main | None, own_keywords: Collection[str]) -> str | None:
     unknown = "divco.run has no such argument"
     if main is None:
-        advice = _look_up(name, _ADVICE)
+        advice = ADVICE.get(name)
         return advice and f"{unknown}; {advice}"
     if name in own_keywords or is_loop_setting(name) or name in (main.arguments or ()):
         return None
     if name in main.trainer_keywords:
         return f'{unknown}; use trainer={{"{name}": ...}}'
-    if advice := _look_up(name, _ADVICE | _LOOP_ADVICE):
+    if advice := (ADVICE | LOOP_ADVICE).get(name):
         return f"{unknown}; {advice}"
     if similar := _find_similar(name, [*own_keywords, *LOOP_SETTINGS, *(main.arguments or ())]):
         return f"{unknown}; did you mean {similar}=?"
@@ -215,9 +146,9 @@ def _find_wrong_value(name: str, value: Any, main: Main | None) -> str | None:
             'and to choose the GPUs, devices="cuda:0,1"'
         )
     if name == "metrics":
-        return f"doesn't apply to {main.name}; {_look_up(name, _LOOP_ADVICE)}. goal= chooses the one that ranks trials"
+        return f"doesn't apply to {main.name}; {LOOP_ADVICE[name]}. goal= chooses the one that ranks trials"
     if name == "precision" and "16" in str(value):
-        fix = 'use trainer={"precision": "bf16-mixed"}' if main.trainer_keywords else _look_up("amp", _LOOP_ADVICE)
+        fix = 'use trainer={"precision": "bf16-mixed"}' if main.trainer_keywords else LOOP_ADVICE["amp"]
         return f"divco doesn't change the types in your code, {found}; {fix}"
     return _find_wrong_goal(value) if name == "goal" else None
 
@@ -261,10 +192,6 @@ def _find_wrong_search(name: str, search: Any, main: Main | None, is_grid: bool)
     is_fixed_argument = main is not None and isinstance(values, (int, float, str)) and not is_loop_setting(name)
     fix = f'. For a fixed value, use arguments={{"{name}": {values!r}}}' if is_fixed_argument else ""
     return f"expected {_SEARCH}; found {search!r:.60}{fix}"
-
-
-def _look_up(name: str, advice: Mapping[str, str]) -> str | None:
-    return next((text for names, text in advice.items() if name in names.split()), None)
 
 
 def _find_similar(name: str, known: Collection[str]) -> str | None:
