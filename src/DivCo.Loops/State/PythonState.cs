@@ -20,8 +20,6 @@ internal sealed class PythonState : IDisposable
     /// <inheritdoc cref="PythonStep.Open(TrainingConfig, ChildHost, CancellationToken)" path="/exception"/>
     public PythonState(TrainingConfig config, ChildHost host, ShardSeat? seat, CancellationToken cancel)
     {
-        Copies = host.Gpu is not null;
-        _warn = host.Warned;
         Copies = host.Copies ?? new();
         try
         {

@@ -12,7 +12,7 @@ internal interface IFeatureNet : IDisposable
     /// <summary>Computes the features of images. Any thread may call this. The same images in one call always give the same bits.</summary>
     /// <param name="images">[images, C, H, W] in [-1, 1].</param>
     /// <returns>[images, F].</returns>
-    /// <exception cref="Evaluation.EvaluationException">The user's network has failed.</exception>
+    /// <exception cref="Engine.Checkpoints.EvaluationException">The user's network has failed.</exception>
     /// <exception cref="Children.ChildException">The network's child has ended, or its device has failed.</exception>
     float[] ComputeFeatures(float[] images);
 }

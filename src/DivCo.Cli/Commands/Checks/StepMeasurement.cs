@@ -1,6 +1,11 @@
 using DivCo.Api.V1;
 using DivCo.Cli.Connection;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Output;
+using DivCo.Formats;
+using DivCo.Platform;
 using DivCo.Sweeps.Search;
+using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;

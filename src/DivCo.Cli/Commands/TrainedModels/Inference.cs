@@ -1,5 +1,11 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
+using DivCo.Cli.LocalCluster;
+using DivCo.Cli.Options;
+using DivCo.Cli.Output;
+using DivCo.Cluster.Devices;
+using DivCo.Formats;
+using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 

@@ -1,6 +1,7 @@
 using DivCo.Children;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;
+using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cluster.Trials;
