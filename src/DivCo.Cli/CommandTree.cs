@@ -394,7 +394,8 @@ internal static class CommandTree
             }
                 .WithAction(invoke, BatchCommand.RunAsync)
                 .Hide(),
-            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.", findWay: _ => TrainingWay.Python
+            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.", findWay: _ =>
+                TrainingWay.Python
             )
             {
                 Arguments.Checkpoint,
@@ -406,7 +407,9 @@ internal static class CommandTree
             }
                 .WithAction(invoke, LoadCommand.RunAsync)
                 .Hide(),
-            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.", findWay: _ => TrainingWay.Python)
+            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.", findWay: _ =>
+                TrainingWay.Python
+            )
             {
                 Arguments.Trial,
                 Arguments.Step,

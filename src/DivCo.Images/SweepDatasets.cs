@@ -27,7 +27,10 @@ public static class SweepDatasets
     /// <param name="spec">A complete spec.</param>
     public static IEnumerable<DatasetRequest> List(SweepSpec spec, string? dataRoot)
     {
-        IEnumerable<KeyValuePair<string, Value>[]> drawn = [[]];
+        IEnumerable<KeyValuePair<string, Value>[]> drawn =
+        [
+            [],
+        ];
         foreach (var path in _fields.Where(spec.Parameters.ContainsKey))
         {
             drawn = drawn.SelectMany(
@@ -36,7 +39,9 @@ public static class SweepDatasets
             );
         }
 
-        return TrainingWay.Of(spec).ResolveImageTrials(spec, drawn)
+        return TrainingWay
+            .Of(spec)
+            .ResolveImageTrials(spec, drawn)
             .Select(trial => DatasetRequest.For(trial, Split.Train, dataRoot));
     }
 

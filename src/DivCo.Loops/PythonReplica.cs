@@ -510,9 +510,7 @@ public sealed class PythonReplica : Replica
     private Exception CreateRefusal(CheckpointManifest manifest, PythonStepOutline outline, string change, bool fits)
     {
         var versions = LibraryVersions.ListChanges(outline.Versions, Libraries);
-        var suspect = manifest.IsOfOtherBuild
-            ? "divco, or a file that the loop reads,"
-            : "a file that the loop reads";
+        var suspect = manifest.IsOfOtherBuild ? "divco, or a file that the loop reads," : "a file that the loop reads";
         var guess = manifest.KeptFrom is { } old ? $"compared with {old}" : $"{suspect} may have changed";
         var cause = new ChangedTrainingException($"{change} ({string.Join("; ", versions.DefaultIfEmpty(guess))})");
         if (fits && manifest is { IsOfOtherBuild: true, KeptFrom: null })

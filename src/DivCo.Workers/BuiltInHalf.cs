@@ -34,15 +34,19 @@ public sealed class BuiltInHalf : TrainingHalf
     public static ResolvedSpec ResolveNetworks(ResolvedSpec spec) => NetworkCheck.Resolve(spec);
 
     /// <inheritdoc cref="NetworkCheck.Probe"/>
-    public static void ProbeNetworks(ResolvedSpec spec, string? dataRoot, Func<TrainingConfig, TrainingConfig> locate) =>
-        NetworkCheck.Probe(spec, dataRoot, locate);
+    public static void ProbeNetworks(
+        ResolvedSpec spec,
+        string? dataRoot,
+        Func<TrainingConfig, TrainingConfig> locate
+    ) => NetworkCheck.Probe(spec, dataRoot, locate);
 
     /// <summary>Opens a data set of this machine.</summary>
     /// <exception cref="DatasetException">The machine doesn't have it, or it's damaged.</exception>
     public static Dataset OpenImages(DatasetRequest request) => DatasetCatalog.Open(request);
 
     /// <inheritdoc cref="OpenImages(DatasetRequest)"/>
-    public static Dataset OpenImages(TrainingConfig config, Split split) => DatasetCatalog.Open(config, split, DataRoot);
+    public static Dataset OpenImages(TrainingConfig config, Split split) =>
+        DatasetCatalog.Open(config, split, DataRoot);
 
     /// <summary>Returns which tensors a trial takes from the checkpoint that it starts from.</summary>
     /// <param name="source">The checkpoint's folder.</param>
@@ -55,7 +59,12 @@ public sealed class BuiltInHalf : TrainingHalf
     /// <summary>Creates the initial state of a trial on a server.</summary>
     /// <param name="trial">The settings from which <paramref name="config"/> was read.</param>
     /// <exception cref="ChildException">This machine lacks something that the trial needs.</exception>
-    public static Replica OpenReplica(TrialSpec trial, TrainingConfig config, BuiltInWorker worker, CancellationToken cancel)
+    public static Replica OpenReplica(
+        TrialSpec trial,
+        TrainingConfig config,
+        BuiltInWorker worker,
+        CancellationToken cancel
+    )
     {
         if (NetworkFolder.FindLack(config.Model) is { } lack)
         {
@@ -96,8 +105,11 @@ public sealed class BuiltInHalf : TrainingHalf
             : await Computation.RunAsync(() => MetricCheck.Run(counted, host, cancel), cancel);
     }
 
-    public override async Task<CheckedSweep> ObserveAsync(CheckedSweep sweep, ICheckHost host, CancellationToken cancel) =>
-        EpochFields.LackRows(sweep.Spec) ? await Computation.RunAsync(() => CountImages(sweep, host), cancel) : sweep;
+    public override async Task<CheckedSweep> ObserveAsync(
+        CheckedSweep sweep,
+        ICheckHost host,
+        CancellationToken cancel
+    ) => EpochFields.LackRows(sweep.Spec) ? await Computation.RunAsync(() => CountImages(sweep, host), cancel) : sweep;
 
     public override CheckedSweep Probe(CheckedSweep sweep)
     {
@@ -144,16 +156,30 @@ public sealed class BuiltInHalf : TrainingHalf
     }
 
     /// <remarks>The batch follows from the number of its step.</remarks>
-    public override async Task<StepBatch> WriteBatchAsync(FileStream file, int step, IPastTrial trial, CancellationToken cancel)
+    public override async Task<StepBatch> WriteBatchAsync(
+        FileStream file,
+        int step,
+        IPastTrial trial,
+        CancellationToken cancel
+    )
     {
         var (config, dataset) = await trial.OpenDataAsync(step);
         return await Computation.RunAsync(() => TaskBatch.Write(file, config, dataset!, step), cancel);
     }
 
-    public override ExportedFiles Export(TrainingConfig config, string checkpoint, CheckpointManifest manifest, string folder) =>
-        new(ModelExport.Write(config, checkpoint, manifest, folder));
+    public override ExportedFiles Export(
+        TrainingConfig config,
+        string checkpoint,
+        CheckpointManifest manifest,
+        string folder
+    ) => new(ModelExport.Write(config, checkpoint, manifest, folder));
 
-    public override IReadOnlyList<string> ExportOnServer(TrialSpec trial, string checkpoint, CheckpointManifest manifest, string folder)
+    public override IReadOnlyList<string> ExportOnServer(
+        TrialSpec trial,
+        string checkpoint,
+        CheckpointManifest manifest,
+        string folder
+    )
     {
         var config = manifest.KeepPreparation(TrainingConfig.Parse(trial, locate: _ => ""));
         return Export(config, checkpoint, manifest, folder).Files;

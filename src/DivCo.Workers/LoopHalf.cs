@@ -47,7 +47,12 @@ public sealed class LoopHalf : TrainingHalf
 
     /// <summary>Creates a trial's loop in children of a server, and checks that it has the inputs of its sweep.</summary>
     /// <exception cref="ChildException">The loop has failed, or has other inputs.</exception>
-    public static OpenedLoop OpenReplica(TrainingConfig config, ChildHost host, LoopWorker worker, CancellationToken cancel)
+    public static OpenedLoop OpenReplica(
+        TrainingConfig config,
+        ChildHost host,
+        LoopWorker worker,
+        CancellationToken cancel
+    )
     {
         config = config with { Step = config.Step! with { Sweep = worker.Sweep, Trust = worker.Trust } };
         var replica = new PythonReplica(config, host with { FoundReads = worker.ShareLateReads }, cancel);
@@ -74,8 +79,12 @@ public sealed class LoopHalf : TrainingHalf
         ((PythonReplica)recomputation.Replica).RecordStep(recomputation, recording);
 
     /// <inheritdoc cref="PythonStepLoading.Write"/>
-    public static JsonElement PrepareLoading(TrainingConfig config, string checkpoint, CheckpointManifest manifest, string folder) =>
-        PythonStepLoading.Write(config, checkpoint, manifest, folder);
+    public static JsonElement PrepareLoading(
+        TrainingConfig config,
+        string checkpoint,
+        CheckpointManifest manifest,
+        string folder
+    ) => PythonStepLoading.Write(config, checkpoint, manifest, folder);
 
     public override void PrepareCheck(string? instructions) => ForkServer.Prepare(instructions);
 
@@ -97,7 +106,8 @@ public sealed class LoopHalf : TrainingHalf
     public override Task<CheckedSweep> ObserveAsync(CheckedSweep sweep, ICheckHost host, CancellationToken cancel) =>
         new LoopCheck(host, cancel).ObserveAsync(sweep);
 
-    public override string? CheckNewSearch(ResolvedSpec asked, SweepSpec stored) => GoalCheck.CheckNewSearch(asked, stored);
+    public override string? CheckNewSearch(ResolvedSpec asked, SweepSpec stored) =>
+        GoalCheck.CheckNewSearch(asked, stored);
 
     public override bool CanCompareData(StepObservations? observed) => observed is { CanCompareData: true };
 
@@ -105,22 +115,34 @@ public sealed class LoopHalf : TrainingHalf
         observed?.DescribeData(earlier) ?? "none of the data";
 
     public override TrainingConfig LocateCode(TrainingConfig config, SweepFolder sweep, Func<string> requireBundle) =>
-        config with { Step = config.Step! with { File = requireBundle(), Sweep = sweep } };
+        config with
+        {
+            Step = config.Step! with { File = requireBundle(), Sweep = sweep },
+        };
 
     public override Dataset? OpenTrainingImages(TrainingConfig config) => null;
 
     public override OpenedDevice Open(Gpu? gpu) => Open(gpu, HostedShards.All);
 
     /// <remarks>That needs the state before the step, because the steps and the data draw from the same generators.</remarks>
-    public override Task<StepBatch> WriteBatchAsync(FileStream file, int step, IPastTrial trial, CancellationToken cancel) =>
-        trial.UseStateAsync(step - 1, replica => LoopBatch.Write(file, (PythonReplica)replica));
+    public override Task<StepBatch> WriteBatchAsync(
+        FileStream file,
+        int step,
+        IPastTrial trial,
+        CancellationToken cancel
+    ) => trial.UseStateAsync(step - 1, replica => LoopBatch.Write(file, (PythonReplica)replica));
 
     public override CodeInput? FindState(string checkpoint) => PythonCheckpoint.FindState(checkpoint);
 
     public override string? FindMismatch(string checkpoint, CheckpointManifest manifest) =>
         PythonCheckpoint.FindMismatch(checkpoint, manifest);
 
-    public override ExportedFiles Export(TrainingConfig config, string checkpoint, CheckpointManifest manifest, string folder)
+    public override ExportedFiles Export(
+        TrainingConfig config,
+        string checkpoint,
+        CheckpointManifest manifest,
+        string folder
+    )
     {
         var export = PythonStepExport.Write(checkpoint, manifest, folder);
         return new([.. export.Files, .. ModelExport.WriteValues(manifest, folder)])

@@ -18,7 +18,12 @@ public static class StepTimer
 
     /// <summary>Trains for the given time, and measures the second half of the steps. Until then, .NET still compiles.</summary>
     /// <param name="locate">Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</param>
-    public static double Run(TrialSpec trial, Resources resources, TimeSpan time, DeviceSlot slot, Func<string, string> locate,
+    public static double Run(
+        TrialSpec trial,
+        Resources resources,
+        TimeSpan time,
+        DeviceSlot slot,
+        Func<string, string> locate,
         CancellationToken cancel
     )
     {
@@ -40,7 +45,13 @@ public static class StepTimer
         }
     }
 
-    private static Replica CreateReplica(TrainingHalf half, TrainingConfig parsed, Resources resources, Gpu? gpu, CancellationToken cancel)
+    private static Replica CreateReplica(
+        TrainingHalf half,
+        TrainingConfig parsed,
+        Resources resources,
+        Gpu? gpu,
+        CancellationToken cancel
+    )
     {
         var config = parsed with
         {
@@ -85,8 +96,6 @@ public static class StepTimer
             cancel
         );
         var steps = ends.Count / 2;
-        return ends.Zip(ends.Skip(1), Stopwatch.GetElapsedTime)
-            .TakeLast(steps)
-            .Select(one => one.TotalSeconds);
+        return ends.Zip(ends.Skip(1), Stopwatch.GetElapsedTime).TakeLast(steps).Select(one => one.TotalSeconds);
     }
 }

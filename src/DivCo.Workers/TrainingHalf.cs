@@ -99,7 +99,12 @@ public abstract class TrainingHalf
     public abstract OpenedDevice Open(Gpu? gpu);
 
     /// <summary>Writes the batch of one step to a file.</summary>
-    public abstract Task<StepBatch> WriteBatchAsync(FileStream file, int step, IPastTrial trial, CancellationToken cancel);
+    public abstract Task<StepBatch> WriteBatchAsync(
+        FileStream file,
+        int step,
+        IPastTrial trial,
+        CancellationToken cancel
+    );
 
     /// <summary>Returns the state in a checkpoint that needs the same trust as code. Null if it has none.</summary>
     public virtual CodeInput? FindState(string checkpoint) => null;
@@ -109,10 +114,20 @@ public abstract class TrainingHalf
     public virtual string? FindMismatch(string checkpoint, CheckpointManifest manifest) => null;
 
     /// <summary>Writes a checkpoint's networks to an existing folder, in formats that users of PyTorch or TorchSharp can load.</summary>
-    public abstract ExportedFiles Export(TrainingConfig config, string checkpoint, CheckpointManifest manifest, string folder);
+    public abstract ExportedFiles Export(
+        TrainingConfig config,
+        string checkpoint,
+        CheckpointManifest manifest,
+        string folder
+    );
 
     /// <summary>Like <see cref="Export"/> on a server. Returns the files' names, or null if only the command can export the checkpoint.</summary>
-    public virtual IReadOnlyList<string>? ExportOnServer(TrialSpec trial, string checkpoint, CheckpointManifest manifest, string folder) => null;
+    public virtual IReadOnlyList<string>? ExportOnServer(
+        TrialSpec trial,
+        string checkpoint,
+        CheckpointManifest manifest,
+        string folder
+    ) => null;
 
     /// <summary>Like <see cref="Open"/>, for replicas that only show what a step costs.</summary>
     internal virtual OpenedDevice OpenToMeasure(Gpu? gpu) => Open(gpu);

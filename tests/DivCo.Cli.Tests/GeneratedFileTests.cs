@@ -38,7 +38,8 @@ public sealed class GeneratedFileTests
         Compare("src/python/divco/_core/messages.py", PythonMessages.Generate());
 
     [Fact]
-    public void The_advice_for_a_call_is_up_to_date() => Compare("src/python/divco/_client/keywords.py", PythonAdvice.Generate());
+    public void The_advice_for_a_call_is_up_to_date() =>
+        Compare("src/python/divco/_client/keywords.py", PythonAdvice.Generate());
 
     /// <summary>A feature needs a user who asked for it. This list shows each new command or option in the review of its change.</summary>
     [Fact]

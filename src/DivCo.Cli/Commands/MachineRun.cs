@@ -149,7 +149,8 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
     private bool ChoosesGpus => _machine.Gpus.Count > 0 && run.Options.Devices is null;
 
     /// <summary>True on GPUs, unless the user has listed the devices or the processes.</summary>
-    private bool MayShareGpus => _machine.Gpus.Count > 0 && run.Options.Devices is not { IsDefinite: true } && _processes == 1;
+    private bool MayShareGpus =>
+        _machine.Gpus.Count > 0 && run.Options.Devices is not { IsDefinite: true } && _processes == 1;
 
     /// <summary>Returns true if the server only gets the GPUs that it needs, so that it may need others after a fault.</summary>
     private bool ChoosesAtEachStart(SweepSpec planned) =>
@@ -209,9 +210,7 @@ internal sealed class MachineRun(RunCommand run, RunServers servers, Terminal te
         // A step takes no memory on the GPUs that it doesn't use, and they replace those that fail.
         var areAllTaken =
             given is { DependsOnGpus: true }
-            || (
-                _processes == 1 && machine.Gpus.Count > 0 && !TrainingHalf.Of(complete).OccupiesIdleGpus
-            );
+            || (_processes == 1 && machine.Gpus.Count > 0 && !TrainingHalf.Of(complete).OccupiesIdleGpus);
         return DeviceAssignment.Assign(
             machine,
             areAllTaken ? machine.Count : DeviceAssignment.CountUsable(complete, machine.Count),

@@ -31,7 +31,9 @@ internal sealed class ServerCommand(string name, Predicate<ParseResult> computes
     }
 
     private static TrainingWay ReadWay(ParseResult parsed) =>
-        parsed.GetResult(LoopHalf.ServerOption) is OptionResult { Implicit: false } ? TrainingWay.Python : TrainingWay.BuiltIn;
+        parsed.GetResult(LoopHalf.ServerOption) is OptionResult { Implicit: false }
+            ? TrainingWay.Python
+            : TrainingWay.BuiltIn;
 
     public static ServerConfiguration Configure(ParseResult parsed)
     {

@@ -21,7 +21,5 @@ internal sealed class NextCommands(string place = "")
     /// <summary>Like <see cref="Use"/>, for a sweep whose files are on this machine.</summary>
     /// <param name="address">Its id, or the path of its folder.</param>
     public string UseAt(string address, Sweep sweep) =>
-        Format(
-            TrainingWay.Of(sweep.Spec).AdviseUse(address, sweep.Spec?.Trial)
-        );
+        Format(TrainingWay.Of(sweep.Spec).AdviseUse(address, sweep.Spec?.Trial));
 }

@@ -208,7 +208,7 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         }
 
         // The suggested shards divide the suggested batch.
-        if (IsGiven("batch_size") )
+        if (IsGiven("batch_size"))
         {
             suggested = suggested.Without(TrialKeys("shards"));
         }

@@ -133,8 +133,7 @@ internal sealed class DeviceFit
     private string ExplainAbsence(Device? absent) =>
         absent switch
         {
-            null when ExplainLack(_announced, Request.Runtime) is { } limit =>
-                $"; {limit}",
+            null when ExplainLack(_announced, Request.Runtime) is { } limit => $"; {limit}",
             null when Request.Threads > 1 => $"; {ExplainThreads(Request.Threads)}",
             null => "",
             _ => $"; {absent.Cordon!.Name} is cordoned: {absent.Cordon.Reason}",

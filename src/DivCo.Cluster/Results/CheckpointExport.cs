@@ -39,9 +39,15 @@ internal static class CheckpointExport
                 TrialFile.Read(new StreamReader(file, Encoding.UTF8).ReadToEnd())
             )
             : null;
-        var files = trial is not null && SweepSpecRules.CheckResolved(trial).Count == 0
-            ? TrainingHalf.Of(trial).ExportOnServer(trial, checkpoint, manifest, folder)
-            : null;
-        return files ?? throw new CheckpointException(CheckpointFault.Foreign, checkpoint, "isn't from a built-in task of this version; download it, and use divco export");
+        var files =
+            trial is not null && SweepSpecRules.CheckResolved(trial).Count == 0
+                ? TrainingHalf.Of(trial).ExportOnServer(trial, checkpoint, manifest, folder)
+                : null;
+        return files
+            ?? throw new CheckpointException(
+                CheckpointFault.Foreign,
+                checkpoint,
+                "isn't from a built-in task of this version; download it, and use divco export"
+            );
     }
 }

@@ -348,7 +348,10 @@ public sealed class ResultsReader(string folder) : CallInvoker
     {
         var id = TrialId.Parse(trial.Id);
         var onDisk = CheckpointEntry.ToHistory(found.Intact).Select(GetFiles(id).Describe).ToList();
-        if (trial.Changes.Count > 0 && TrainingWay.Of(Read(id.Sweep).Spec).ListMetricBreaks(trial.Changes) is [.., var change])
+        if (
+            trial.Changes.Count > 0
+            && TrainingWay.Of(Read(id.Sweep).Spec).ListMetricBreaks(trial.Changes) is [.., var change]
+        )
         {
             onDisk.ForEach(checkpoint => checkpoint.HasEarlierMetrics = checkpoint.Step <= change.Step);
         }

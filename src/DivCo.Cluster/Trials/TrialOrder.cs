@@ -72,6 +72,5 @@ public sealed record TrialOrder(
     internal QuorumSize Size => new(WorkerCount.FindLeast(Resources), WorkerCount.FindMost(Resources, Trial));
 
     /// <summary>True for a loop with several shards, unless the user has chosen its number of workers.</summary>
-    internal bool WantsGpuForEachShard =>
-        TrainingWay.Of(Trial).WantsGpuForEachShard(Trial, Resources);
+    internal bool WantsGpuForEachShard => TrainingWay.Of(Trial).WantsGpuForEachShard(Trial, Resources);
 }

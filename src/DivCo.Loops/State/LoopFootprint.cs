@@ -31,13 +31,12 @@ internal sealed class LoopFootprint(PythonStep python, TrainingConfig config, Sh
     }
 
     /// <exception cref="ChildException">A checkpoint can't hold these tensors.</exception>
-    public StepMemory Measure(
-        IReadOnlyList<TensorForm> weights,
-        IReadOnlyList<TensorForm> optimizer,
-        long originals
-    )
+    public StepMemory Measure(IReadOnlyList<TensorForm> weights, IReadOnlyList<TensorForm> optimizer, long originals)
     {
-        using var empty = StateFiles.Create(() => StateTensors.CreateFile(weights), () => StateTensors.CreateFile(optimizer));
+        using var empty = StateFiles.Create(
+            () => StateTensors.CreateFile(weights),
+            () => StateTensors.CreateFile(optimizer)
+        );
         var child = python.Child.Call(new ChecksRole.MeasureMemory());
         long[] sizes = [child.Module, child.Gradients, empty.Bytes, originals, child.Own, child.Inherited];
         if (sizes.Any(size => size is < 0 or > StepMemory.MaxBytes))

@@ -30,11 +30,15 @@ internal sealed class LoopHistory(PythonStep python, Action<string> warn)
 
         Current = record.Validation is null
             ? history
-            : history with { Validation = LoopMetrics.NameValidation(step, record.Validation, history, warn) };
+            : history with
+            {
+                Validation = LoopMetrics.NameValidation(step, record.Validation, history, warn),
+            };
     }
 
     /// <summary>Names the results of a validation that doesn't become part of the history.</summary>
-    public LatestValidation NameValidation(int step, IReadOnlyDictionary<string, double> returned) => LoopMetrics.NameValidation(step, returned, Current, warn);
+    public LatestValidation NameValidation(int step, IReadOnlyDictionary<string, double> returned) =>
+        LoopMetrics.NameValidation(step, returned, Current, warn);
 
     /// <summary>Fetches the picture of the validation that the children have just finished.</summary>
     public void ReadPicture()

@@ -110,7 +110,8 @@ internal sealed class PythonState : IDisposable
 
     /// <summary>Returns true if the schedule has an audit after so many steps.</summary>
     public bool IsAuditedAt(int step) =>
-        Audits.IsAudited && AuditSchedule.IsAudited(step, Config.Steps, Definition.Rows?.EpochSteps, Probe.FirstValidation);
+        Audits.IsAudited
+        && AuditSchedule.IsAudited(step, Config.Steps, Definition.Rows?.EpochSteps, Probe.FirstValidation);
 
     /// <summary>Counts the next step, which the children have trained. Its numbers follow with <see cref="AddRecords"/>.</summary>
     public void CountStep()

@@ -242,7 +242,14 @@ public sealed class BuiltInReplica : Replica
 
     protected override Exception? FindChange(string folder, CheckpointManifest manifest) =>
         manifest.KeptFrom is not null && manifest.DatasetSha256 != Data?.Sha256
-            ? new TrainingConfigException(DescribeChange(manifest, "the training images have changed", fits: true, start: $"{StartFields.Field}: {manifest.TrialId}@{manifest.Step}"))
+            ? new TrainingConfigException(
+                DescribeChange(
+                    manifest,
+                    "the training images have changed",
+                    fits: true,
+                    start: $"{StartFields.Field}: {manifest.TrialId}@{manifest.Step}"
+                )
+            )
             : null;
 
     protected override string TakeTensors(string folder, string origin) =>

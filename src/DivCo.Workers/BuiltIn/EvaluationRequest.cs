@@ -36,5 +36,13 @@ public sealed record EvaluationRequest
     public required bool IsReal { get; init; }
 
     internal EvaluationSettings ToSettings() =>
-        new() { Samples = Samples, Metrics = Metrics, FeatureNetwork = FeatureNetwork, PerceptualNetwork = PerceptualNetwork, Against = Against, Seed = Seed };
+        new()
+        {
+            Samples = Samples,
+            Metrics = Metrics,
+            FeatureNetwork = FeatureNetwork,
+            PerceptualNetwork = PerceptualNetwork,
+            Against = Against,
+            Seed = Seed,
+        };
 }

@@ -19,8 +19,7 @@ public sealed class ImageGeneration(TrainedGenerator trained, GenerationRequest 
         var config = trained.Config;
         var scales = request.ScalesInputs;
         var inputs = request.Inputs.Count > 0 ? FindInputs() : null;
-        var dataset = inputs is null ? OpenConditions()
-            : InputImages.CreatePlaceholder(config);
+        var dataset = inputs is null ? OpenConditions() : InputImages.CreatePlaceholder(config);
         using var model = trained.CreateModel(dataset);
         var generator = new ImageGenerator(model, request.Seed ?? config.Seed);
         var direction = request.IsFromB ? generator.Conditions - 1 : 0;
@@ -110,10 +109,9 @@ public sealed class ImageGeneration(TrainedGenerator trained, GenerationRequest 
         return inputs.Images.Count > 0
             ? inputs
             : throw new UsageException([
-                    $"--input: found no PNG, JPEG or WebP files in {string.Join(", ", request.Inputs)}; convert other formats to one of these",
-                    .. inputs.LeftOut.Take(GenerationRequest.MaxNamed),
-                ]
-            );
+                $"--input: found no PNG, JPEG or WebP files in {string.Join(", ", request.Inputs)}; convert other formats to one of these",
+                .. inputs.LeftOut.Take(GenerationRequest.MaxNamed),
+            ]);
     }
 
     /// <summary>Returns the number of images for each condition, and their latents.</summary>
@@ -142,15 +140,15 @@ public sealed class ImageGeneration(TrainedGenerator trained, GenerationRequest 
         }
         catch (InvalidDataException e)
         {
-            throw new UsageException($"{(style is null ? "--latents" : "--style")} {style ?? file}: {e.Message}"
-            );
+            throw new UsageException($"{(style is null ? "--latents" : "--style")} {style ?? file}: {e.Message}");
         }
 
         var usual = generator.LatentDim == 0 || (conditions[0].Input is not null && !request.IsWalk) ? 1 : UsualCount;
         var count = request.Count > 0 ? request.Count : usual;
         if (count > 1 && generator.LatentDim == 0)
         {
-            throw new UsageException($"--count {count}: the model has no latents, so all images of a condition would be equal; use 1"
+            throw new UsageException(
+                $"--count {count}: the model has no latents, so all images of a condition would be equal; use 1"
             );
         }
 
@@ -176,7 +174,8 @@ public sealed class ImageGeneration(TrainedGenerator trained, GenerationRequest 
         }
         catch (DatasetException e) when (e.IsWithoutTestImages)
         {
-            throw new UsageException("the data set has no validation images to translate; name images with --input, or use --split train"
+            throw new UsageException(
+                "the data set has no validation images to translate; name images with --input, or use --split train"
             );
         }
     }

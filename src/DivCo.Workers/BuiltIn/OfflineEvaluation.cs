@@ -22,7 +22,10 @@ public sealed class OfflineEvaluation(EvaluationRequest request, Action<string> 
     {
         var sizes = generator.Config.Model;
         var rows = sizes.CountRowsPerCall(Evaluator.Rows);
-        var runner = generator.FitIntoMemory((long)rows * sizes.ImageSize.Pixels, $"a batch of {CountText.Format(rows, "image")}");
+        var runner = generator.FitIntoMemory(
+            (long)rows * sizes.ImageSize.Pixels,
+            $"a batch of {CountText.Format(rows, "image")}"
+        );
         writeNotice("reading the images of the data set");
         var images = generator.OpenDataset(Split.Train);
         var training = new DataRows(images);
@@ -86,11 +89,7 @@ public sealed class OfflineEvaluation(EvaluationRequest request, Action<string> 
     /// <summary>Computes the metrics, and warns of those that are left out.</summary>
     /// <param name="step">The checkpoint's number of completed steps.</param>
     /// <exception cref="EvaluationException">A named metric doesn't exist.</exception>
-    private EvaluationResult Measure(Sampler sampler, int step,
-        DataRows training,
-        DataRows test,
-        BatchRunner runner
-    )
+    private EvaluationResult Measure(Sampler sampler, int step, DataRows training, DataRows test, BatchRunner runner)
     {
         CheckNames();
         var evaluated = _settings with { Metrics = [.. _settings.Metrics.Intersect(MetricNames.Evaluated)] };
@@ -104,7 +103,9 @@ public sealed class OfflineEvaluation(EvaluationRequest request, Action<string> 
         }
 
         var judge = new Judge(training, _settings.Against == Split.Test ? test : null, runner.Abort);
-        var set = request.IsReal ? judge.JudgeReal(sampler, _settings.Seed) : judge.PrepareMetrics(sampler, _settings.Seed)();
+        var set = request.IsReal
+            ? judge.JudgeReal(sampler, _settings.Seed)
+            : judge.PrepareMetrics(sampler, _settings.Seed)();
         WarnOfLeftOut(set.LeftOut);
         if (set.BadRows.Count > 0)
         {

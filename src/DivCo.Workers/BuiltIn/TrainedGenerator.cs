@@ -8,15 +8,20 @@ namespace DivCo.Workers;
 
 /// <summary>A checkpoint whose generator a command runs, with the device and the threads for that.</summary>
 /// <param name="Folder">The checkpoint's folder, whose files were verified.</param>
-public sealed record TrainedGenerator(string Folder, CheckpointManifest Manifest, TrainingConfig Config, LibtorchDevice Device, BatchRunner Runner)
+public sealed record TrainedGenerator(
+    string Folder,
+    CheckpointManifest Manifest,
+    TrainingConfig Config,
+    LibtorchDevice Device,
+    BatchRunner Runner
+)
 {
     /// <summary>Returns the images that the trial was trained on, or those held back for testing.</summary>
     public required Func<Split, Dataset> OpenDataset { get; init; }
 
     public required Action<string> WriteNotice { get; init; }
 
-    private long MemoryBytes =>
-        Device.IsCpu ? HostMemory.Bytes : GpuDriver.Start([]).Gpus[0].MemoryBytes;
+    private long MemoryBytes => Device.IsCpu ? HostMemory.Bytes : GpuDriver.Start([]).Gpus[0].MemoryBytes;
 
     private long WeightBytes => Manifest.Files[CheckpointFolder.WeightsFile].Bytes;
 

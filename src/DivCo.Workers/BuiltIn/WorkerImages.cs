@@ -1,16 +1,22 @@
-using Microsoft.Extensions.Logging;
 using DivCo.Api.V1;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Evaluation;
+using Microsoft.Extensions.Logging;
 
 namespace DivCo.Workers;
 
 /// <summary>Reader of the training and test images of one worker's trial.</summary>
 /// <param name="featureNets">The server's folder of networks for features.</param>
 /// <param name="locateUpload">Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</param>
-public sealed class WorkerImages(string trialId, DatasetRecord data, string featureNets, Func<string, string> locateUpload, ILogger log)
+public sealed class WorkerImages(
+    string trialId,
+    DatasetRecord data,
+    string featureNets,
+    Func<string, string> locateUpload,
+    ILogger log
+)
 {
     private Lazy<Dataset?>? _heldOut;
 

@@ -31,7 +31,11 @@ public sealed record CheckedSweep(ResolvedSpec Resolved)
     public IReadOnlyList<string> BareNames { get; init; } = [];
 
     internal CheckedSweep With(IEnumerable<Violation> errors, IEnumerable<Violation> warnings) =>
-        this with { Errors = [.. Errors, .. errors], Warnings = [.. Warnings, .. warnings] };
+        this with
+        {
+            Errors = [.. Errors, .. errors],
+            Warnings = [.. Warnings, .. warnings],
+        };
 
     /// <summary>Returns a copy with facts about the data below <c>trial.loader</c>. <see cref="EpochFields"/> makes steps and batch sizes of them.</summary>
     internal CheckedSweep WithLoader(LoaderSpec loader)

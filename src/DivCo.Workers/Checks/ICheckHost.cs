@@ -37,7 +37,11 @@ public interface ICheckHost
 
     /// <summary>Runs a check on the least used device.</summary>
     /// <param name="check">Gets the GPU, or null for the CPU, and a token that is cancelled if that GPU hangs.</param>
-    Task<T> RunOnDeviceAsync<T>(IReadOnlyList<DeviceSlot> devices, TrialRuntime runtime, Func<Gpu?, CancellationToken, T> check);
+    Task<T> RunOnDeviceAsync<T>(
+        IReadOnlyList<DeviceSlot> devices,
+        TrialRuntime runtime,
+        Func<Gpu?, CancellationToken, T> check
+    );
 
     void WriteNotice(string line);
 

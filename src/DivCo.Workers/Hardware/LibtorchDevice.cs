@@ -27,7 +27,11 @@ public sealed class LibtorchDevice
     /// <param name="gpu">Null for the CPU.</param>
     /// <exception cref="TorchUnusableException">The GPU doesn't compute correctly.</exception>
     public static LibtorchDevice Open(Gpu? gpu) =>
-        new(gpu is null ? ComputeDevice.Cpu : ComputeDevice.OpenGpu(gpu.Number, gpu.Hardware, gpu.Index, new(gpu.Id, gpu.Children.Add)));
+        new(
+            gpu is null
+                ? ComputeDevice.Cpu
+                : ComputeDevice.OpenGpu(gpu.Number, gpu.Hardware, gpu.Index, new(gpu.Id, gpu.Children.Add))
+        );
 
     /// <inheritdoc cref="ComputeDevice.NoteOutOfMemory"/>
     public string? NoteOutOfMemory(Exception error) => Compute.NoteOutOfMemory(error);

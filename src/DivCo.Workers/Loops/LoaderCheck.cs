@@ -14,7 +14,12 @@ internal static class LoaderCheck
     /// <param name="trial">The trial that the child has constructed.</param>
     /// <param name="found">Null if there is nothing to add.</param>
     /// <param name="observe">Constructs another trial, and returns the batch size of its DataLoader. Null if that fails.</param>
-    public static CheckedSweep Apply(CheckedSweep sweep, TrialSpec trial, LoaderSpec? found, Func<TrialSpec, int?> observe)
+    public static CheckedSweep Apply(
+        CheckedSweep sweep,
+        TrialSpec trial,
+        LoaderSpec? found,
+        Func<TrialSpec, int?> observe
+    )
     {
         var given = sweep.Spec.Trial?.Loader;
         if (found is not { HasBatchSize: true } && sweep.BareNames.Contains(BatchSize))

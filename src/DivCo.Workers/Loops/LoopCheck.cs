@@ -23,7 +23,9 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
         var devices = await command.FindDevicesAsync(TrialRuntime.Python);
         foreach (var trial in SelectTrials(sweep))
         {
-            sweep = await command.RunOnDeviceAsync(devices, TrialRuntime.Python, (gpu, kill) => Check(sweep, trial, gpu, devices.Count, kill));
+            sweep = await command.RunOnDeviceAsync(devices, TrialRuntime.Python, (gpu, kill) =>
+                Check(sweep, trial, gpu, devices.Count, kill)
+            );
         }
 
         // An interruption kills the child, which isn't the loop's fault.

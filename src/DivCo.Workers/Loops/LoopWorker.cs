@@ -20,7 +20,9 @@ public sealed class LoopWorker(TrialId trial, SweepFolder sweep, SweepClaim? cla
 
     /// <summary>Returns a warning if the replica has other libraries than the sweep's submitter. Otherwise null.</summary>
     internal string? CompareLibraries(PythonReplica replica) =>
-        IsShared && SweepCall.Read(sweep)?.Step is { } submitted && replica.CompareLibraries(submitted) is [_, ..] differences
+        IsShared
+        && SweepCall.Read(sweep)?.Step is { } submitted
+        && replica.CompareLibraries(submitted) is [_, ..] differences
             ? $"trains with other libraries than its submitter has: {string.Join(", ", differences)}; to choose others, set {ClusterFields.Python} or {ClusterFields.Groups}"
             : null;
 

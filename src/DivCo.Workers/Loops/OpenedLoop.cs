@@ -6,4 +6,9 @@ namespace DivCo.Workers;
 /// <param name="Versions">The versions of Python, PyTorch and the loop's libraries, such as "python 3.13.1, torch 2.10.0".</param>
 /// <param name="Summary">Lines that say how the loop is trained.</param>
 /// <param name="Warnings">Lines that say where the training may differ from what the loop's author expects.</param>
-public sealed record OpenedLoop(Replica Replica, string Versions, IReadOnlyList<string> Summary, IReadOnlyList<string> Warnings);
+public sealed record OpenedLoop(
+    Replica Replica,
+    string Versions,
+    IReadOnlyList<string> Summary,
+    IReadOnlyList<string> Warnings
+);

@@ -139,7 +139,9 @@ public sealed class EpochTests
     private static SweepFile ApplyLoader(SweepFile file, Func<TrialSpec, int?> observe)
     {
         var first = CheckedTrials.Select(file.Resolved).First();
-        return file.With(LoaderCheck.Apply(file.BeginCheck(), first, new() { Examples = 100, BatchSize = 10 }, observe));
+        return file.With(
+            LoaderCheck.Apply(file.BeginCheck(), first, new() { Examples = 100, BatchSize = 10 }, observe)
+        );
     }
 
     private static IEnumerable<int> ListSteps(SweepFile file, string path, params int[] values) =>

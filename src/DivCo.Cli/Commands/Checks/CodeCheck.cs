@@ -31,12 +31,16 @@ internal sealed class CodeCheck(Terminal terminal, CancellationToken cancel) : I
     /// <inheritdoc cref="TrainingHalf.CheckAsync"/>
     /// <returns>The sweep file with the results. One that has errors stays as it is.</returns>
     public async Task<SweepFile> RunAsync(SweepFile file) =>
-        file.Errors.Count > 0 ? file : file.With(await TrainingHalf.Of(file.Spec).CheckAsync(file.BeginCheck(), this, cancel));
+        file.Errors.Count > 0
+            ? file
+            : file.With(await TrainingHalf.Of(file.Spec).CheckAsync(file.BeginCheck(), this, cancel));
 
     /// <inheritdoc cref="TrainingHalf.ObserveAsync"/>
     /// <inheritdoc cref="RunAsync" path="/returns"/>
     public async Task<SweepFile> ObserveAsync(SweepFile file) =>
-        file.Errors.Count > 0 ? file : file.With(await TrainingHalf.Of(file.Spec).ObserveAsync(file.BeginCheck(), this, cancel));
+        file.Errors.Count > 0
+            ? file
+            : file.With(await TrainingHalf.Of(file.Spec).ObserveAsync(file.BeginCheck(), this, cancel));
 
     string ICheckHost.LocateTrusted(string value) => BundleStore.LocateTrusted(value);
 
@@ -45,8 +49,11 @@ internal sealed class CodeCheck(Terminal terminal, CancellationToken cancel) : I
     async Task<IReadOnlyList<DeviceSlot>> ICheckHost.FindDevicesAsync(TrialRuntime runtime) =>
         (await LocalMachine.FindAsync(Devices, cancel, runtime)).Devices;
 
-    Task<T> ICheckHost.RunOnDeviceAsync<T>(IReadOnlyList<DeviceSlot> devices, TrialRuntime runtime, Func<Gpu?, CancellationToken, T> check) =>
-        new CheckDevice(Results, runtime, terminal, cancel).RunAsync(devices, check);
+    Task<T> ICheckHost.RunOnDeviceAsync<T>(
+        IReadOnlyList<DeviceSlot> devices,
+        TrialRuntime runtime,
+        Func<Gpu?, CancellationToken, T> check
+    ) => new CheckDevice(Results, runtime, terminal, cancel).RunAsync(devices, check);
 
     void ICheckHost.WriteNotice(string line) => terminal.WriteNotice(line);
 

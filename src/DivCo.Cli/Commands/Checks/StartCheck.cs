@@ -52,7 +52,9 @@ internal static class StartCheck
         {
             var spec = file.Resolved.WithOrigin(SourceCheckpoint.OriginOf(source.Manifest));
             file = file.With(SweepSpecRules.Check(spec), []);
-            var descriptions = CheckedTrials.Select(spec).Select(trial => BuiltInHalf.DescribeStart(trial, source.Folder));
+            var descriptions = CheckedTrials
+                .Select(spec)
+                .Select(trial => BuiltInHalf.DescribeStart(trial, source.Folder));
             taken = string.Join('\n', descriptions.Distinct());
         }
     }

@@ -43,7 +43,14 @@ internal static class StepMeasurement
 
             var time = TimeSpan.FromSeconds(seconds);
             return await new CheckDevice(results, runtime, terminal, cancel).RunAsync(slots, (gpu, stop) =>
-                StepTimer.Run(trial, spec.Resources, time, slots.First(slot => slot.Gpu == gpu), BundleStore.LocateTrusted, stop)
+                StepTimer.Run(
+                    trial,
+                    spec.Resources,
+                    time,
+                    slots.First(slot => slot.Gpu == gpu),
+                    BundleStore.LocateTrusted,
+                    stop
+                )
             );
         }
         catch (Exception e) when (Invocation.IsExpected(e))

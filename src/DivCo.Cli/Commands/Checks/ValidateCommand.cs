@@ -114,7 +114,10 @@ internal static class ValidateCommand
     {
         try
         {
-            return (file, file.Errors.Count == 0 ? TrainingHalf.Of(file.Spec).EstimateLargest(file.Resolved.Complete) : null);
+            return (
+                file,
+                file.Errors.Count == 0 ? TrainingHalf.Of(file.Spec).EstimateLargest(file.Resolved.Complete) : null
+            );
         }
         catch (TrainingConfigException e)
         {

@@ -244,8 +244,7 @@ internal sealed class SweepFinder(
         var names = old.Status.Trials.SelectMany(trial =>
             trial.Metrics.Keys.Concat(trial.Checkpoint?.Metrics.Keys ?? [])
         );
-        var areOutdated =
-            TrainingWay.Of(old.Spec).AreOutdated(old.Status.MetricsVersion, names);
+        var areOutdated = TrainingWay.Of(old.Spec).AreOutdated(old.Status.MetricsVersion, names);
         return areOutdated ? ["divco's definition of the metrics"] : [];
     }
 
@@ -292,7 +291,10 @@ internal sealed class SweepFinder(
 
         // The call has only constructed the first trial, and others may read other files.
         var folder = old.Sweep.Status.Results;
-        var bundle = PythonStepFields.ListSteps(file.Spec).Select(step => BundleStore.Find(step.Value)).FirstOrDefault();
+        var bundle = PythonStepFields
+            .ListSteps(file.Spec)
+            .Select(step => BundleStore.Find(step.Value))
+            .FirstOrDefault();
         if (names.Count == 0 && bundle is not null && Directory.Exists(folder))
         {
             names = LoopHalf.ListChangedReads(new(folder), bundle, cancel);

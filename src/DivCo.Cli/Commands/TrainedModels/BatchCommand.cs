@@ -29,7 +29,9 @@ internal static class BatchCommand
         );
         var path = Path.Combine(OfflineCheckpoint.CreateOutputFolder(arguments, "batch"), "examples");
         using var file = File.Create(path);
-        var batch = await TrainingHalf.Of(spec).WriteBatchAsync(file, step, new PastTrial(trial, spec, differences), cancel);
+        var batch = await TrainingHalf
+            .Of(spec)
+            .WriteBatchAsync(file, step, new PastTrial(trial, spec, differences), cancel);
         await file.FlushAsync(cancel);
         if (differences.First is { } reason)
         {

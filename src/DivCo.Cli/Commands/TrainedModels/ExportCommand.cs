@@ -41,7 +41,10 @@ internal static class ExportCommand
                 frozen = export.Frozen,
                 lacks = export.Lacks,
             },
-            string.Join('\n', [$"{string.Join(", ", export.Files)} in {folder}; README.md says how to load them", .. lacks])
+            string.Join(
+                '\n',
+                [$"{string.Join(", ", export.Files)} in {folder}; README.md says how to load them", .. lacks]
+            )
         );
     }
 }

@@ -27,7 +27,10 @@ internal static class Inference
         CancellationToken cancel
     )
     {
-        var required = new RequiredWay(TrainingWay.BuiltIn, $"{arguments.CommandResult.Command.Name} is only for the built-in tasks, but {arguments.GetValue(Arguments.Checkpoint)} has trained your own loop; {adviceForLoops}");
+        var required = new RequiredWay(
+            TrainingWay.BuiltIn,
+            $"{arguments.CommandResult.Command.Name} is only for the built-in tasks, but {arguments.GetValue(Arguments.Checkpoint)} has trained your own loop; {adviceForLoops}"
+        );
         var isOnGpu = false;
         try
         {
@@ -61,7 +64,13 @@ internal static class Inference
             var (device, runner) = OpenDeviceAsync(arguments, terminal, cancel).GetAwaiter().GetResult();
             isOnGpu = !device.IsCpu;
             var located = checkpoint.LocateImages(arguments.GetValue(Arguments.Dataset));
-            use(new(located.Folder, located.Manifest, located.Config, device, runner) { OpenDataset = located.OpenDataset, WriteNotice = terminal.WriteNotice });
+            use(
+                new(located.Folder, located.Manifest, located.Config, device, runner)
+                {
+                    OpenDataset = located.OpenDataset,
+                    WriteNotice = terminal.WriteNotice,
+                }
+            );
         }
     }
 

@@ -15,9 +15,11 @@ internal static class LoadCommand
     private static void Prepare(OfflineCheckpoint checkpoint, ParseResult arguments, Terminal terminal)
     {
         var name = arguments.GetValue(Arguments.Checkpoint);
-        var required = new RequiredWay(TrainingWay.Python,
-                $"{name} trains a built-in task, which is compiled into divco, so there is no PyTorch module to load; "
-                    + "trial.export(folder) writes its weights and generator.py, whose load(folder) returns the generator");
+        var required = new RequiredWay(
+            TrainingWay.Python,
+            $"{name} trains a built-in task, which is compiled into divco, so there is no PyTorch module to load; "
+                + "trial.export(folder) writes its weights and generator.py, whose load(folder) returns the generator"
+        );
         required.Check(TrainingWay.Of(checkpoint.Config.Spec));
         checkpoint.RequireValidatedWeights(arguments);
         var config = checkpoint.LocateCode(arguments.GetValue(Arguments.TrustCode)).Config;

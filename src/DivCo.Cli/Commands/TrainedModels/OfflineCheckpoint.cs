@@ -212,7 +212,10 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     public OfflineCheckpoint LocateCode(bool trustsCode)
     {
         var stored = DownloadedReads ?? Sweep ?? SweepFolder.Containing(Folder);
-        return this with { Config = Half.LocateCode(Config, stored, () => SweepTrust.RequireStep(Trial!, stored, Folder, trustsCode)) };
+        return this with
+        {
+            Config = Half.LocateCode(Config, stored, () => SweepTrust.RequireStep(Trial!, stored, Folder, trustsCode)),
+        };
     }
 
     /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>
@@ -230,19 +233,18 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     {
         if (config.Dataset.Path is not { } recorded)
         {
-            return given is null ? config : throw new CommandException(ExitCode.Usage,
-                $"--dataset {given}: only for image folders, but the trial was trained on {config.Dataset.Name}; remove the option"
-            );
+            return given is null
+                ? config
+                : throw new CommandException(
+                    ExitCode.Usage,
+                    $"--dataset {given}: only for image folders, but the trial was trained on {config.Dataset.Name}; remove the option"
+                );
         }
 
         var path = given is null
             ? new DatasetPlaces(sweep).Locate(DatasetRequest.For(config, Split.Train, DataRoot), sha256)
             : Path.GetFullPath(given);
-        if (
-            given is null
-            && UploadName.Split(recorded) is (var origin, not null)
-            && !ImageFolder.Exists(path!)
-        )
+        if (given is null && UploadName.Split(recorded) is (var origin, not null) && !ImageFolder.Exists(path!))
         {
             path = origin; // the upload is on the cluster, but this may be the machine that sent it
         }
@@ -279,9 +281,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 );
             }
 
-            return split == Split.Train
-                ? training
-                : BuiltInHalf.OpenImages(Manifest.KeepReader(Config), Split.Test);
+            return split == Split.Train ? training : BuiltInHalf.OpenImages(Manifest.KeepReader(Config), Split.Test);
         }
         catch (DatasetException e) when (!e.IsWithoutTestImages)
         {

@@ -194,7 +194,11 @@ internal sealed class OfflineTrial(
     {
         spec = SweepCall.Locate(Folder, spec);
         var sweep = connection.Folder is null ? new(_downloads) : Folder;
-        var config = TrainingHalf.Of(spec).LocateCode(TrainingConfig.Parse(spec, locate: _ => ""), sweep, () => SweepTrust.RequireStep(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode)));
+        var config = TrainingHalf
+            .Of(spec)
+            .LocateCode(TrainingConfig.Parse(spec, locate: _ => ""), sweep, () =>
+                SweepTrust.RequireStep(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode))
+            );
         var given = arguments.GetValue(Arguments.Dataset);
         return OfflineCheckpoint.LocateImages(config, Folder, trained?.DatasetSha256, given);
     }
@@ -210,7 +214,10 @@ internal sealed class OfflineTrial(
         Action<string> differs
     )
     {
-        var dataset = await Computation.RunAsync(() => TrainingHalf.Of(spec).OpenTrainingImages(trained?.KeepReader(config) ?? config), cancel);
+        var dataset = await Computation.RunAsync(
+            () => TrainingHalf.Of(spec).OpenTrainingImages(trained?.KeepReader(config) ?? config),
+            cancel
+        );
         if (dataset is null)
         {
             return null;

@@ -20,10 +20,12 @@ internal static class ReplayCommand
         using var connection = NearestServer.Connect(arguments, cancel);
         using var trial = await OfflineTrial.OpenAsync(connection, id, arguments, terminal, cancel);
         var spec = await trial.ReadSpecAsync();
-        var required = new RequiredWay(TrainingWay.Python,
-                $"{id} trains a built-in task, which is compiled into divco, so there is no Python code to replay; "
-                    + $"trial.batch({step}) returns the step's examples, trial.export(folder, at_step={step - 1}) writes the networks before it "
-                    + $"for PyTorch, and divco why {id} explains a NaN");
+        var required = new RequiredWay(
+            TrainingWay.Python,
+            $"{id} trains a built-in task, which is compiled into divco, so there is no Python code to replay; "
+                + $"trial.batch({step}) returns the step's examples, trial.export(folder, at_step={step - 1}) writes the networks before it "
+                + $"for PyTorch, and divco why {id} explains a NaN"
+        );
         required.Check(TrainingWay.Of(spec));
         trial.RequireTrained(spec, step, allowsStart: false);
         var recording = new StepRecording(OfflineCheckpoint.CreateOutputFolder(arguments, "replay"));

@@ -28,9 +28,11 @@ internal sealed class SweepService(
 
     private SweepSubmitter Submitter => new(_sweeps, _admission, new(grains, options), options, uploads);
 
-    public override Task<Sweep> Submit(SubmitRequest request, ServerCallContext context) => Submitter.Submit(request, context);
+    public override Task<Sweep> Submit(SubmitRequest request, ServerCallContext context) =>
+        Submitter.Submit(request, context);
 
-    public override Task<Sweep> Extend(ExtendRequest request, ServerCallContext context) => Submitter.Extend(request, context);
+    public override Task<Sweep> Extend(ExtendRequest request, ServerCallContext context) =>
+        Submitter.Extend(request, context);
 
     public override async Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
     {
@@ -93,8 +95,11 @@ internal sealed class SweepService(
         var isFirst = true;
         return Follow(context, async timer =>
         {
-            var sweep = await _sweeps.Find(id, withTrials: true, changedAfter: request.ChangesOnly && !isFirst ? seen : 0)
-                ?? throw ApiErrors.NotFound(id);
+            var sweep = await _sweeps.Find(
+                id,
+                withTrials: true,
+                changedAfter: request.ChangesOnly && !isFirst ? seen : 0
+            ) ?? throw ApiErrors.NotFound(id);
             var ended = sweep.HasEnded();
             if (ended)
             {
@@ -215,7 +220,13 @@ internal sealed class SweepService(
     )
     {
         var caller = AccessGate.CallerOf(context.GetHttpContext());
-        if (AccessRules.CheckMayReadPrivate(caller, await _sweeps.Get(SweepDirectory.ParseTrialId(request.TrialId).Sweep)) is { } denial)
+        if (
+            AccessRules.CheckMayReadPrivate(
+                caller,
+                await _sweeps.Get(SweepDirectory.ParseTrialId(request.TrialId).Sweep)
+            ) is
+            { } denial
+        )
         {
             throw new RpcException(new Grpc.Core.Status(StatusCode.PermissionDenied, denial));
         }

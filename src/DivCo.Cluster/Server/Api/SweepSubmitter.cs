@@ -12,7 +12,13 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace DivCo.Cluster.Server;
 
 /// <summary>Checks the requests that give a sweep its spec, and hands them to its coordinator: submissions and extensions.</summary>
-internal sealed class SweepSubmitter(SweepDirectory sweeps, SweepAdmission admission, SourceLookup sources, ServerOptions options, UploadFolder uploads)
+internal sealed class SweepSubmitter(
+    SweepDirectory sweeps,
+    SweepAdmission admission,
+    SourceLookup sources,
+    ServerOptions options,
+    UploadFolder uploads
+)
 {
     /// <summary>Returns a spec with its defaults. If it has no name, it gets one from <paramref name="id"/>.</summary>
     public static ResolvedSpec Resolve(SweepSpec given, string id)
@@ -223,7 +229,9 @@ internal sealed class SweepSubmitter(SweepDirectory sweeps, SweepAdmission admis
 
         options.Trust.Admit(CodeInput.List(spec));
         var submission = new Submission(spec, SweepCaller.GetRequester(context), call.Encode());
-        var change = await sweeps.GetCoordinator(id).KeepTrials(submission, sweep.Status.SubmittedAt.ToDateTimeOffset());
+        var change = await sweeps
+            .GetCoordinator(id)
+            .KeepTrials(submission, sweep.Status.SubmittedAt.ToDateTimeOffset());
         return change.Refusal is { } refusal
             ? throw new RpcException(new Grpc.Core.Status(StatusCode.AlreadyExists, refusal))
             : change.Notice;

@@ -239,9 +239,10 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         if (trial is { Changes.Count: > 0, Former: null })
         {
             var steps = trial.Changes.Select(change => $"step {change.Step} of {change.TrialId}");
-            var origin = way.ListMetricBreaks(trial.Changes).Count == 0
-                ? ""
-                : ", so its metrics up to there come from the earlier code and data";
+            var origin =
+                way.ListMetricBreaks(trial.Changes).Count == 0
+                    ? ""
+                    : ", so its metrics up to there come from the earlier code and data";
             yield return $"was kept across a change of its code or data after {CountText.List([.. steps])}{origin}";
         }
 

@@ -291,7 +291,15 @@ internal abstract class DeviceTrial(
     protected void SaveAlone(uint epoch)
     {
         var perStep = TaskKinds.UpdatesPerStep(Ticket.Trial);
-        if (SavingTurn.IsTakenByOthers(_checkpoints, (int)((Updates + perStep - 1) / perStep), epoch, Assignment!.Rank, Time))
+        if (
+            SavingTurn.IsTakenByOthers(
+                _checkpoints,
+                (int)((Updates + perStep - 1) / perStep),
+                epoch,
+                Assignment!.Rank,
+                Time
+            )
+        )
         {
             return;
         }

@@ -14,8 +14,15 @@ internal static class SharedFailures
         failure switch
         {
             // The test of a module can miss a lack, such as a file that only real images need.
-            EvaluationException { InnerException: ChildException { IsMissing: true } } => new() { Lack = failure.Message },
-            TrainingConfigException { IsFailedUpgrade: true } => new() { Lack = failure.Message, IsFailedUpgrade = true },
+            EvaluationException { InnerException: ChildException { IsMissing: true } } => new()
+            {
+                Lack = failure.Message,
+            },
+            TrainingConfigException { IsFailedUpgrade: true } => new()
+            {
+                Lack = failure.Message,
+                IsFailedUpgrade = true,
+            },
             _ => null,
         };
 
@@ -23,7 +30,10 @@ internal static class SharedFailures
     public static (QuorumExit Exit, string Reason)? Classify(Exception failure) =>
         failure switch
         {
-            TrainingConfigException { InnerException: not (IOException or UnauthorizedAccessException) } => (QuorumExit.Refused, failure.Message),
+            TrainingConfigException { InnerException: not (IOException or UnauthorizedAccessException) } => (
+                QuorumExit.Refused,
+                failure.Message
+            ),
             DivergedException => (QuorumExit.Diverged, failure.Message),
             StoredFileException => (QuorumExit.Failed, failure.Message),
             EvaluationException => (QuorumExit.Refused, $"evaluation: {failure.Message}"),

@@ -39,7 +39,14 @@ internal sealed class StartingPoint(WorkerTicket ticket, ServerOptions options, 
 
     /// <inheritdoc cref="BuildCheck.FindDoubt"/>
     /// <param name="dropState">Called before a recomputation replaces the replica's state.</param>
-    public string? CheckBuild(Replica replica, CheckpointFolder checkpoints, WrittenCheckpoint checkpoint, Action dropState, Action<string> warn, CancellationToken abort)
+    public string? CheckBuild(
+        Replica replica,
+        CheckpointFolder checkpoints,
+        WrittenCheckpoint checkpoint,
+        Action dropState,
+        Action<string> warn,
+        CancellationToken abort
+    )
     {
         var began = time.GetTimestamp();
         var check = new BuildCheck(replica, checkpoints, ticket.TrialHash, abort)

@@ -128,8 +128,7 @@ public sealed record DatasetConfig
     internal static FieldDefault NameDefault =>
         new("fashion-mnist; paired: edges-to-fashion; unpaired: sneakers-to-boots")
         {
-            OfTrial = trial =>
-                TrainingWay.Of(trial).ChooseDefaultDataset(trial),
+            OfTrial = trial => TrainingWay.Of(trial).ChooseDefaultDataset(trial),
         };
 
     internal static FieldDefault LoadSizeDefault =>

@@ -294,10 +294,7 @@ public sealed record TrainingConfig
         };
 
     internal static FieldDefault TaskDefault =>
-        new("class_conditional")
-        {
-            OfTrial = trial => TrainingWay.Of(trial).DefaultTask,
-        };
+        new("class_conditional") { OfTrial = trial => TrainingWay.Of(trial).DefaultTask };
 
     internal static FieldDefault BatchSizeDefault => EpochFields.BatchSizeDefault;
 
@@ -338,7 +335,11 @@ public sealed record TrainingConfig
     public static TrainingConfig Parse(TrialSpec trial, Func<string, string> locate)
     {
         Choice.CheckNames(trial);
-        var shared = TrialSettings.Read<TrainingConfig>(trial) with { Spec = trial, Dataset = DatasetConfig.Parse(trial) };
+        var shared = TrialSettings.Read<TrainingConfig>(trial) with
+        {
+            Spec = trial,
+            Dataset = DatasetConfig.Parse(trial),
+        };
         return TrainingWay.Of(trial).Complete(shared, locate);
     }
 

@@ -158,8 +158,7 @@ internal static class FieldConditions
 
     public static bool IsPix2Pix(TrialSpec trial) => BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.Pix2Pix;
 
-    public static bool IsBicycleGan(TrialSpec trial) =>
-        BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.BicycleGan;
+    public static bool IsBicycleGan(TrialSpec trial) => BuiltInGan.FindNearest(trial)?.Scheme == GanScheme.BicycleGan;
 
     public static bool IsCrossCycle(TrialSpec trial) =>
         trial.Task == TaskKinds.Unpaired && trial.Reconstruction != "cycle";

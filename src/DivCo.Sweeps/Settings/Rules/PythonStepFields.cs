@@ -15,7 +15,8 @@ public static class PythonStepFields
     public const string DataAdvice =
         "give your loop a DataLoader, for example of torchvision.datasets.ImageFolder; see docs/datasets.md";
 
-    internal const string StartAdvice = "to start from trained weights, call load_state_dict in main, as docs/reuse.md shows";
+    internal const string StartAdvice =
+        "to start from trained weights, call load_state_dict in main, as docs/reuse.md shows";
 
     internal const string ClipAdvice = "call clip_grad_norm_ in your train_step";
 
@@ -75,8 +76,7 @@ public static class PythonStepFields
     {
         var fix = path.Split('.') switch
         {
-            ["start_from" or "origin"] =>
-                StartAdvice,
+            ["start_from" or "origin"] => StartAdvice,
             ["dataset", _] or ["model", "image_size" or "channels" or "input_channels"] => DataAdvice,
             ["evaluation" or "metrics", ..] =>
                 "compute the metrics in the function validate of your loop, for example with torchmetrics, and return them",

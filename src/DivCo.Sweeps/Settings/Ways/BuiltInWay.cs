@@ -11,7 +11,8 @@ internal sealed class BuiltInWay : TrainingWay
 
     public override string DefaultGoal => MetricNames.ImageDistance;
 
-    public override string PictureCaption => "examples of the data, beside the samples for them; click or tap a row to enlarge it below";
+    public override string PictureCaption =>
+        "examples of the data, beside the samples for them; click or tap a row to enlarge it below";
 
     public override bool MayHaveBaseline => true;
 
@@ -70,11 +71,18 @@ internal sealed class BuiltInWay : TrainingWay
     /// <remarks>A task measures its checkpoints again after each change.</remarks>
     public override IReadOnlyList<T> ListMetricBreaks<T>(IReadOnlyList<T> changes) => [];
 
-    public override bool AreOutdated(int version, IEnumerable<string> metrics) => MetricVersion.AreOutdated(version, metrics);
+    public override bool AreOutdated(int version, IEnumerable<string> metrics) =>
+        MetricVersion.AreOutdated(version, metrics);
 
     public override string[]? ListValidated(string[] ofCheckpoints) => null;
 
-    public override Dictionary<string, double> SelectLosses(IReadOnlyDictionary<string, double> latest, Func<string, bool> isReported) => latest.Where(metric => MetricNames.IsLoss(metric.Key)).ToDictionary(loss => loss.Key[MetricNames.LossPrefix.Length..], loss => loss.Value);
+    public override Dictionary<string, double> SelectLosses(
+        IReadOnlyDictionary<string, double> latest,
+        Func<string, bool> isReported
+    ) =>
+        latest
+            .Where(metric => MetricNames.IsLoss(metric.Key))
+            .ToDictionary(loss => loss.Key[MetricNames.LossPrefix.Length..], loss => loss.Value);
 
     /// <remarks>Its shards share their weights, and take turns.</remarks>
     public override bool WantsGpuForEachShard(TrialSpec trial, Resources resources) => false;
@@ -84,11 +92,17 @@ internal sealed class BuiltInWay : TrainingWay
 
     public override IEnumerable<string> ListCodeOfCheckpoint(IEnumerable<string> uploads) => [];
 
-    public override IEnumerable<TrialSpec> ResolveImageTrials(SweepSpec complete, IEnumerable<IEnumerable<KeyValuePair<string, Value>>> drawn) => drawn.Select(values => SweepDefaults.Resolve(complete, values));
+    public override IEnumerable<TrialSpec> ResolveImageTrials(
+        SweepSpec complete,
+        IEnumerable<IEnumerable<KeyValuePair<string, Value>>> drawn
+    ) => drawn.Select(values => SweepDefaults.Resolve(complete, values));
 
     public override bool ExpectsPictures(Trial trial) => true;
 
-    public override string AdviseUse(string address, TrialSpec? trial) => trial?.Task is TaskKinds.Paired or TaskKinds.Unpaired ? $"generate {address} --input FOLDER" : $"generate {address}";
+    public override string AdviseUse(string address, TrialSpec? trial) =>
+        trial?.Task is TaskKinds.Paired or TaskKinds.Unpaired
+            ? $"generate {address} --input FOLDER"
+            : $"generate {address}";
 
     public override string? RefuseFolder(string folder) => null;
 
@@ -156,7 +170,8 @@ internal sealed class BuiltInWay : TrainingWay
 
     internal override bool MayReportUnlisted(string metric) => false;
 
-    internal override string ChooseDefaultDataset(TrialSpec trial) => trial.Task switch
+    internal override string ChooseDefaultDataset(TrialSpec trial) =>
+        trial.Task switch
         {
             TaskKinds.Paired => "edges-to-fashion",
             TaskKinds.Unpaired => "sneakers-to-boots",
@@ -164,7 +179,8 @@ internal sealed class BuiltInWay : TrainingWay
             _ => "fashion-mnist",
         };
 
-    internal override int ChooseCheckpointSteps(SweepSpec given) => CheckpointSteps.FitToTrials(given, CheckpointSteps.ChooseForSamples);
+    internal override int ChooseCheckpointSteps(SweepSpec given) =>
+        CheckpointSteps.FitToTrials(given, CheckpointSteps.ChooseForSamples);
 
     internal override bool LeavesToCheck(string path) => false;
 
@@ -181,7 +197,9 @@ internal sealed class BuiltInWay : TrainingWay
             Metrics = ModuleFile.ParseMetrics(trial, locate),
             Model = TrialSettings.Read<ModelConfig>(trial),
             Optimizer = OptimizerConfig.Parse(trial, networks, network: null),
-            Optimizers = named.Where(networks.Names.Contains).ToDictionary(name => name, name => OptimizerConfig.Parse(trial, networks, name)),
+            Optimizers = named
+                .Where(networks.Names.Contains)
+                .ToDictionary(name => name, name => OptimizerConfig.Parse(trial, networks, name)),
             Paired = trial.Task == TaskKinds.Paired ? TrialSettings.Read<PairedConfig>(trial) : null,
             Unpaired = trial.Task == TaskKinds.Unpaired ? UnpairedConfig.Parse(trial) : null,
         };

@@ -77,23 +77,32 @@ internal sealed class PythonWay : TrainingWay
     public override string[]? ListValidated(string[] ofCheckpoints) => ofCheckpoints;
 
     /// <remarks>Only the values of a loop's training have a mean.</remarks>
-    public override Dictionary<string, double> SelectLosses(IReadOnlyDictionary<string, double> latest, Func<string, bool> isReported) => latest.Where(metric => isReported(MetricNames.MeanPrefix + metric.Key)).ToDictionary();
+    public override Dictionary<string, double> SelectLosses(
+        IReadOnlyDictionary<string, double> latest,
+        Func<string, bool> isReported
+    ) => latest.Where(metric => isReported(MetricNames.MeanPrefix + metric.Key)).ToDictionary();
 
-    public override bool WantsGpuForEachShard(TrialSpec trial, Resources resources) => WorkerCount.CountShards(trial) > 1 && WorkerCount.IsOpen(WorkerCount.OpenIfAbsent(resources));
+    public override bool WantsGpuForEachShard(TrialSpec trial, Resources resources) =>
+        WorkerCount.CountShards(trial) > 1 && WorkerCount.IsOpen(WorkerCount.OpenIfAbsent(resources));
 
     /// <remarks>NCCL has its own deadline.</remarks>
     public override bool LeavesDirectRoute(int hangs) => false;
 
-    public override IEnumerable<string> ListCodeOfCheckpoint(IEnumerable<string> uploads) => uploads.Where(name => Path.GetExtension(name) == UploadFields.BundleEnding);
+    public override IEnumerable<string> ListCodeOfCheckpoint(IEnumerable<string> uploads) =>
+        uploads.Where(name => Path.GetExtension(name) == UploadFields.BundleEnding);
 
     /// <remarks>A loop reads its data itself.</remarks>
-    public override IEnumerable<TrialSpec> ResolveImageTrials(SweepSpec complete, IEnumerable<IEnumerable<KeyValuePair<string, Value>>> drawn) => [];
+    public override IEnumerable<TrialSpec> ResolveImageTrials(
+        SweepSpec complete,
+        IEnumerable<IEnumerable<KeyValuePair<string, Value>>> drawn
+    ) => [];
 
     public override bool ExpectsPictures(Trial trial) => trial.Sample != "";
 
     public override string AdviseUse(string address, TrialSpec? trial) => $"export {address}";
 
-    public override string? RefuseFolder(string folder) => $"only the built-in tasks read a folder such as {folder}; {PythonStepFields.DataAdvice}";
+    public override string? RefuseFolder(string folder) =>
+        $"only the built-in tasks read a folder such as {folder}; {PythonStepFields.DataAdvice}";
 
     internal override int CountUpdates(TrialSpec trial) => 1;
 
@@ -144,13 +153,23 @@ internal sealed class PythonWay : TrainingWay
     /// <remarks>The hashes of stored trials include this name.</remarks>
     internal override string ChooseDefaultDataset(TrialSpec trial) => KnownDataset.Python;
 
-    internal override int ChooseCheckpointSteps(SweepSpec given) => given.EarlyTerminate is null ? UsualCheckpointSteps : CheckpointSteps.FitToTrials(given, _ => UsualCheckpointSteps);
+    internal override int ChooseCheckpointSteps(SweepSpec given) =>
+        given.EarlyTerminate is null
+            ? UsualCheckpointSteps
+            : CheckpointSteps.FitToTrials(given, _ => UsualCheckpointSteps);
 
     internal override bool LeavesToCheck(string path) => path == CheckpointSteps.Path;
 
-    internal override string? DescribeUnknownParameter(string path) => PythonStepFields.HasMeaning(path) ? null : "is not an argument of your main or your LightningModule; search one of the names in its signature, or add this one there";
+    internal override string? DescribeUnknownParameter(string path) =>
+        PythonStepFields.HasMeaning(path)
+            ? null
+            : "is not an argument of your main or your LightningModule; search one of the names in its signature, or add this one there";
 
-    internal override TrainingConfig Complete(TrainingConfig shared, Func<string, string> locate) => shared with { Step = PythonStepConfig.Parse(shared.Spec, locate) };
+    internal override TrainingConfig Complete(TrainingConfig shared, Func<string, string> locate) =>
+        shared with
+        {
+            Step = PythonStepConfig.Parse(shared.Spec, locate),
+        };
 
     /// <remarks>With one shard, a step computes what the user's loop computes.</remarks>
     internal override int ChooseDefaultShards(SweepSpec spec) => 1;

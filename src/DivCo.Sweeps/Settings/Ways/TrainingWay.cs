@@ -99,7 +99,10 @@ public abstract class TrainingWay
 
     /// <summary>Returns the losses among a trial's latest metrics, by their short names.</summary>
     /// <param name="isReported">Returns true for the names in the trial's last report.</param>
-    public abstract Dictionary<string, double> SelectLosses(IReadOnlyDictionary<string, double> latest, Func<string, bool> isReported);
+    public abstract Dictionary<string, double> SelectLosses(
+        IReadOnlyDictionary<string, double> latest,
+        Func<string, bool> isReported
+    );
 
     /// <summary>Returns true if a trial should spread its shards over GPUs, although the user has asked for no number of workers.</summary>
     public abstract bool WantsGpuForEachShard(TrialSpec trial, Resources resources);
@@ -111,7 +114,10 @@ public abstract class TrainingWay
     public abstract IEnumerable<string> ListCodeOfCheckpoint(IEnumerable<string> uploads);
 
     /// <summary>Returns a complete trial for each choice of searched values, for a check of the images that it would read.</summary>
-    public abstract IEnumerable<TrialSpec> ResolveImageTrials(SweepSpec complete, IEnumerable<IEnumerable<KeyValuePair<string, Value>>> drawn);
+    public abstract IEnumerable<TrialSpec> ResolveImageTrials(
+        SweepSpec complete,
+        IEnumerable<IEnumerable<KeyValuePair<string, Value>>> drawn
+    );
 
     /// <summary>Returns true if a trial has pictures, or will surely get some.</summary>
     public abstract bool ExpectsPictures(Trial trial);
