@@ -70,9 +70,6 @@ public sealed class PythonReplica : Replica
     /// <inheritdoc cref="PythonStepLoader.Describe"/>
     public LoaderSpec? Loader => PythonStepLoader.Describe(Config.Spec, _state.Definition.Rows);
 
-    /// <summary>The most main memory that the children have had.</summary>
-    public long PeakChildBytes => Python.Group.Children.Sum(child => child.PeakBytes);
-
     /// <remarks>Each run creates the untrained state of several shards anew.</remarks>
     public override bool HasWholeState => !_state.IsSharded || (_state.Tensors.HasFiles && HasTrained);
 
@@ -105,7 +102,8 @@ public sealed class PythonReplica : Replica
 
     private bool WaitsForShards => _state.IsSharded && !_hasShards;
 
-    public override long EstimateHostBytes() => PeakChildBytes;
+    /// <remarks>That is the most that the children have had.</remarks>
+    public override long EstimateHostBytes() => Python.Group.Children.Sum(child => child.PeakBytes);
 
     public override void CheckMemory(int workers, int? allWorkers) =>
         (Memory with { AllWorkers = allWorkers }).ThrowIfAbove(HostMemory.JobBytes, workers);

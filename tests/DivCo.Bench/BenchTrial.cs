@@ -1,7 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;

@@ -8,7 +8,6 @@ using DivCo.Engine.Inputs;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Tasks.Data;
-using DivCo.Workers;
 
 namespace DivCo.Bench;
 

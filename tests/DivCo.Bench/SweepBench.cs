@@ -6,7 +6,6 @@ using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Output;
 using DivCo.Formats;
-using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Bench;

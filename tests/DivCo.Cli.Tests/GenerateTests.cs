@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using DivCo.Api.V1;
-using DivCo.Cli.Commands;
 using DivCo.Formats;
 using DivCo.Tasks.Gan;
 using DivCo.Workers;

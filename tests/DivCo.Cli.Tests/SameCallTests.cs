@@ -1,6 +1,5 @@
 using DivCo.Children;
 using DivCo.Cli.Commands;
-using DivCo.Cluster.Trials;
 using DivCo.Workers;
 
 namespace DivCo.Cli.Tests;
@@ -66,7 +65,7 @@ public sealed class SameCallTests
         int uncompared
     )
     {
-        var now = new DivCo.Loops.StepObservations([]) { Parts = [new("data", content, stamp)] };
+        var now = new Children.StepObservations([]) { Parts = [new("data", content, stamp)] };
         var earlier = now with { Parts = [new("data", oldContent, oldStamp)] };
         Assert.Equal((differing, uncompared), (now.ListDifferences(earlier).Count, now.ListUncompared(earlier).Count));
         Assert.NotEmpty(now.ListUncompared(earlier with { Parts = null }));

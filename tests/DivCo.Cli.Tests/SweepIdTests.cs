@@ -1,7 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Cli.LocalCluster;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;

@@ -3,7 +3,6 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;

@@ -10,7 +10,6 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Submit.Spec;

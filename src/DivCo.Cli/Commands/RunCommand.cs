@@ -5,7 +5,6 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Images.Folders;
 using DivCo.Platform;

@@ -1,5 +1,3 @@
-using DivCo.Workers;
-
 namespace DivCo.Cli.LocalCluster;
 
 /// <param name="Id">The same for all tasks that see this device.</param>

@@ -4,7 +4,6 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;

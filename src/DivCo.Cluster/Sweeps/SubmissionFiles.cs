@@ -1,7 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Workers;
 

@@ -45,12 +45,8 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         );
     }
 
-    /// <summary>Returns the estimate for a sweep's largest trial.</summary>
-    /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
-    public static TrialMemory EstimateLargest(ResolvedSpec spec) => FindLargest(spec.Complete).Memory;
-
     /// <summary>Returns the trial of a sweep that has the highest estimate.</summary>
-    /// <inheritdoc cref="EstimateLargest" path="/exception"/>
+    /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
     public static (TrialSpec Trial, TrialMemory Memory) FindLargest(SweepSpec complete) =>
         new FieldValues(complete)
             .Corners.Select(trial => (Trial: trial, Memory: Estimate(TrainingConfig.Parse(trial, path => path))))

@@ -1,6 +1,5 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
-using DivCo.Sweeps.Search;
 using DivCo.Sweeps.Settings;
 
 namespace DivCo.Workers;

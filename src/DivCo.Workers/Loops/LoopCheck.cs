@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Formats;
-using DivCo.Images;
 using DivCo.Loops;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
@@ -34,7 +33,7 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
     }
 
     /// <summary>
-    /// Observes a sweep's steps without a rehearsal, because a cluster will run them. Only wrong settings and bad examples are errors; any other failure here is a warning.
+    /// Observes a sweep's loops without a rehearsal, because a cluster will run them. Only wrong settings and bad examples are errors; any other failure here is a warning.
     /// </summary>
     public async Task<CheckedSweep> ObserveAsync(CheckedSweep sweep)
     {
@@ -54,7 +53,7 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
             DataloaderWorkers = ChildHost.ReadDataloaderWorkers(resources),
         };
 
-    /// <summary>Returns a trial for each step. The first is the sweep's trial 0, so that it can go on in the check's child.</summary>
+    /// <summary>Returns a trial for each loop. The first is the sweep's trial 0, so that it can go on in the check's child.</summary>
     private List<TrialSpec> SelectTrials(CheckedSweep sweep)
     {
         var first = command.PredictFirst(sweep.Resolved.Complete);

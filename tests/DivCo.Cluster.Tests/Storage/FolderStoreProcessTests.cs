@@ -1,7 +1,6 @@
 using System.Globalization;
 using DivCo.Cluster.Storage;
 using DivCo.Cluster.Tests.Server;
-using DivCo.Workers;
 
 namespace DivCo.Cluster.Tests.Storage;
 

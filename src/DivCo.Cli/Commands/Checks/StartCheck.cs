@@ -1,5 +1,4 @@
 using System.CommandLine;
-using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Engine.Checkpoints;

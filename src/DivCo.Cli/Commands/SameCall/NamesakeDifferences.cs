@@ -1,6 +1,5 @@
 using DivCo.Api.V1;
 using DivCo.Children;
-using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 

@@ -3,7 +3,6 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Spec;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;

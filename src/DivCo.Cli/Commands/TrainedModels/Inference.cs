@@ -3,7 +3,6 @@ using System.Runtime.InteropServices;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Devices;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
@@ -89,7 +88,7 @@ internal static class Inference
     }
 
     /// <exception cref="CommandException">The command names several GPUs.</exception>
-    public static DeviceChoice ReadDeviceChoice(ParseResult arguments)
+    private static DeviceChoice ReadDeviceChoice(ParseResult arguments)
     {
         var choice = arguments.GetValue(Arguments.OneDevice) ?? DeviceChoice.All;
         return choice.Gpus.Count <= 1

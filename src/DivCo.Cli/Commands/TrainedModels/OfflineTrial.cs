@@ -194,13 +194,13 @@ internal sealed class OfflineTrial(
     {
         spec = SweepCall.Locate(Folder, spec);
         var sweep = connection.Folder is null ? new(_downloads) : Folder;
-        var config = TrainingHalf
-            .Of(spec)
-            .LocateCode(TrainingConfig.Parse(spec, locate: _ => ""), sweep, () =>
-                SweepTrust.RequireStep(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode))
-            );
+        var parsed = TrainingConfig.Parse(spec, locate: _ => "");
+        var trustsCode = arguments.GetValue(Arguments.TrustCode);
+        var config = TrainingHalf.Of(spec).LocateCode(parsed, sweep, RequireBundle);
         var given = arguments.GetValue(Arguments.Dataset);
         return OfflineCheckpoint.LocateImages(config, Folder, trained?.DatasetSha256, given);
+
+        string RequireBundle() => SweepTrust.RequireStep(spec, sweep, sweep.Root, trustsCode);
     }
 
     /// <summary>Returns the training data. Null if the trial's step has its own Dataset.</summary>

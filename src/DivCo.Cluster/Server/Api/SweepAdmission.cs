@@ -2,7 +2,6 @@ using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;

@@ -152,7 +152,7 @@ internal abstract class DeviceTrial(
             Report = report =>
             {
                 reports.EnqueueStep(report);
-                _room.Measure(Replica!, Resources);
+                _room.Measure(replica, Resources);
                 if (report.Step == Ticket.Trial.Steps && MetricWarnings.FindNoGradient(report.Metrics) is { } warning)
                 {
                     Warn(warning);
@@ -181,7 +181,7 @@ internal abstract class DeviceTrial(
         _room.Reset();
         if (communicator.Rank == 0)
         {
-            _room.Measure(Replica!, Resources); // the first report may be far away
+            _room.Measure(replica, Resources); // the first report may be far away
         }
 
         _stepFlag = run.StepFlag;
@@ -230,14 +230,6 @@ internal abstract class DeviceTrial(
 
     /// <param name="trial">The settings from which <paramref name="config"/> was read.</param>
     protected abstract Replica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel);
-
-    /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
-    private void CheckMemory(TrainingConfig config, int workers)
-    {
-        var gpuBytes = options.Devices.Max(slot => slot.Gpu?.MemoryBytes);
-        TrainingHalf.Of(Ticket.Trial).CheckMemory(config, gpuBytes, workers);
-        Replica?.CheckMemory(workers, WorkerCount.IsRange(Resources) ? null : Assignment?.Members.Count);
-    }
 
     /// <summary>Records what this machine lacks. The trial then leaves this server, and tries others.</summary>
     protected void ReportLack(string lack, bool isFailedUpgrade = false)
@@ -291,15 +283,8 @@ internal abstract class DeviceTrial(
     protected void SaveAlone(uint epoch)
     {
         var perStep = TaskKinds.UpdatesPerStep(Ticket.Trial);
-        if (
-            SavingTurn.IsTakenByOthers(
-                _checkpoints,
-                (int)((Updates + perStep - 1) / perStep),
-                epoch,
-                Assignment!.Rank,
-                Time
-            )
-        )
+        var step = (int)((Updates + perStep - 1) / perStep);
+        if (SavingTurn.IsTakenByOthers(_checkpoints, step, epoch, Assignment!.Rank, Time))
         {
             return;
         }
@@ -346,6 +331,14 @@ internal abstract class DeviceTrial(
             {
                 Manifest = checkpoint.Manifest with { Inexact = true },
             };
+
+    /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
+    private void CheckMemory(TrainingConfig config, int workers)
+    {
+        var gpuBytes = options.Devices.Max(slot => slot.Gpu?.MemoryBytes);
+        TrainingHalf.Of(Ticket.Trial).CheckMemory(config, gpuBytes, workers);
+        Replica?.CheckMemory(workers, WorkerCount.IsRange(Resources) ? null : Assignment?.Members.Count);
+    }
 
     private DeviceExit Receive(Replica replica, QuorumSource source, uint epoch, CancellationToken abort)
     {
