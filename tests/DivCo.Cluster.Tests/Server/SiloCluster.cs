@@ -1,6 +1,5 @@
 using System.Globalization;
 using DivCo.Cluster.Server;
-using DivCo.Workers;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;

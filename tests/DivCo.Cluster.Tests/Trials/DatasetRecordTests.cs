@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
 using DivCo.Api.V1;
-using DivCo.Cluster.Trials;
 using DivCo.Images;
 using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;

@@ -1,6 +1,5 @@
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
-using DivCo.Cluster.Trials;
 using DivCo.Platform;
 using DivCo.Workers;
 

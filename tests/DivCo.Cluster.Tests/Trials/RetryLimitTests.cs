@@ -4,7 +4,6 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Cluster.Tests.Devices;
 using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Settings;
-using DivCo.Workers;
 using Device = DivCo.Cluster.Devices.Device;
 
 namespace DivCo.Cluster.Tests.Trials;
