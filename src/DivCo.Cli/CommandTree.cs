@@ -4,7 +4,7 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
-using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli;
 
@@ -43,7 +43,7 @@ internal static class CommandTree
                 "run",
                 Computes.Always,
                 "Train a sweep on this machine or in a Slurm job, without a cluster.",
-                SweepSource.GuessWay
+                SweepSource.PrepareProcess
             )
             {
                 Arguments.Source,
@@ -370,7 +370,7 @@ internal static class CommandTree
                 "validate",
                 Computes.Always,
                 "Check a sweep file, its images, its loop and its metrics, and report all errors at once.",
-                SweepSource.GuessWay
+                SweepSource.PrepareProcess
             )
             {
                 Arguments.Source,
@@ -394,9 +394,7 @@ internal static class CommandTree
             }
                 .WithAction(invoke, BatchCommand.RunAsync)
                 .Hide(),
-            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.", findWay: _ =>
-                TrainingWay.Python
-            )
+            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.", PrepareForLoop)
             {
                 Arguments.Checkpoint,
                 Arguments.Inexact,
@@ -407,9 +405,7 @@ internal static class CommandTree
             }
                 .WithAction(invoke, LoadCommand.RunAsync)
                 .Hide(),
-            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.", findWay: _ =>
-                TrainingWay.Python
-            )
+            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.", PrepareForLoop)
             {
                 Arguments.Trial,
                 Arguments.Step,
@@ -512,4 +508,6 @@ internal static class CommandTree
         };
         return (ExitCode)await parsed.InvokeAsync(plain, cancel);
     }
+
+    private static void PrepareForLoop(ParseResult parsed) => TrainingHalf.Loop.PrepareProcess();
 }

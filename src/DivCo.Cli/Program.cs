@@ -1,4 +1,3 @@
-using System.CommandLine;
 using System.Runtime.InteropServices;
 using DivCo.Board;
 using DivCo.Cli;
@@ -8,7 +7,6 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Platform;
-using DivCo.Workers;
 using Microsoft.Extensions.Configuration;
 
 ProcessSetup.DeleteDiagnosticFiles();
@@ -36,7 +34,7 @@ if (Subcommand.WillCompute(parsed))
     }
 
     ClearKernelVariables(terminal);
-    PrepareProcess(parsed);
+    Subcommand.PrepareProcess(parsed);
 }
 
 ProcessSetup.BypassProxyLocally();
@@ -85,5 +83,3 @@ static void ClearKernelVariables(Terminal terminal)
         terminal.Write(new Message(MessageKind.Warning, warning));
     }
 }
-
-static void PrepareProcess(ParseResult parsed) => TrainingHalf.Of(Subcommand.FindWay(parsed)).PrepareProcess();

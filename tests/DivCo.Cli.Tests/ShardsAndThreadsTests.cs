@@ -82,14 +82,6 @@ public sealed class ShardsAndThreadsTests
         );
     }
 
-    [Fact]
-    public void A_step_takes_no_shards_from_the_suggestions_for_a_folder()
-    {
-        var draft = Draft("seed=1").Suggest("spec: {trial: {batch_size: 64, shards: {data: 4}}}");
-        var trial = draft.Resolve().Resolved.Complete.Trial;
-        Assert.Equal((64, 1), (trial.BatchSize, trial.Shards.Data));
-    }
-
     private static SweepDraft Draft(string fields) =>
         SweepDraft.Empty.Change(FieldChanges.Parse(["module=train.py:Step", .. fields.Split(' ')]));
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Options;
+using DivCo.Cluster.Trials;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
@@ -9,7 +10,7 @@ namespace DivCo.Cli.Options;
 
 /// <summary>A command that takes the settings of a server. Every setting can also come from the environment.</summary>
 internal sealed class ServerCommand(string name, Predicate<ParseResult> computes, string description)
-    : Subcommand(name, computes, description, ReadWay)
+    : Subcommand(name, computes, description, Prepare)
 {
     /// <summary>Adds an option for each setting. That loads the server's code, so call it only if the user chose this command.</summary>
     public void AddSettings()
@@ -30,10 +31,11 @@ internal sealed class ServerCommand(string name, Predicate<ParseResult> computes
         }
     }
 
-    private static TrainingWay ReadWay(ParseResult parsed) =>
-        parsed.GetResult(LoopHalf.ServerOption) is OptionResult { Implicit: false }
-            ? TrainingWay.Python
-            : TrainingWay.BuiltIn;
+    private static void Prepare(ParseResult parsed)
+    {
+        var isPythonOnly = parsed.GetResult(LoopHalf.ServerOption) is OptionResult { Implicit: false };
+        (isPythonOnly ? TrainingHalf.Loop : TrainingHalf.BuiltIn).PrepareProcess();
+    }
 
     public static ServerConfiguration Configure(ParseResult parsed)
     {

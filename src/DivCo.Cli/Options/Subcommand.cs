@@ -1,21 +1,21 @@
 using System.CommandLine;
-using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Options;
 
 /// <summary>A command of divco, such as <c>run</c>.</summary>
 /// <param name="computes">One of <see cref="Computes"/>.</param>
-/// <param name="findWay">Returns the way with which a command line computes. Null if that may be the built-in one.</param>
+/// <param name="prepare">Prepares the process for the half that a command line computes with. Null if that may be the built-in one.</param>
 internal class Subcommand(
     string name,
     Predicate<ParseResult> computes,
     string description,
-    Func<ParseResult, TrainingWay>? findWay = null
+    Action<ParseResult>? prepare = null
 ) : Command(name, description)
 {
     private readonly Predicate<ParseResult> _computes = computes;
 
-    private readonly Func<ParseResult, TrainingWay>? _findWay = findWay;
+    private readonly Action<ParseResult> _prepare = prepare ?? (_ => TrainingHalf.BuiltIn.PrepareProcess());
 
     /// <summary>
     /// Returns true if a command line may train, or run a network, with libtorch or in Python.
@@ -25,7 +25,7 @@ internal class Subcommand(
         && parsed.Action == command.Action
         && command._computes(parsed);
 
-    /// <summary>Returns the way for which the process must be prepared, if its command <see cref="WillCompute"/>.</summary>
-    public static TrainingWay FindWay(ParseResult parsed) =>
-        ((Subcommand)parsed.CommandResult.Command)._findWay?.Invoke(parsed) ?? TrainingWay.BuiltIn;
+    /// <summary>Prepares the process for a command line that <see cref="WillCompute"/>. That may restart it.</summary>
+    public static void PrepareProcess(ParseResult parsed) =>
+        ((Subcommand)parsed.CommandResult.Command)._prepare(parsed);
 }

@@ -51,21 +51,8 @@ internal sealed record SweepSource(
         static bool HasStart(string text) => text.Contains("start_from", StringComparison.Ordinal);
     }
 
-    /// <summary>Returns the way of the sweep that a command line names, or the built-in one if that's unclear. It reads no pipe, because that only works once.</summary>
-    public static TrainingWay GuessWay(ParseResult arguments)
-    {
-        var source = arguments.GetValue(Arguments.Source)!;
-        try
-        {
-            var isFile = File.Exists(source) && new FileInfo(source).Length > 0;
-            var draft = isFile ? SweepFile.ReadDraft(source) : SweepDraft.Empty;
-            return draft.Change(FieldChanges.Parse(ListChanges(arguments))).Way;
-        }
-        catch (CommandException)
-        {
-            return TrainingWay.BuiltIn; // the command reports this
-        }
-    }
+    /// <summary>Prepares this process for the half of the sweep that a command line names.</summary>
+    public static void PrepareProcess(ParseResult arguments) => TrainingHalf.Of(GuessWay(arguments)).PrepareProcess();
 
     /// <summary>Returns the fields that a command line changes, each as FIELD=VALUE.</summary>
     public static IEnumerable<string> ListChanges(ParseResult arguments)
@@ -223,6 +210,22 @@ internal sealed record SweepSource(
         source.StartsWith('{') && !File.Exists(source)
             ? SweepDraft.Empty.Change(FieldChanges.ParseMapping(source))
             : SweepTrust.ReadFile(source, arguments);
+
+    /// <summary>Returns the way of the sweep that a command line names, or the built-in one if that's unclear. It reads no pipe, because that only works once.</summary>
+    private static TrainingWay GuessWay(ParseResult arguments)
+    {
+        var source = arguments.GetValue(Arguments.Source)!;
+        try
+        {
+            var isFile = File.Exists(source) && new FileInfo(source).Length > 0;
+            var draft = isFile ? SweepFile.ReadDraft(source) : SweepDraft.Empty;
+            return draft.Change(FieldChanges.Parse(ListChanges(arguments))).Way;
+        }
+        catch (CommandException)
+        {
+            return TrainingWay.BuiltIn; // the command reports this
+        }
+    }
 
     private SweepFile ResolveAgain(ImageProposal proposal) => (this with { Proposal = proposal }).Resolve();
 }
