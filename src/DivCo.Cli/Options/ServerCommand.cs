@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Options;
-using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
 namespace DivCo.Cli.Options;
