@@ -1,9 +1,9 @@
 using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Cli.LocalCluster;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests;

@@ -9,6 +9,7 @@ using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -79,7 +80,10 @@ internal static class ExtendCommand
         if (asked is not null)
         {
             asked = ResolvedSpec.Of(StoredChoices.Keep(asked.Given, before.Spec));
-            GoalCheck.RequireForNewSearch(asked, before.Spec);
+            if (TrainingHalf.Of(asked.Given).CheckNewSearch(asked, before.Spec) is { } error)
+            {
+                throw new CommandException(ExitCode.Usage, error);
+            }
         }
 
         if (connection.Folder is not null)

@@ -5,11 +5,11 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Images.Folders;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -67,7 +67,7 @@ internal sealed class RunCommand(
             return new(stored.Id, resumed.Resolved, Call: null);
         }
 
-        var source = await SweepSource.OpenAsync(arguments, terminal, cancel, () => ForkServer.Prepare(Instructions));
+        var source = await SweepSource.OpenAsync(arguments, terminal, cancel, half => half.PrepareCheck(Instructions));
         source = await new SweepFinder(source, sweeps, terminal, cancel).KeepSplitAsync();
         var results = new ResultsLayout(Path.GetFullPath(Options.Results));
         var own = arguments.GetValue(Arguments.Id) is { } id ? results.GetSweep(id) : null;
@@ -89,11 +89,7 @@ internal sealed class RunCommand(
     private SweepFile ReadStored(SweepFolder sweep)
     {
         var draft = SweepTrust.ReadFile(sweep.SpecPath, sweep.Id, Options.TrustsCode);
-        if (draft.IsGiven(PythonStepFields.Path))
-        {
-            ForkServer.Prepare(Instructions);
-        }
-
+        TrainingHalf.Of(draft.Way).PrepareCheck(Instructions);
         return OwnNetworkCheck.Resolve(Locate(draft.Resolve().RequireFolders(), sweep));
     }
 
@@ -108,7 +104,7 @@ internal sealed class RunCommand(
         if (written.Errors.Count == 0)
         {
             await checkMachine(DeviceAssignment.Complete(written.Resolved));
-            if (beforeSlowCheck is not null && LocalRuntime.Of(TrainingWay.Of(written.Spec)).HasSlowCheck)
+            if (beforeSlowCheck is not null && TrainingHalf.Of(written.Spec).HasSlowCheck)
             {
                 await beforeSlowCheck(written.Resolved, await findEarlier());
             }
@@ -150,8 +146,9 @@ internal sealed class RunCommand(
 
     private async Task<SweepFile> CheckCodeAsync(SweepFile written)
     {
-        var check = new PythonStepCheck(Options.Devices ?? DeviceChoice.All, terminal, cancel)
+        var check = new CodeCheck(terminal, cancel)
         {
+            Devices = Options.Devices ?? DeviceChoice.All,
             Instructions = Instructions,
             KeepsChild = SlurmJob.Current is not { Tasks: > 1 }, // otherwise, another task may get its GPU
             Results = Options.Results,

@@ -2,15 +2,14 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Options;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Options;
 
 /// <summary>A command that takes the settings of a server. Every setting can also come from the environment.</summary>
 internal sealed class ServerCommand(string name, Predicate<ParseResult> computes, string description)
-    : Subcommand(name, computes, description, IsPythonOnly)
+    : Subcommand(name, computes, description, Prepare)
 {
-    public const string PythonOnly = "--python-only";
-
     /// <summary>Adds an option for each setting. That loads the server's code, so call it only if the user chose this command.</summary>
     public void AddSettings()
     {
@@ -30,8 +29,11 @@ internal sealed class ServerCommand(string name, Predicate<ParseResult> computes
         }
     }
 
-    private static bool IsPythonOnly(ParseResult parsed) =>
-        parsed.GetResult(PythonOnly) is OptionResult { Implicit: false };
+    private static void Prepare(ParseResult parsed)
+    {
+        var isPythonOnly = parsed.GetResult(LoopHalf.ServerOption) is OptionResult { Implicit: false };
+        (isPythonOnly ? TrainingHalf.Loop : TrainingHalf.BuiltIn).PrepareProcess();
+    }
 
     public static ServerConfiguration Configure(ParseResult parsed)
     {

@@ -1,8 +1,8 @@
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Storage;
 using DivCo.Formats;
+using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Options;
 
@@ -221,13 +221,13 @@ internal static class ServerOptionsRules
             return ([], null);
         }
 
-        var (devices, unused, error) = isForHere ? DeviceSlot.FindOnThisMachine(choice, runtime) : new FoundDevices([]);
+        var (devices, unused, error) = isForHere ? TrainingHalf.Of(runtime).FindDevices(choice) : new FoundDevices([]);
         if (error is not null)
         {
             configuration.AddError(nameof(ServerSettings.Devices), error);
         }
 
         var hasGpusForSteps = unused is not null && withoutLibtorch is null && GpuDriver.Start([]).Missing is null;
-        return (devices, hasGpusForSteps ? $"{unused}; your own modules can use them with --python-only" : unused);
+        return (devices, hasGpusForSteps ? $"{unused}; your own loops can use them with --python-only" : unused);
     }
 }

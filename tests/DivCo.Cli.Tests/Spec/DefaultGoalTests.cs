@@ -1,7 +1,6 @@
 using DivCo.Api.V1;
-using DivCo.Cli.Commands;
-using DivCo.Cli.Spec;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cli.Tests.Spec;
@@ -34,6 +33,6 @@ public sealed class DefaultGoalTests
         Assert.Equal(refusal is null ? 0 : 1, refusals.Count);
         Assert.All(refusals, one => Assert.Mentions($"{one}", "goal", refusal!));
 
-        SweepFile Check() => GoalCheck.Apply(new("sweep", ResolvedSpec.Of(spec), [], []), validates, first);
+        CheckedSweep Check() => GoalCheck.Apply(new(ResolvedSpec.Of(spec)), validates, first);
     }
 }

@@ -2,11 +2,11 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
 using DivCo.Api.V1;
-using DivCo.Cluster.Trials;
 using DivCo.Images;
 using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
+using DivCo.Workers;
 using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Tests.Trials;

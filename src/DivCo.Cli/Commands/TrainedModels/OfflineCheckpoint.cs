@@ -1,6 +1,5 @@
 using System.CommandLine;
 using DivCo.Cli.Connection;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
@@ -10,11 +9,8 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Images.Folders;
-using DivCo.Loops;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
-using DivCo.Tasks.Gan;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -28,6 +24,8 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
     /// <summary>Null unless <see cref="Config"/> has defaults in place of another version's settings.</summary>
     public string? VersionWarning { get; private init; }
+
+    public TrainingHalf Half => TrainingHalf.Of(Config.Spec);
 
     private static string? DataRoot => Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
 
@@ -45,7 +43,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         Config.Dataset.Path is null ? "" : "; to name the folder of the images that it was trained on, use --dataset";
 
     /// <summary>Opens the checkpoint that a command or <paramref name="name"/> names, and calls <paramref name="use"/>. Downloads or recomputes it first, if necessary.</summary>
-    /// <param name="refuseLoop">Returns the error for the checkpoint of a loop. Null if the command takes those too.</param>
+    /// <param name="required">Null if the command takes the checkpoints of both ways.</param>
     public static async Task<ExitCode> UseAsync(
         ParseResult arguments,
         Terminal terminal,
@@ -53,7 +51,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         CancellationToken cancel,
         string? name = null,
         bool onlyWeights = false,
-        Func<CommandException>? refuseLoop = null
+        RequiredWay? required = null
     )
     {
         var temporary = Path.Combine(Path.GetTempPath(), $"divco-{Guid.NewGuid():N}");
@@ -64,7 +62,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 temporary,
                 arguments,
                 terminal,
-                refuseLoop,
+                required,
                 cancel
             );
             var (folder, sweep, listed, reads) = place;
@@ -72,11 +70,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 () =>
                 {
                     var checkpoint = Open(folder, sweep, onlyWeights);
-                    if (refuseLoop is not null && checkpoint.Config.Step is not null)
-                    {
-                        throw refuseLoop();
-                    }
-
+                    required?.Check(TrainingWay.Of(checkpoint.Config.Spec));
                     if (listed is not null && checkpoint.Manifest.StateSha256 != listed.StateSha256)
                     {
                         throw new CommandException(
@@ -110,7 +104,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <exception cref="CommandException">They wouldn't give the trial's metrics.</exception>
     public void RequireValidatedWeights(ParseResult arguments)
     {
-        var mismatch = Config.Step is null ? null : PythonCheckpoint.FindMismatch(Folder, Manifest);
+        var mismatch = Half.FindMismatch(Folder, Manifest);
         if (mismatch is not null && !arguments.GetValue(Arguments.Inexact))
         {
             throw new CommandException(
@@ -218,8 +212,10 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     public OfflineCheckpoint LocateCode(bool trustsCode)
     {
         var stored = DownloadedReads ?? Sweep ?? SweepFolder.Containing(Folder);
-        var bundle = SweepTrust.RequireStep(Trial!, stored, Folder, trustsCode);
-        return this with { Config = Config with { Step = Config.Step! with { File = bundle, Sweep = stored } } };
+        return this with
+        {
+            Config = Half.LocateCode(Config, stored, () => SweepTrust.RequireStep(Trial!, stored, Folder, trustsCode)),
+        };
     }
 
     /// <summary>Returns this checkpoint with the path at which its image folder is now.</summary>
@@ -235,22 +231,20 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     /// <param name="given">The folder that the user named. Null to look in the places that the sweep knows.</param>
     public static TrainingConfig LocateImages(TrainingConfig config, SweepFolder sweep, string? sha256, string? given)
     {
-        if (given is not null && config.Dataset.Path is null)
+        if (config.Dataset.Path is not { } recorded)
         {
-            throw new CommandException(
-                ExitCode.Usage,
-                $"--dataset {given}: only for image folders, but the trial was trained on {config.Dataset.Name}; remove the option"
-            );
+            return given is null
+                ? config
+                : throw new CommandException(
+                    ExitCode.Usage,
+                    $"--dataset {given}: only for image folders, but the trial was trained on {config.Dataset.Name}; remove the option"
+                );
         }
 
         var path = given is null
             ? new DatasetPlaces(sweep).Locate(DatasetRequest.For(config, Split.Train, DataRoot), sha256)
             : Path.GetFullPath(given);
-        if (
-            given is null
-            && UploadName.Split(config.Dataset.Path ?? "") is (var origin, not null)
-            && !ImageFolder.Exists(path!)
-        )
+        if (given is null && UploadName.Split(recorded) is (var origin, not null) && !ImageFolder.Exists(path!))
         {
             path = origin; // the upload is on the cluster, but this may be the machine that sent it
         }
@@ -267,7 +261,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
     {
         try
         {
-            var training = DatasetCatalog.Open(Manifest.KeepReader(Config), Split.Train, DataRoot);
+            var training = BuiltInHalf.OpenImages(Manifest.KeepReader(Config), Split.Train);
             var place = Config.Dataset.Path ?? training.Name;
             if (
                 training is LabelledImages { ClassNames: var classes }
@@ -287,22 +281,13 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
                 );
             }
 
-            return split == Split.Train
-                ? training
-                : DatasetCatalog.Open(Manifest.KeepReader(Config), Split.Test, DataRoot);
+            return split == Split.Train ? training : BuiltInHalf.OpenImages(Manifest.KeepReader(Config), Split.Test);
         }
         catch (DatasetException e) when (!e.IsWithoutTestImages)
         {
             throw new CommandException(ExitCode.Failed, (e.Message.TrimEnd('.') + Advice).Split('\n'));
         }
     }
-
-    /// <exception cref="CheckpointException">The file has changed since it was verified.</exception>
-    public TrainingSnapshot LoadWeights() => CheckpointFolder.LoadWeights(Folder, Manifest);
-
-    /// <exception cref="CheckpointException">The weights don't fit the networks.</exception>
-    public TrainedModel CreateModel(Dataset dataset, ComputeDevice device) =>
-        new(Config, dataset, LoadWeights(), Folder, device);
 
     /// <summary>
     /// Returns the folder of the checkpoint that the user named. If the checkpoint is on a cluster, downloads it to <paramref name="temporary"/>.
@@ -312,7 +297,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         string temporary,
         ParseResult arguments,
         Terminal terminal,
-        Func<CommandException>? refuseLoop,
+        RequiredWay? required,
         CancellationToken cancel
     )
     {
@@ -342,9 +327,9 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
 
         // Refuse before a long download or recomputation.
         var sweep = await connection.GetSweepAsync(address.Sweep, cancellationToken: cancel);
-        if (refuseLoop is not null && sweep.Spec is { } spec && TrainingWay.Of(spec) == TrainingWay.Python)
+        if (sweep.Spec is { } spec)
         {
-            throw refuseLoop();
+            required?.Check(TrainingWay.Of(spec));
         }
 
         if (await AnyStep.FindUnsavedAsync(connection, address, arguments, terminal, cancel) is var (trial, step))

@@ -12,7 +12,7 @@ using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
+using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -193,16 +193,14 @@ internal sealed class OfflineTrial(
     public TrainingConfig Locate(TrialSpec spec, CheckpointManifest? trained)
     {
         spec = SweepCall.Locate(Folder, spec);
-        var config = TrainingConfig.Parse(spec, locate: _ => "");
-        if (spec.HasModule)
-        {
-            var sweep = connection.Folder is null ? new(_downloads) : Folder;
-            var bundle = SweepTrust.RequireStep(spec, sweep, sweep.Root, arguments.GetValue(Arguments.TrustCode));
-            config = config with { Step = config.Step! with { File = bundle, Sweep = sweep } };
-        }
-
+        var sweep = connection.Folder is null ? new(_downloads) : Folder;
+        var parsed = TrainingConfig.Parse(spec, locate: _ => "");
+        var trustsCode = arguments.GetValue(Arguments.TrustCode);
+        var config = TrainingHalf.Of(spec).LocateCode(parsed, sweep, RequireBundle);
         var given = arguments.GetValue(Arguments.Dataset);
         return OfflineCheckpoint.LocateImages(config, Folder, trained?.DatasetSha256, given);
+
+        string RequireBundle() => SweepTrust.RequireStep(spec, sweep, sweep.Root, trustsCode);
     }
 
     /// <summary>Returns the training data. Null if the trial's step has its own Dataset.</summary>
@@ -216,15 +214,15 @@ internal sealed class OfflineTrial(
         Action<string> differs
     )
     {
-        if (spec.HasModule)
+        var dataset = await Computation.RunAsync(
+            () => TrainingHalf.Of(spec).OpenTrainingImages(trained?.KeepReader(config) ?? config),
+            cancel
+        );
+        if (dataset is null)
         {
             return null;
         }
 
-        var dataset = await Computation.RunAsync(
-            () => DatasetCatalog.Open(trained?.KeepReader(config) ?? config, Split.Train, DataRoot),
-            cancel
-        );
         var hasChanged = trained is null
             ? await IsOtherThanRecordedAsync()
             : Recomputation.HasOtherData(trained, dataset.Describe());

@@ -7,14 +7,13 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;
 using DivCo.Formats;
 using DivCo.Images;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Evaluation;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Trials;
 
 /// <summary>A trial that trains on a real device. Its networks and optimizer state (the replica) stay in memory when other workers join or leave.</summary>
-internal abstract class DeviceTrial<TReplica>(
+internal abstract class DeviceTrial(
     WorkerTicket ticket,
     LocalDevice owner,
     ServerOptions options,
@@ -23,12 +22,9 @@ internal abstract class DeviceTrial<TReplica>(
     TimeProvider time,
     ILogger log
 ) : WorkerTrial(ticket, hub, grains, time, log)
-    where TReplica : Replica
 {
     /// <summary>Time that the worker waits for the trial's grain to record a failure.</summary>
     private static readonly TimeSpan _reportDeadline = TimeSpan.FromSeconds(5);
-
-    private static readonly TimeSpan _roomPeriod = TimeSpan.FromSeconds(10);
 
     /// <summary>The skips that this worker has reported. A lost peer ends its sender, which may not have delivered all of them.</summary>
     private IReadOnlyList<TrialSkip> _skips = [];
@@ -40,20 +36,14 @@ internal abstract class DeviceTrial<TReplica>(
         ticket.GetClaim(options)
     );
 
-    private volatile bool _isPreloading = true;
+    private readonly StartingPoint _start = new(ticket, options, time, log);
+    private readonly RoomGauge _room = new(time);
 
-    /// <summary>Null unless a <see cref="BuildCheck"/> is recomputing steps.</summary>
-    private volatile Recomputing? _recomputing;
+    private volatile bool _isPreloading = true;
 
     /// <summary>Null while the worker doesn't train.</summary>
     private volatile StepFlag? _stepFlag;
     private volatile bool _awaitsExplanation;
-
-    /// <inheritdoc cref="QuorumReport.Room"/>
-    private volatile int _room;
-
-    /// <summary>Timestamp of the last measurement of the room. Null if this quorum has none.</summary>
-    private long? _roomMeasuredAt;
 
     public override bool IsPreloading => _isPreloading;
 
@@ -61,17 +51,19 @@ internal abstract class DeviceTrial<TReplica>(
 
     public override bool IsInStep => _stepFlag?.IsInStep == true;
 
-    public override int? Room => _roomMeasuredAt is null ? null : _room;
+    public override int? Room => _room.Workers;
 
     public override string? Warning =>
         FindWarnings().ToList() is [_, ..] warnings ? string.Join("; it ", warnings) : null;
 
     public override long Updates => Replica?.Updates ?? 0;
 
-    public override string? Reading => _recomputing?.Describe(Time);
+    public override string? Reading => _start.Progress;
 
     /// <summary>Null until an action needs it, and after a failure.</summary>
-    protected TReplica? Replica { get; private set; }
+    protected Replica? Replica { get; private set; }
+
+    protected override bool HasWholeState => Replica?.HasWholeState != false;
 
     protected LocalDevice Owner => owner;
 
@@ -160,10 +152,10 @@ internal abstract class DeviceTrial<TReplica>(
             Report = report =>
             {
                 reports.EnqueueStep(report);
-                MeasureRoom();
-                if (report.Step == Ticket.Trial.Steps && MetricNames.WarnOfNoGradient(report.Metrics) is { } warning)
+                _room.Measure(replica, Resources);
+                if (report.Step == Ticket.Trial.Steps && MetricWarnings.FindNoGradient(report.Metrics) is { } warning)
                 {
-                    Grain.ReportWarning(warning).Ignore();
+                    Warn(warning);
                 }
             },
             StartMeasured = Ticket.Trial.HasOrigin ? reports.EnqueueStep : null,
@@ -186,10 +178,10 @@ internal abstract class DeviceTrial<TReplica>(
                 ? TimeSpan.Zero
                 : TimeSpan.FromMinutes(2 * options.Settings.RecoveryMinutes),
         };
-        _roomMeasuredAt = null;
+        _room.Reset();
         if (communicator.Rank == 0)
         {
-            MeasureRoom(); // the first report may be far away
+            _room.Measure(replica, Resources); // the first report may be far away
         }
 
         _stepFlag = run.StepFlag;
@@ -223,48 +215,21 @@ internal abstract class DeviceTrial<TReplica>(
 
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure)
     {
-        // The test of a module can miss a lack, such as a file that only real images need.
-        if (failure is EvaluationException { InnerException: ChildException { IsMissing: true } })
+        if (SharedFailures.FindUnfitness(failure) is { } unfitness)
         {
-            ReportLack(failure.Message);
+            ReportLack(unfitness.Lack!, unfitness.IsFailedUpgrade);
         }
 
-        if (failure is TrainingConfigException { IsFailedUpgrade: true })
-        {
-            ReportLack(failure.Message, isFailedUpgrade: true);
-        }
-
-        if (Fitness?.Lack is { } lack)
-        {
-            return (QuorumExit.Interrupted, lack);
-        }
-
-        switch (failure)
-        {
-            case TrainingConfigException { InnerException: not (IOException or UnauthorizedAccessException) }:
-                return (QuorumExit.Refused, failure.Message);
-            case DivergedException:
-                return (QuorumExit.Diverged, failure.Message);
-            case StoredFileException:
-                return (QuorumExit.Failed, failure.Message);
-            case EvaluationException:
-                return (QuorumExit.Refused, $"evaluation: {failure.Message}");
-        }
-
-        return ClassifyFault(failure);
+        return Fitness?.Lack is { } lack
+            ? (QuorumExit.Interrupted, lack)
+            : SharedFailures.Classify(failure) ?? ClassifyFault(failure);
     }
 
     /// <summary>Like <see cref="Classify"/>, for a failure that the trial's settings and files don't explain.</summary>
     protected abstract (QuorumExit Exit, string Reason) ClassifyFault(Exception failure);
 
     /// <param name="trial">The settings from which <paramref name="config"/> was read.</param>
-    protected abstract TReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel);
-
-    /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
-    protected virtual void CheckMemory(TrainingConfig config, int workers) { }
-
-    /// <summary>Returns the main memory that another worker of this trial would take.</summary>
-    protected abstract long EstimateHostBytes(TReplica replica);
+    protected abstract Replica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel);
 
     /// <summary>Records what this machine lacks. The trial then leaves this server, and tries others.</summary>
     protected void ReportLack(string lack, bool isFailedUpgrade = false)
@@ -318,12 +283,13 @@ internal abstract class DeviceTrial<TReplica>(
     protected void SaveAlone(uint epoch)
     {
         var perStep = TaskKinds.UpdatesPerStep(Ticket.Trial);
-        if (IsSavedByOthers((int)((Updates + perStep - 1) / perStep), epoch))
+        var step = (int)((Updates + perStep - 1) / perStep);
+        if (SavingTurn.IsTakenByOthers(_checkpoints, step, epoch, Assignment!.Rank, Time))
         {
             return;
         }
 
-        var self = Assignment!.Member;
+        var self = Assignment.Member;
         var quorum = new Quorum(Ticket.TrialId, epoch, [self.Id], [self.Exchange]);
         using var alone = new ExchangeHub().Join(quorum, 0, ExchangeTimeouts.Default, CancellationToken.None);
 
@@ -352,32 +318,10 @@ internal abstract class DeviceTrial<TReplica>(
             Output = Output,
             RecoveryInterval = TimeSpan.FromMinutes(options.Settings.RecoveryMinutes),
             ExplanationTime = TimeSpan.FromMinutes(Math.Min(1, options.Patience.TotalMinutes / 5)),
-            StartFromSource = () => StartFromSource(Replica!),
+            StartFromSource = () => _start.StartFromSource(Replica!, Warn),
             StopRequested = () => false,
             EndsAfter = Ticket.PauseStep ?? options.StopAfterStep,
         };
-
-    /// <summary>
-    /// Returns true if the folder has this checkpoint or a newer one. If all workers of a trial shut down at once, one of them should write it, and
-    /// not all of them over the same network. So lower ranks go first, and a worker waits up to ten seconds for another one that has begun.
-    /// </summary>
-    private bool IsSavedByOthers(int step, uint epoch)
-    {
-        var turn = TimeSpan.FromMilliseconds(250) * Math.Clamp(Assignment!.Rank, 0, 8);
-        var start = Time.GetTimestamp();
-        while (!_checkpoints.HasReached(step, epoch))
-        {
-            var patience = _checkpoints.HasBegun(step, epoch) ? TimeSpan.FromSeconds(10) : turn;
-            if (Time.GetElapsedTime(start) >= patience)
-            {
-                return false;
-            }
-
-            Task.Delay(TimeSpan.FromMilliseconds(50), Time).GetAwaiter().GetResult();
-        }
-
-        return true;
-    }
 
     /// <summary>Marks a kept checkpoint as inexact in its report. A trial without further steps saves none that could say so.</summary>
     private static WrittenCheckpoint MarkIfKept(WrittenCheckpoint checkpoint) =>
@@ -388,20 +332,15 @@ internal abstract class DeviceTrial<TReplica>(
                 Manifest = checkpoint.Manifest with { Inexact = true },
             };
 
-    private void MeasureRoom()
+    /// <summary>Throws if this machine can't hold the replicas of so many workers.</summary>
+    private void CheckMemory(TrainingConfig config, int workers)
     {
-        if (!WorkerCount.IsRange(Resources) || (_roomMeasuredAt is { } last && Time.GetElapsedTime(last) < _roomPeriod))
-        {
-            return;
-        }
-
-        // Leave half of it for copies of the state, and for other trials that grow at the same moment.
-        var workers = HostMemory.MeasureFreeBytes() / 2 / Math.Max(1, EstimateHostBytes(Replica!));
-        _room = (int)Math.Min(workers, SweepLimits.MaxWorkers);
-        _roomMeasuredAt = Time.GetTimestamp();
+        var gpuBytes = options.Devices.Max(slot => slot.Gpu?.MemoryBytes);
+        TrainingHalf.Of(Ticket.Trial).CheckMemory(config, gpuBytes, workers);
+        Replica?.CheckMemory(workers, WorkerCount.IsRange(Resources) ? null : Assignment?.Members.Count);
     }
 
-    private DeviceExit Receive(TReplica replica, QuorumSource source, uint epoch, CancellationToken abort)
+    private DeviceExit Receive(Replica replica, QuorumSource source, uint epoch, CancellationToken abort)
     {
         var member = source.Member!;
         using var state = Hub.FetchState(
@@ -430,14 +369,14 @@ internal abstract class DeviceTrial<TReplica>(
         return new DeviceExit(QuorumExit.Received, Held, $"received {source}");
     }
 
-    private DeviceExit Load(TReplica replica, QuorumSource source, uint epoch, CancellationToken abort)
+    private DeviceExit Load(Replica replica, QuorumSource source, uint epoch, CancellationToken abort)
     {
         var here = Assignment!.Members.Count(member => member.Silo == options.Name);
         CheckMemory(replica.Config, here);
 
         if (source.Checkpoint is null && Ticket.Trial.HasOrigin)
         {
-            StartFromSource(replica);
+            _start.StartFromSource(replica, Warn);
         }
         else if (source.Checkpoint is null && (replica.Updates > 0 || !HasWholeState))
         {
@@ -461,10 +400,10 @@ internal abstract class DeviceTrial<TReplica>(
     }
 
     /// <summary>Returns the hash of the loaded state.</summary>
-    private string LoadCheckpoint(TReplica replica, string name, CancellationToken abort)
+    private string LoadCheckpoint(Replica replica, string name, CancellationToken abort)
     {
         var checkpoint = _checkpoints.Find(name, Ticket.TrialHash);
-        var doubt = CheckBuild(replica, checkpoint, abort);
+        var doubt = _start.CheckBuild(replica, _checkpoints, checkpoint, () => Held = null, Warn, abort);
         if (doubt is not null && !Latest.Inexact)
         {
             throw BuildCheck.CreateRefusal(checkpoint.Manifest, doubt);
@@ -473,61 +412,9 @@ internal abstract class DeviceTrial<TReplica>(
         return replica.Load(_checkpoints, name, Ticket.TrialHash, Latest.Inexact, isUnproven: doubt is not null);
     }
 
-    /// <inheritdoc cref="BuildCheck.FindDoubt"/>
-    private string? CheckBuild(TReplica replica, WrittenCheckpoint checkpoint, CancellationToken abort)
-    {
-        var began = Time.GetTimestamp();
-        var check = new BuildCheck(replica, _checkpoints, Ticket.TrialHash, abort)
-        {
-            StartFromSource = () => StartFromSource(replica),
-            Recomputing = (from, to) =>
-            {
-                Held = null;
-                _recomputing = from < to ? new(from, to, began) : _recomputing;
-            },
-        };
-        try
-        {
-            var doubt = check.FindDoubt(checkpoint);
-            if (doubt is null && _recomputing is { } done)
-            {
-                Log.LogInformation(
-                    "{Trial}: this build has recomputed the steps from {From} to {To} of another build, and got the same bits",
-                    Ticket.TrialId,
-                    done.From,
-                    done.To
-                );
-            }
+    private void Warn(string warning) => Grain.ReportWarning(warning).Ignore();
 
-            return doubt;
-        }
-        finally
-        {
-            _recomputing = null;
-        }
-    }
-
-    private void StartFromSource(TReplica replica)
-    {
-        var sweep = options.GetSweepFolder(TrialId.Parse(Ticket.TrialId).Sweep);
-        var origin = Ticket.Trial.Origin;
-        try
-        {
-            var folder = sweep.GetSource(origin);
-            sweep.CheckLinks(folder);
-            var taken = replica.StartFrom(folder, origin);
-            Log.LogInformation("{Trial} {Taken}", Ticket.TrialId, taken);
-            Grain.ReportWarning(taken).Ignore();
-        }
-        catch (CheckpointException e) when (e.Fault != CheckpointFault.Storage)
-        {
-            throw new TrainingConfigException(
-                $"the checkpoint that this trial starts from can't be used: {e.Message}; restore it, or start a new trial from another one"
-            );
-        }
-    }
-
-    private TReplica GetOrCreateReplica(CancellationToken cancel)
+    private Replica GetOrCreateReplica(CancellationToken cancel)
     {
         if (Fitness?.Lack is { } lack)
         {
@@ -538,22 +425,7 @@ internal abstract class DeviceTrial<TReplica>(
         {
             if (Replica is null)
             {
-                var sweep = TrialId.Parse(Ticket.TrialId).Sweep;
-                var trial = SweepCall.Locate(options.GetSweepFolder(sweep), Ticket.Trial);
-                if (options.CheckCode(new() { Trial = trial }) is [var refusal, ..])
-                {
-                    throw ChildException.Missing($"{refusal}");
-                }
-
-                if (
-                    options.Trust.FindRefusal(CodeInput.List(new() { Trial = trial, Resources = Ticket.Resources })) is
-                    { } distrust
-                )
-                {
-                    throw ChildException.Missing(distrust);
-                }
-
-                var config = TrainingConfig.Parse(trial, value => options.LocateUpload(sweep, value));
+                var (trial, config) = TrustedTrial.Read(Ticket, options);
                 CheckMemory(config, workers: 1);
                 Replica = CreateReplica(trial, config, cancel);
             }
@@ -569,13 +441,5 @@ internal abstract class DeviceTrial<TReplica>(
             ReportLack(e.Message);
             throw;
         }
-    }
-
-    /// <param name="Began">A timestamp.</param>
-    private sealed record Recomputing(int From, int To, long Began)
-    {
-        /// <summary>The trial waits for as long as this text changes. <see cref="StallWatch"/> ends a step that hangs.</summary>
-        public string Describe(TimeProvider time) =>
-            $"recomputes the steps from {From} to {To}, which another build has trained; {(int)time.GetElapsedTime(Began).TotalMinutes} min so far";
     }
 }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DivCo.Api.V1;
 using DivCo.Children;
 using DivCo.Cluster.Options;
@@ -6,9 +5,8 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Engine.Training;
 using DivCo.Formats;
-using DivCo.Loops;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Trials;
 
@@ -23,7 +21,7 @@ internal sealed class PythonTrial(
     TimeProvider time,
     ILogger<PythonTrial> log,
     TrialSpaces? spaces = null
-) : DeviceTrial<PythonReplica>(ticket, owner, options, hub, grains, time, log)
+) : DeviceTrial(ticket, owner, options, hub, grains, time, log)
 {
     /// <summary>Kills the present child. It has no timer, so it needn't be disposed.</summary>
     private readonly CancellationTokenSource _kill = new();
@@ -74,7 +72,7 @@ internal sealed class PythonTrial(
             return false;
         }
 
-        _hang = $"the module's Python process on {Place} hung: it made no progress for {limit.TotalSeconds:0} s";
+        _hang = $"the loop's Python process on {Place} hung: it made no progress for {limit.TotalSeconds:0} s";
         _ = _kill.CancelAsync();
         return true;
     }
@@ -104,9 +102,7 @@ internal sealed class PythonTrial(
     protected override (QuorumExit Exit, string Reason) Classify(Exception failure) =>
         _exhaustion is { } exhaustion ? (QuorumExit.Refused, exhaustion.Reason) : base.Classify(failure);
 
-    protected override bool HasWholeState => Replica?.HasWholeState != false;
-
-    protected override PythonReplica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
+    protected override Replica CreateReplica(TrialSpec trial, TrainingConfig config, CancellationToken cancel)
     {
         // The child of Preload was killed.
         if ((_hang ?? _exhaustion?.Reason) is { } cause)
@@ -114,45 +110,37 @@ internal sealed class PythonTrial(
             throw new ChildException(ChildFault.Crash, cause);
         }
 
-        var sweep = Options.Layout.GetSweep(TrialId.Parse(Ticket.TrialId).Sweep);
+        var id = TrialId.Parse(Ticket.TrialId);
         var host = CreateHost() with
         {
             Gpu = Owner.Gpu?.Id,
             DataloaderWorkers = ChildHost.ReadDataloaderWorkers(Resources),
-            Printed = line => trialLog.WriteOutput(TrialId.Parse(Ticket.TrialId), line),
+            Printed = line => trialLog.WriteOutput(id, line),
             Alerted = warning => Deliver(Grain.ReportWarning(warning)),
             FoundCarriedState = warning => Deliver(Grain.ReportCarriedState(warning)),
             Warned = warning => Deliver(Grain.ReportWarning(warning)),
-            FoundReads = reads => SaveReads(() => PythonStepInputs.ShareLate(reads, sweep, Ticket.GetClaim(Options))),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Copies = _copies,
             StepCounts = FindStepCounts(config),
         };
-        config = config with { Step = config.Step! with { Sweep = sweep, Trust = Options.Trust } };
-        var replica = new PythonReplica(config, host, _dismissed);
-        try
+        var worker = new LoopWorker(id, Options.Layout.GetSweep(id.Sweep), Ticket.GetClaim(Options), Time, Log)
         {
-            WarnOfLibraries(replica, sweep);
-            ShareInputs(replica, sweep);
-        }
-        catch
-        {
-            replica.Dispose();
-            throw;
-        }
-
-        Fitness = new() { Versions = replica.Versions };
-        foreach (var line in replica.Summary)
+            Trust = Options.Trust,
+            IsShared = Options.IsShared,
+        };
+        var loop = LoopHalf.OpenReplica(config, host, worker, _dismissed);
+        Fitness = new() { Versions = loop.Versions };
+        foreach (var line in loop.Summary)
         {
             Log.LogInformation("{Trial}: {Line}", Ticket.TrialId, line);
         }
 
-        foreach (var line in replica.Warnings)
+        foreach (var line in loop.Warnings)
         {
             Log.LogWarning("{Trial}: {Line}", Ticket.TrialId, line);
         }
 
-        return replica;
+        return loop.Replica;
     }
 
     /// <summary>Returns a path that no other training or code has. Null for a sweep without an identity.</summary>
@@ -222,20 +210,6 @@ internal sealed class PythonTrial(
         return base.CreateRun(communicator) with { Route = route };
     }
 
-    protected override void CheckMemory(TrainingConfig config, int workers)
-    {
-        if (Replica is { } replica)
-        {
-            var memory = replica.Memory with
-            {
-                AllWorkers = WorkerCount.IsRange(Resources) ? null : Assignment?.Members.Count,
-            };
-            memory.ThrowIfAbove(HostMemory.JobBytes, workers);
-        }
-    }
-
-    protected override long EstimateHostBytes(PythonReplica replica) => replica.PeakChildBytes;
-
     protected override (QuorumExit Exit, string Reason) ClassifyFault(Exception failure)
     {
         if (_hang is { } hang)
@@ -303,48 +277,6 @@ internal sealed class PythonTrial(
             MeasuredStep = (failure as ChildException)?.MeasuredStep,
             HasEnded = failure is ChildException { Fault: ChildFault.Crash or ChildFault.Device },
         };
-
-    private void WarnOfLibraries(PythonReplica replica, SweepFolder sweep)
-    {
-        if (
-            Options.IsShared
-            && SweepCall.Read(sweep)?.Step is { } submitted
-            && replica.CompareLibraries(submitted) is [_, ..] differences
-        )
-        {
-            Deliver(
-                Grain.ReportWarning(
-                    $"trains with other libraries than its submitter has: {string.Join(", ", differences)}; to choose others, set {ClusterFields.Python} or {ClusterFields.Groups}"
-                )
-            );
-        }
-    }
-
-    /// <summary>Throws if the replica's inputs aren't those of the sweep's start.</summary>
-    private void ShareInputs(PythonReplica replica, SweepFolder sweep)
-    {
-        // A call that continues a sweep starts new servers, perhaps after it has copied the files.
-        using var server = Process.GetCurrentProcess();
-        var trial = TrialId.Parse(Ticket.TrialId).Index;
-        SaveReads(() =>
-        {
-            DateTimeOffset[] starts = [server.StartTime, File.GetLastWriteTimeUtc(sweep.SpecPath)];
-            PythonStepInputs.Share(replica, trial, Ticket.GetClaim(Options), starts.Max(), Time.GetUtcNow());
-        });
-    }
-
-    private void SaveReads(Action save)
-    {
-        try
-        {
-            save();
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            // The training waits for a full or lost disk by itself, and the next child saves them.
-            Log.LogWarning("{Trial}: can't save which files it has read: {Cause}", Ticket.TrialId, e.Message);
-        }
-    }
 
     private void ReportRouteFault(string cause)
     {

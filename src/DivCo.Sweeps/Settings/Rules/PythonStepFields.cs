@@ -15,6 +15,13 @@ public static class PythonStepFields
     public const string DataAdvice =
         "give your loop a DataLoader, for example of torchvision.datasets.ImageFolder; see docs/datasets.md";
 
+    internal const string StartAdvice =
+        "to start from trained weights, call load_state_dict in main, as docs/reuse.md shows";
+
+    internal const string ClipAdvice = "call clip_grad_norm_ in your train_step";
+
+    internal const string AccumulationAdvice = "with all but the last backward() inside divco.no_sync()";
+
     /// <summary>The groups in which the user chooses the names.</summary>
     private static readonly string[] _namedGroups = [OptimizerFields.Named, ArgumentValue.Group];
 
@@ -53,6 +60,14 @@ public static class PythonStepFields
     public static bool HasMeaning(string path) =>
         _fields.Contains(path.Split('.')[0]) || (ParameterPath.Find(path) is not null && IsShared(path));
 
+    /// <summary>Returns the error for a searched name that both the loop and divco have.</summary>
+    public static Violation DescribeAmbiguity(string name) =>
+        new(
+            $"parameters.{name}",
+            $"is both an argument of the loop and a setting of divco; to search the argument, write {ArgumentValue.Group}.{name}. "
+                + $"To search the setting, also give {ArgumentValue.Group}.{name} a value"
+        );
+
     /// <summary>Returns true if a field means the same with and without an own step.</summary>
     internal static bool IsShared(string path) => _fields.Contains(path) || _groups.Contains(path.Split('.')[0]);
 
@@ -61,12 +76,11 @@ public static class PythonStepFields
     {
         var fix = path.Split('.') switch
         {
-            ["start_from" or "origin"] =>
-                "to start from trained weights, call load_state_dict in main, as docs/reuse.md shows",
+            ["start_from" or "origin"] => StartAdvice,
             ["dataset", _] or ["model", "image_size" or "channels" or "input_channels"] => DataAdvice,
             ["evaluation" or "metrics", ..] =>
                 "compute the metrics in the function validate of your loop, for example with torchmetrics, and return them",
-            [.., "max_grad_norm"] => "call clip_grad_norm_ in your loop",
+            [.., "max_grad_norm"] => ClipAdvice,
             [.., "ema_decay"] => "keep an average in your loop, such as torch.optim.swa_utils.AveragedModel",
             _ => $"to set or search a value of your own code, give main an argument, such as {path.Split('.')[^1]}",
         };
