@@ -88,6 +88,13 @@ internal static class Program
                 .Hidden()
                 .WithAction(invoke, SpeedTrial.RunAsync),
             new Command(
+                "own-networks",
+                "Measure the steps of a user's TorchSharp modules on a cluster; reference: a plain TorchSharp loop."
+            )
+            {
+                BenchOptions.Repeats,
+            }.WithAction(invoke, OwnNetworkBench.RunAsync),
+            new Command(
                 "gpu-step",
                 "Measure the launches, waits and host time of a task's step on a null GPU; reference: eager PyTorch."
             )

@@ -16,6 +16,7 @@ public enum Fault
     ChangesParameter,
     Float64,
     MixesRows,
+    AssignsBuffer,
 }
 
 /// <summary>A generator with one of the mistakes that users make.</summary>
@@ -25,12 +26,14 @@ public sealed class Faulty : Module<Tensor, Tensor, Tensor>
     private readonly List<Linear> listed = [];
     private readonly Fault fault;
     private int calls;
+    private Tensor average;
 
     public Faulty(int latentDim, Fault fault)
         : base(nameof(Faulty))
     {
         this.fault = fault == Fault.ThrowsInConstructor ? throw new InvalidOperationException("no such layer") : fault;
         layer = Linear(latentDim, 32 * 32, dtype: fault == Fault.Float64 ? float64 : float32);
+        average = zeros(latentDim);
         if (fault == Fault.LayerInList)
         {
             listed.Add(Linear(latentDim, latentDim));
@@ -49,6 +52,12 @@ public sealed class Faulty : Module<Tensor, Tensor, Tensor>
 
     public override Tensor forward(Tensor z, Tensor y)
     {
+        if (fault == Fault.AssignsBuffer && training)
+        {
+            average = ((0.9 * average) + (0.1 * z.detach().mean([0]))).DetachFromDisposeScope();
+        }
+
+        z = training ? z : z + average;
         var x = layer.call(listed.Aggregate(z, (values, one) => one.call(values))).view(-1, 1, 32, 32);
         return fault switch
         {

@@ -94,3 +94,27 @@ public sealed class Spectral : Module<Tensor, Tensor, (Tensor, Tensor)>
         return ((dropout.call(features) * labels.call(y)).sum(1), features);
     }
 }
+
+/// <summary>A discriminator with a frozen batch norm, as in a pretrained trunk. It adds noise to its images after some calls.</summary>
+public sealed class Patient : Module<Tensor, Tensor, (Tensor, Tensor)>
+{
+    private readonly Linear trunk;
+    private readonly BatchNorm1d norm = BatchNorm1d(4);
+    private readonly Linear head = Linear(4, 1);
+    private readonly Tensor calls = zeros(1);
+
+    public Patient(int channels, int imageSize)
+        : base(nameof(Patient))
+    {
+        trunk = Linear(channels * imageSize * imageSize, 4);
+        RegisterComponents();
+        norm.eval();
+    }
+
+    public override (Tensor, Tensor) forward(Tensor x, Tensor y)
+    {
+        var isWarm = calls.add_(1).item<float>() > 2;
+        var features = norm.call(trunk.call((isWarm ? x + randn_like(x) : x).flatten(1)));
+        return (head.call(features), features);
+    }
+}

@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Client;
+using DivCo.Formats;
 using DivCo.Submit;
 using Grpc.Core;
 
@@ -59,6 +60,30 @@ public sealed class OwnNetworkTests
                 File.ReadAllBytes(Path.Combine(scenario.Folder, "by-command", name)),
                 File.ReadAllBytes(Path.Combine(export.Path, name))
             )
+        );
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_program_sends_the_images_that_the_cluster_does_not_read_itself()
+    {
+        await using var scenario = new Scenario();
+        var token = AccessToken.Create(new byte[32]);
+        var tokens = scenario.Write("tokens", AccessToken.CreateLine("vera", AccessRole.Submitter, token));
+        var server = await scenario.Server("only", options: ["--networks", CopyNetworks(scenario), "--tokens", tokens]);
+        WritePairs(Path.Combine(scenario.Folder, "pairs", "train"));
+        var file = scenario.Write("pairs.yaml", Describe(Pairs, workers: "1"));
+
+        // A server only reads the folders of the user who runs it.
+        using var owner = new ClusterClient(server.Address);
+        using var guest = new ClusterClient(server.Address, new Credentials(Authority: null, token));
+        var read = await owner.SubmitFileAsync("read", file, cancellationToken: Cancel);
+        var sent = await guest.SubmitFileAsync("sent", file, cancellationToken: Cancel);
+        Assert.Equal(Path.Combine(scenario.Folder, "pairs"), read.Spec.Trial.Dataset.Path);
+        Assert.Contains("sha256", sent.Spec.Trial.Dataset.Path, StringComparison.Ordinal);
+        Assert.Equal(
+            (await scenario.Sweep("read").WaitForSuccess()).Status.Trials[0].Checkpoint.WeightsSha256,
+            (await scenario.Sweep("sent").WaitForSuccess()).Status.Trials[0].Checkpoint.WeightsSha256
         );
     }
 

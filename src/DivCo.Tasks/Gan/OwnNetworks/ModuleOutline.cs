@@ -21,6 +21,6 @@ internal sealed record ModuleOutline
     /// <inheritdoc cref="Alternating.INetwork.MixesRows"/>
     public required bool MixesRows { get; init; }
 
-    /// <summary>True if a call draws random numbers, in training or in evaluation.</summary>
+    /// <summary>True if a call may draw random numbers, in training or in evaluation.</summary>
     public required bool HasNoise { get; init; }
 }

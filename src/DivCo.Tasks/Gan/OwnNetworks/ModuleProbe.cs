@@ -53,6 +53,14 @@ internal sealed class ModuleProbe
         Func<TensorSpec, TensorSpec> complete
     ) => new(tensors.Select(one => complete(new(one.Key, one.Value.shape, InitialValue.Constant(0)))));
 
+    private static void Freeze(ModuleInstance module)
+    {
+        foreach (var parameter in module.Parameters.Values)
+        {
+            parameter.requires_grad = false;
+        }
+    }
+
     private ModuleOutline Examine()
     {
         // 1. The tensors.
@@ -65,17 +73,21 @@ internal sealed class ModuleProbe
         var (values, conditions) = CreateInputs(secondRow: 1);
         Tensor[] results = [];
         var hasNoise = SeededNoise.IsDrawnBy(() => results = _module.Call(values.requires_grad_(), conditions));
+        hasNoise |= HasCounter();
         var reached = ListReached(results);
         RequireRegistered();
         RequireRepeatable();
         var mixesRows = _module.HasBatchNorm || DependsOnOtherRow();
         RequireNegativeResults();
 
-        // 3. A call in evaluation mode, which only a generator gets.
-        _module.Evaluate();
-        hasNoise |=
-            IsGenerator
-            && SeededNoise.IsDrawnBy(() => _module.Call(values.narrow(0, 0, 1), conditions.narrow(0, 0, 1)));
+        // 3. Calls in evaluation mode, which only a generator gets.
+        if (IsGenerator)
+        {
+            _module.Evaluate();
+            hasNoise |= SeededNoise.IsDrawnBy(() => _module.Call(values.narrow(0, 0, 1), conditions.narrow(0, 0, 1)));
+            RequireRestorable();
+        }
+
         var outline = new ModuleOutline
         {
             Trained = CreateLayout(parameters[true], spec => spec with { IsUnused = !reached.Contains(spec.Name) }),
@@ -186,11 +198,7 @@ internal sealed class ModuleProbe
     /// <summary>Without its known parameters, nothing in a module may require a gradient. They stay frozen from here on.</summary>
     private void RequireRegistered()
     {
-        foreach (var parameter in _module.Parameters.Values)
-        {
-            parameter.requires_grad = false;
-        }
-
+        Freeze(_module);
         if (Array.Exists(Call(), result => result.requires_grad))
         {
             throw Class.Refuse(
@@ -219,6 +227,28 @@ internal sealed class ModuleProbe
             );
         }
     }
+
+    /// <summary>Checks that a new object with the same tensors draws the same images. Checkpoints, metrics and exports rely on that.</summary>
+    private void RequireRestorable()
+    {
+        using var twin = new ModuleInstance(_recipe, seed: 0, Cpu);
+        twin.Bind(_module.Parameters);
+        twin.Evaluate();
+        Freeze(twin);
+        if (!AreSame(Call()[0], new ModuleProbe(_recipe, twin).Call()[0]))
+        {
+            throw Class.Refuse(
+                "draws other images after eval() than a new object with the same state_dict(), so no checkpoint could restore it; "
+                    + "change buffers in place, as with copy_, instead of assigning a new tensor"
+            );
+        }
+    }
+
+    /// <summary>Returns true if a buffer of the user's has one number, such as a step or a probability. It may switch noise on later.</summary>
+    private bool HasCounter() =>
+        _module.Buffers.Any(one =>
+            one.Value.NumberOfElements == 1 && !one.Key.EndsWith(".num_batches_tracked", StringComparison.Ordinal)
+        );
 
     private bool DependsOnOtherRow() =>
         Call().Zip(Call(secondRow: 2)).Any(pair => !AreSame(pair.First[0], pair.Second[0]));

@@ -47,11 +47,22 @@ internal sealed class NetworkAssembly
     private sealed class Context(Dictionary<string, AssemblyFile> files) : AssemblyLoadContext("networks")
     {
         protected override Assembly? Load(AssemblyName assemblyName) =>
-            files.TryGetValue(assemblyName.Name!, out var file)
-                ? LoadFromStream(
-                    new MemoryStream(file.Image),
-                    file.Symbols is null ? null : new MemoryStream(file.Symbols)
-                )
-                : null;
+            files.TryGetValue(assemblyName.Name!, out var file) ? FindInRuntime(assemblyName) ?? Load(file) : null;
+
+        /// <summary>Returns this process's copy of a part of .NET, whose types TorchSharp also uses. Null for packages that it lacks.</summary>
+        private static Assembly? FindInRuntime(AssemblyName name)
+        {
+            try
+            {
+                return name.Name!.Split('.')[0] == "System" ? Default.LoadFromAssemblyName(name) : null;
+            }
+            catch (IOException)
+            {
+                return null;
+            }
+        }
+
+        private Assembly Load(AssemblyFile file) =>
+            LoadFromStream(new MemoryStream(file.Image), file.Symbols is null ? null : new MemoryStream(file.Symbols));
     }
 }

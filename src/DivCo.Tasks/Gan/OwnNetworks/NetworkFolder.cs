@@ -70,7 +70,7 @@ public static class NetworkFolder
             );
     }
 
-    /// <summary>Reads the folder's assemblies, except TorchSharp and .NET itself. The networks must use those of this process.</summary>
+    /// <summary>Reads the folder's assemblies, except TorchSharp. The networks must use the one of this process.</summary>
     private static List<AssemblyFile> ReadFiles((string Path, string Name) wanted)
     {
         var root = Root
@@ -81,9 +81,7 @@ public static class NetworkFolder
             );
         try
         {
-            var paths = Directory
-                .GetFiles(root, "*.dll")
-                .Where(path => Path.GetFileName(path).Split('.')[0] is not (TorchSharp or "System"));
+            var paths = Directory.GetFiles(root, "*.dll").Where(path => Path.GetFileName(path) != $"{TorchSharp}.dll");
             return [.. paths.Order(StringComparer.Ordinal).Select(AssemblyFile.Read).OfType<AssemblyFile>()];
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

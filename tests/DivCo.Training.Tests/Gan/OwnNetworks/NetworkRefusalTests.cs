@@ -34,6 +34,7 @@ public sealed class NetworkRefusalTests
     [InlineData("layer_in_list", "in a ModuleList")]
     [InlineData("system_random", "generator.layer.bias", "System.Random")]
     [InlineData("counts_calls", "keep its state in persistent buffers")]
+    [InlineData("assigns_buffer", "after eval()", "copy_")]
     [InlineData("changes_parameter", "changes its parameter generator.layer.bias")]
     [InlineData("float64", "generator.layer.weight", "use Float32")]
     public void A_module_that_would_train_wrongly_is_refused(string fault, params string[] parts)

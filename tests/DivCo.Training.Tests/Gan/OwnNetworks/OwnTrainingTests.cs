@@ -18,6 +18,7 @@ public sealed class OwnTrainingTests
     [InlineData("Painter", "Judge", "")]
     [InlineData("Skips", "Patches", """ "arguments": {"dropout": 0.5} """)]
     [InlineData("Unusual", "Spectral", Decay)]
+    [InlineData("Faulty", "Patient", """ "arguments": {"fault": "nothing"}, "shards": {"data": 2, "negatives": 2} """)]
     public void A_trial_has_one_hash_on_any_number_of_workers_and_after_a_restart(
         string generator,
         string discriminator,

@@ -1,0 +1,18 @@
+# For 'divco-bench own-networks' and 'growth': the DCGAN of tests/DivCo.TestNetworks, with the step of PlainLoop.cs.
+apiVersion: divco/v1
+kind: Sweep
+metadata: {name: own-dcgan}
+spec:
+  trial:
+    dataset: {name: modes}
+    model: {generator: Painter, discriminator: Judge, image_size: 32, channels: 1, latent_dim: 8}
+    encoder_head: none
+    arguments: {width: 4}
+    batch_size: 2
+    shards: {data: 1}
+    adversarial: bce
+    diversity_loss: divco
+    negatives: 2
+    contrast_every: 1
+    extra_code: false
+    steps: 10000
