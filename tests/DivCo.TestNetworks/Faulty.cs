@@ -17,6 +17,8 @@ public enum Fault
     Float64,
     MixesRows,
     AssignsBuffer,
+    ClipsParameter,
+    ReturnsFloat64,
 }
 
 /// <summary>A generator with one of the mistakes that users make.</summary>
@@ -57,6 +59,12 @@ public sealed class Faulty : Module<Tensor, Tensor, Tensor>
             average = ((0.9 * average) + (0.1 * z.detach().mean([0]))).DetachFromDisposeScope();
         }
 
+        if (fault == Fault.ClipsParameter)
+        {
+            using var _ = no_grad();
+            layer.weight.clamp_(-1, 1);
+        }
+
         z = training ? z : z + average;
         var x = layer.call(listed.Aggregate(z, (values, one) => one.call(values))).view(-1, 1, 32, 32);
         return fault switch
@@ -64,6 +72,7 @@ public sealed class Faulty : Module<Tensor, Tensor, Tensor>
             Fault.ThrowsInForward => x.view(7, 7),
             Fault.ThrowsForLargeBatches when z.shape[0] > 2 => throw new InvalidOperationException("too many rows"),
             Fault.WrongShape => x.flatten(1),
+            Fault.ReturnsFloat64 => x.tanh().to(float64),
             Fault.Sigmoid => x.sigmoid(),
             Fault.Detached => x.detach(),
             Fault.CountsCalls => (x * ++calls).tanh(),

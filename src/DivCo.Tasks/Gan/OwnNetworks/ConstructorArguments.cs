@@ -21,12 +21,12 @@ internal sealed class ConstructorArguments(NetworkClass network, TrainingConfig 
         Converters = { new JsonStringEnumConverter(JsonNamingPolicy.SnakeCaseLower, allowIntegerValues: false) },
     };
 
-    /// <summary>Returns true if the trial's argument with this name reaches a parameter of a network.</summary>
-    public static bool Reaches(NetworkClass network, string argument) =>
-        network
-            .Constructor.GetParameters()
-            .SelectMany(one => ListNames(network, one))
-            .Any(name => AreAlike(name, argument));
+    /// <summary>Returns the parameters of a network that the trial's argument with this name reaches.</summary>
+    public static IEnumerable<ParameterInfo> ListReached(NetworkClass network, string argument) =>
+        network.Constructor.GetParameters().Where(one => ListNames(network, one).Any(name => AreAlike(name, argument)));
+
+    public static bool IsWhole(ParameterInfo parameter) =>
+        Type.GetTypeCode(GetValueType(parameter)) is >= TypeCode.SByte and <= TypeCode.UInt64;
 
     /// <summary>Returns new values for all parameters.</summary>
     /// <param name="device">The value of a parameter of its type. Null to only check the others.</param>
@@ -35,6 +35,9 @@ internal sealed class ConstructorArguments(NetworkClass network, TrainingConfig 
         Array.ConvertAll(network.Constructor.GetParameters(), parameter =>
             parameter.ParameterType == typeof(TorchSharp.torch.Device) ? device : Choose(parameter)
         );
+
+    private static Type GetValueType(ParameterInfo parameter) =>
+        Nullable.GetUnderlyingType(parameter.ParameterType) ?? parameter.ParameterType;
 
     private static string[] ListNames(NetworkClass network, ParameterInfo parameter) =>
         [$"{network.Role.Name}.{parameter.Name}", parameter.Name!];
@@ -84,7 +87,7 @@ internal sealed class ConstructorArguments(NetworkClass network, TrainingConfig 
 
     private object? Convert(Value value, ParameterInfo parameter)
     {
-        var type = Nullable.GetUnderlyingType(parameter.ParameterType) ?? parameter.ParameterType;
+        var type = GetValueType(parameter);
         try
         {
             return ArgumentValue.ToJson(value).Deserialize(parameter.ParameterType, _json);

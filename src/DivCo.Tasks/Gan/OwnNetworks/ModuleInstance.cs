@@ -157,8 +157,10 @@ internal sealed class ModuleInstance : IDisposable
     private string? FindMisfit(Tensor?[] results, Tensor conditions)
     {
         var rows = conditions.shape[0];
+
+        // A trial with a lower precision gets results of that type.
         var areNumbers = Array.TrueForAll(results, result =>
-            result is { IsInvalid: false } && result.is_floating_point()
+            result is { IsInvalid: false, dtype: ScalarType.Float32 or ScalarType.BFloat16 or ScalarType.Float16 }
         );
         if (Class.Role == NetworkRole.Generator)
         {

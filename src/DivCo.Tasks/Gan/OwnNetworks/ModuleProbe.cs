@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using DivCo.Engine.Checkpoints;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
@@ -211,11 +212,14 @@ internal sealed class ModuleProbe
     /// <summary>Checks that a call leaves nothing behind that changes the next one.</summary>
     private void RequireRepeatable()
     {
+        // A clamp changes no value until the weights have grown. But autograd notices any write to a tensor that it has saved.
+        var factor = Draw(seed: 0, []).requires_grad_();
+        var watches = _module.Parameters.ToDictionary(one => one.Key, one => (factor * one.Value).sum());
         var results = Call();
-        if (FindChanged(_module.Parameters) is { } name)
+        if ((FindChanged(_module.Parameters) ?? watches.Keys.FirstOrDefault(key => HasLostInput(watches[key]))) is { } name)
         {
             throw Class.Refuse(
-                $"changes its parameter {name} in forward, as max_norm does; only the optimizer may change parameters"
+                $"changes its parameter {name} in forward, as max_norm and weight clipping do; only the optimizer may change parameters"
             );
         }
 
@@ -225,6 +229,20 @@ internal sealed class ModuleProbe
                 "returns other results for the same inputs, weights and seed; "
                     + "keep its state in persistent buffers that it changes in place, as with copy_, and draw noise with TorchSharp"
             );
+        }
+    }
+
+    /// <summary>Returns true if somebody has written to a tensor that the gradient of a result needs.</summary>
+    private static bool HasLostInput(Tensor result)
+    {
+        try
+        {
+            result.backward();
+            return false;
+        }
+        catch (ExternalException e) when (TorchError.FindOutOfMemory(e) is null)
+        {
+            return true;
         }
     }
 

@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Formats;
+using DivCo.Sweeps.Search;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 
@@ -72,13 +73,33 @@ public static class NetworkCheck
         foreach (var path in ParameterPath.In(spec).Where(ArgumentValue.IsAt))
         {
             var name = ParameterPath.NameIn(path)!;
-            if (!classes.Exists(network => ConstructorArguments.Reaches(network, name)))
+            var reached = classes.SelectMany(network => ConstructorArguments.ListReached(network, name)).ToList();
+            if (reached is [])
             {
                 throw new TrainingConfigException(
                     $"{new FieldValues(spec).FieldOf(path)}: no constructor of your networks has this parameter; they have {CountText.List(parameters, most: 20)}. "
                         + "For only one network, write generator.NAME or discriminator.NAME."
                 );
             }
+
+            // The other checks only try the ends of a range, which may be whole.
+            if (
+                reached.Exists(ConstructorArguments.IsWhole)
+                && spec.Parameters.TryGetValue(path, out var drawn)
+                && DrawsFractions(drawn)
+            )
+            {
+                throw new TrainingConfigException(
+                    $"{new FieldValues(spec).FieldOf(path)}: {drawn.Distribution} draws fractions, but your constructor takes a whole number; "
+                        + $"use {Distributions.IntUniform} or {Distributions.IntLogUniform}."
+                );
+            }
         }
+    }
+
+    private static bool DrawsFractions(ParameterSpec drawn)
+    {
+        var hasWholeSteps = drawn.Step > 0 && double.IsInteger(drawn.Step);
+        return drawn.Values.Count == 0 && !Distributions.IsWhole(drawn.Distribution) && !hasWholeSteps;
     }
 }

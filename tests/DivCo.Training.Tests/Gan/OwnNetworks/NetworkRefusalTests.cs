@@ -1,3 +1,4 @@
+using DivCo.Api.V1;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Gan;
 
@@ -36,6 +37,8 @@ public sealed class NetworkRefusalTests
     [InlineData("counts_calls", "keep its state in persistent buffers")]
     [InlineData("assigns_buffer", "after eval()", "copy_")]
     [InlineData("changes_parameter", "changes its parameter generator.layer.bias")]
+    [InlineData("clips_parameter", "changes its parameter generator.layer.weight")]
+    [InlineData("returns_float64", "returns Float64 [2, 1, 32, 32]", "expected images Float32")]
     [InlineData("float64", "generator.layer.weight", "use Float32")]
     public void A_module_that_would_train_wrongly_is_refused(string fault, params string[] parts)
     {
@@ -65,6 +68,27 @@ public sealed class NetworkRefusalTests
             ["generator", 4, 10, 1, 32, 32, (int[])[2, 3], 0.0, false, "SoftPlus", "mine"],
             Recipe(config).Arguments.Create(device: null).Select(value => value is Enum ? $"{value}" : value)
         );
+    }
+
+    [Fact]
+    public void A_range_of_fractions_is_only_refused_for_a_whole_parameter()
+    {
+        Search("dropout", "uniform");
+        Search("width", "int_uniform");
+        var error = Assert.Throws<TrainingConfigException>(() => Search("width", "uniform"));
+        Assert.Mentions(error.Message, "arguments.width", "draws fractions", "int_uniform");
+
+        static void Search(string argument, string distribution)
+        {
+            var spec = OwnTrials.Spec("Skips", "Patches");
+            spec.Parameters[$"arguments.{argument}"] = new ParameterSpec
+            {
+                Distribution = distribution,
+                Min = 0,
+                Max = 1,
+            };
+            NetworkCheck.Resolve(ResolvedSpec.Of(spec));
+        }
     }
 
     [Fact]

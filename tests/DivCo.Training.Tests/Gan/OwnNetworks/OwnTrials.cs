@@ -14,9 +14,17 @@ public static class OwnTrials
     static OwnTrials() => Environment.SetEnvironmentVariable(NetworkFolder.Variable, AppContext.BaseDirectory);
 
     /// <summary>Resolves a trial as a server does.</summary>
+    /// <inheritdoc cref="Spec"/>
+    public static TrainingConfig Config(string? generator, string? discriminator, string fields = "")
+    {
+        var resolved = NetworkCheck.Resolve(ResolvedSpec.Of(Spec(generator, discriminator, fields)));
+        return TrainingConfig.Parse(CheckedTrials.Select(resolved).First(), path => path);
+    }
+
+    /// <summary>Returns a sweep with one trial.</summary>
     /// <param name="generator">A class. Null for the built-in one.</param>
     /// <param name="fields">More fields of the trial, in JSON.</param>
-    public static TrainingConfig Config(string? generator, string? discriminator, string fields = "")
+    public static SweepSpec Spec(string? generator, string? discriminator, string fields = "")
     {
         var isPaired = generator == "Skips" || discriminator == "Patches";
         var trial = JsonParser.Default.Parse<TrialSpec>(
@@ -38,14 +46,12 @@ public static class OwnTrials
             discriminator is null ? new ModelSpec { Width = 4 } : new() { Discriminator = discriminator }
         );
         trial.MergeFrom(JsonParser.Default.Parse<TrialSpec>($"{{{fields}}}"));
-        var spec = new SweepSpec
+        return new SweepSpec
         {
             Name = "own",
             Seed = 7,
             Trial = trial,
         };
-        var resolved = NetworkCheck.Resolve(ResolvedSpec.Of(spec));
-        return TrainingConfig.Parse(CheckedTrials.Select(resolved).First(), path => path);
     }
 
     internal static ConditionedImages DataOf(TrainingConfig config) =>
