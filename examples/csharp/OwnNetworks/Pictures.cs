@@ -40,6 +40,7 @@ public static class Pictures
             onWhite,
             [Size, Size],
             mode: InterpolationMode.Bicubic,
+            align_corners: false,
             antialias: true
         );
         return (2 * resized.clamp(0, 1)) - 1;

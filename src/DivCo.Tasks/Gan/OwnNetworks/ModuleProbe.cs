@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using DivCo.Engine.Checkpoints;
+using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
