@@ -55,7 +55,8 @@ internal sealed class ModuleInstance : IDisposable
     public IReadOnlyDictionary<string, Tensor> Buffers { get; }
 
     /// <summary>True if one of its layers is TorchSharp's batch norm, in training mode.</summary>
-    public bool HasBatchNorm => _module.modules().Any(layer => layer is TorchSharp.Modules.BatchNorm { training: true });
+    public bool HasBatchNorm =>
+        _module.modules().Any(layer => layer is TorchSharp.Modules.BatchNorm { training: true });
 
     private NetworkClass Class => _recipe.Class;
 

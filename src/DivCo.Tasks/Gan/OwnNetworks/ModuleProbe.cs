@@ -217,7 +217,10 @@ internal sealed class ModuleProbe
         var factor = Draw(seed: 0, []).requires_grad_();
         var watches = _module.Parameters.ToDictionary(one => one.Key, one => (factor * one.Value).sum());
         var results = Call();
-        if ((FindChanged(_module.Parameters) ?? watches.Keys.FirstOrDefault(key => HasLostInput(watches[key]))) is { } name)
+        if (
+            (FindChanged(_module.Parameters) ?? watches.Keys.FirstOrDefault(key => HasLostInput(watches[key]))) is
+            { } name
+        )
         {
             throw Class.Refuse(
                 $"changes its parameter {name} in forward, as max_norm and weight clipping do; only the optimizer may change parameters"
