@@ -4,7 +4,6 @@ using System.Text.Json.Nodes;
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Formats;
-using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Torch;
 using Google.Protobuf.WellKnownTypes;
