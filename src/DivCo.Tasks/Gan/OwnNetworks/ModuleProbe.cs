@@ -1,4 +1,6 @@
+using System.Runtime.InteropServices;
 using DivCo.Engine.Checkpoints;
+using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
 using static TorchSharp.torch;
@@ -53,6 +55,14 @@ internal sealed class ModuleProbe
         Func<TensorSpec, TensorSpec> complete
     ) => new(tensors.Select(one => complete(new(one.Key, one.Value.shape, InitialValue.Constant(0)))));
 
+    private static void Freeze(ModuleInstance module)
+    {
+        foreach (var parameter in module.Parameters.Values)
+        {
+            parameter.requires_grad = false;
+        }
+    }
+
     private ModuleOutline Examine()
     {
         // 1. The tensors.
@@ -65,17 +75,21 @@ internal sealed class ModuleProbe
         var (values, conditions) = CreateInputs(secondRow: 1);
         Tensor[] results = [];
         var hasNoise = SeededNoise.IsDrawnBy(() => results = _module.Call(values.requires_grad_(), conditions));
+        hasNoise |= HasCounter();
         var reached = ListReached(results);
         RequireRegistered();
         RequireRepeatable();
         var mixesRows = _module.HasBatchNorm || DependsOnOtherRow();
         RequireNegativeResults();
 
-        // 3. A call in evaluation mode, which only a generator gets.
-        _module.Evaluate();
-        hasNoise |=
-            IsGenerator
-            && SeededNoise.IsDrawnBy(() => _module.Call(values.narrow(0, 0, 1), conditions.narrow(0, 0, 1)));
+        // 3. Calls in evaluation mode, which only a generator gets.
+        if (IsGenerator)
+        {
+            _module.Evaluate();
+            hasNoise |= SeededNoise.IsDrawnBy(() => _module.Call(values.narrow(0, 0, 1), conditions.narrow(0, 0, 1)));
+            RequireRestorable();
+        }
+
         var outline = new ModuleOutline
         {
             Trained = CreateLayout(parameters[true], spec => spec with { IsUnused = !reached.Contains(spec.Name) }),
@@ -186,11 +200,7 @@ internal sealed class ModuleProbe
     /// <summary>Without its known parameters, nothing in a module may require a gradient. They stay frozen from here on.</summary>
     private void RequireRegistered()
     {
-        foreach (var parameter in _module.Parameters.Values)
-        {
-            parameter.requires_grad = false;
-        }
-
+        Freeze(_module);
         if (Array.Exists(Call(), result => result.requires_grad))
         {
             throw Class.Refuse(
@@ -203,11 +213,17 @@ internal sealed class ModuleProbe
     /// <summary>Checks that a call leaves nothing behind that changes the next one.</summary>
     private void RequireRepeatable()
     {
+        // A clamp changes no value until the weights have grown. But autograd notices any write to a tensor that it has saved.
+        var factor = Draw(seed: 0, []).requires_grad_();
+        var watches = _module.Parameters.ToDictionary(one => one.Key, one => (factor * one.Value).sum());
         var results = Call();
-        if (FindChanged(_module.Parameters) is { } name)
+        if (
+            (FindChanged(_module.Parameters) ?? watches.Keys.FirstOrDefault(key => HasLostInput(watches[key]))) is
+            { } name
+        )
         {
             throw Class.Refuse(
-                $"changes its parameter {name} in forward, as max_norm does; only the optimizer may change parameters"
+                $"changes its parameter {name} in forward, as max_norm and weight clipping do; only the optimizer may change parameters"
             );
         }
 
@@ -219,6 +235,42 @@ internal sealed class ModuleProbe
             );
         }
     }
+
+    /// <summary>Returns true if somebody has written to a tensor that the gradient of a result needs.</summary>
+    private static bool HasLostInput(Tensor result)
+    {
+        try
+        {
+            result.backward();
+            return false;
+        }
+        catch (ExternalException e) when (TorchError.FindOutOfMemory(e) is null)
+        {
+            return true;
+        }
+    }
+
+    /// <summary>Checks that a new object with the same tensors draws the same images. Checkpoints, metrics and exports rely on that.</summary>
+    private void RequireRestorable()
+    {
+        using var twin = new ModuleInstance(_recipe, seed: 0, Cpu);
+        twin.Bind(_module.Parameters);
+        twin.Evaluate();
+        Freeze(twin);
+        if (!AreSame(Call()[0], new ModuleProbe(_recipe, twin).Call()[0]))
+        {
+            throw Class.Refuse(
+                "draws other images after eval() than a new object with the same state_dict(), so no checkpoint could restore it; "
+                    + "change buffers in place, as with copy_, instead of assigning a new tensor"
+            );
+        }
+    }
+
+    /// <summary>Returns true if a buffer of the user's has one number, such as a step or a probability. It may switch noise on later.</summary>
+    private bool HasCounter() =>
+        _module.Buffers.Any(one =>
+            one.Value.NumberOfElements == 1 && !one.Key.EndsWith(".num_batches_tracked", StringComparison.Ordinal)
+        );
 
     private bool DependsOnOtherRow() =>
         Call().Zip(Call(secondRow: 2)).Any(pair => !AreSame(pair.First[0], pair.Second[0]));
