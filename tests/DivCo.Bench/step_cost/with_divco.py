@@ -1,4 +1,4 @@
-"""Trains with divco, for measure.py: with_divco.py gpus COUNT | small | large WIDTH."""
+"""Trains with divco, for measure.py: with_divco.py gpus COUNT | large WIDTH."""
 
 import sys
 
@@ -15,10 +15,6 @@ def create_gpu_loop(model):
     return divco.Loop(*models.LOOPS[model](wrap=lambda network: network))
 
 
-def create_small_loop():
-    return divco.Loop(*models.create_small_loop())
-
-
 def create_large_loop(width):
     meter.drop_values_in_child()
     return divco.Loop(*models.create_large_loop(width))
@@ -30,19 +26,13 @@ def train_on_gpus(count):
         create_gpu_loop,
         parameters={"model": list(plan.MODELS)},
         method="grid",
+        goal="recent_loss",
         steps=plan.GPU_STEPS,
         checkpoint={"every": plan.GPU_STEPS},
         shards={"data": gpus},
         resources={"workers": gpus},
         devices=f"cuda:{','.join(map(str, range(gpus)))}",
     )
-
-
-def train_small():
-    sweep = divco.run(
-        create_small_loop, steps=plan.SMALL_STEPS, checkpoint={"every": plan.SMALL_STEPS}, devices="cpu:1"
-    )
-    meter.save("hash", sweep.best.weights_sha256)
 
 
 def train_large(width):
@@ -57,4 +47,4 @@ def train_large(width):
 
 if __name__ == "__main__":
     kind, *arguments = sys.argv[1:]
-    {"gpus": train_on_gpus, "small": train_small, "large": train_large}[kind](*arguments)
+    {"gpus": train_on_gpus, "large": train_large}[kind](*arguments)
