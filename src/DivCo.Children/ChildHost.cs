@@ -31,7 +31,7 @@ public sealed record ChildHost(string HardwareClass)
     public string? Results { get; init; }
 
     /// <summary>The name of the child in error messages.</summary>
-    public string Title { get; init; } = "the module's Python process";
+    public string Title { get; init; } = "the loop's Python process";
 
     /// <summary>Called on a background thread with each line that the child or its loaders print.</summary>
     public Action<string> Printed { get; init; } = _ => { };
@@ -68,6 +68,9 @@ public sealed record ChildHost(string HardwareClass)
 
     /// <summary>True if the child only repeats what a trial has done, and so must leave the user's files as they are.</summary>
     public bool SparesFiles { get; init; }
+
+    /// <summary>The path of the file for <see cref="TrainingRole.CountSteps"/>. Null outside a trial's training.</summary>
+    public string? StepCounts { get; init; }
 
     public HostedShards Shards { get; init; }
 

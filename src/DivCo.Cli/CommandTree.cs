@@ -4,6 +4,7 @@ using DivCo.Cli.Commands;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Verification;
+using DivCo.Workers;
 
 namespace DivCo.Cli;
 
@@ -42,7 +43,7 @@ internal static class CommandTree
                 "run",
                 Computes.Always,
                 "Train a sweep on this machine or in a Slurm job, without a cluster.",
-                SweepSource.NamesLoop
+                SweepSource.PrepareProcess
             )
             {
                 Arguments.Source,
@@ -343,7 +344,7 @@ internal static class CommandTree
             new Subcommand(
                 "install-torch",
                 Computes.Never,
-                "Install PyTorch 2.10 for the built-in tasks. Your own PyTorch stays as it is, and runs your own modules."
+                "Install PyTorch 2.10 for the built-in tasks. Your own PyTorch stays as it is, and runs your own loops."
             )
             {
                 InstallTorchCommand.Installer,
@@ -368,8 +369,8 @@ internal static class CommandTree
             new Subcommand(
                 "validate",
                 Computes.Always,
-                "Check a sweep file, its images, its module and its metrics, and report all errors at once.",
-                SweepSource.NamesLoop
+                "Check a sweep file, its images, its loop and its metrics, and report all errors at once.",
+                SweepSource.PrepareProcess
             )
             {
                 Arguments.Source,
@@ -393,9 +394,7 @@ internal static class CommandTree
             }
                 .WithAction(invoke, BatchCommand.RunAsync)
                 .Hide(),
-            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.", isForLoop: _ =>
-                true
-            )
+            new Subcommand("load", Computes.Always, "Prepare a checkpoint for Python's Trial.load.", PrepareForLoop)
             {
                 Arguments.Checkpoint,
                 Arguments.Inexact,
@@ -406,7 +405,7 @@ internal static class CommandTree
             }
                 .WithAction(invoke, LoadCommand.RunAsync)
                 .Hide(),
-            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.", isForLoop: _ => true)
+            new Subcommand("replay", Computes.Always, "Record a step for Python's Trial.replay.", PrepareForLoop)
             {
                 Arguments.Trial,
                 Arguments.Step,
@@ -509,4 +508,6 @@ internal static class CommandTree
         };
         return (ExitCode)await parsed.InvokeAsync(plain, cancel);
     }
+
+    private static void PrepareForLoop(ParseResult parsed) => TrainingHalf.Loop.PrepareProcess();
 }

@@ -7,7 +7,6 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Platform;
-using DivCo.Tasks.Torch;
 using Microsoft.Extensions.Configuration;
 
 ProcessSetup.DeleteDiagnosticFiles();
@@ -35,10 +34,7 @@ if (Subcommand.WillCompute(parsed))
     }
 
     ClearKernelVariables(terminal);
-    if (Subcommand.MayLoadLibtorch(parsed))
-    {
-        PrepareForLibtorch();
-    }
+    Subcommand.PrepareProcess(parsed);
 }
 
 ProcessSetup.BypassProxyLocally();
@@ -87,5 +83,3 @@ static void ClearKernelVariables(Terminal terminal)
         terminal.Write(new Message(MessageKind.Warning, warning));
     }
 }
-
-static void PrepareForLibtorch() => TorchRuntime.RestartIfNeeded();

@@ -1,10 +1,9 @@
 using DivCo.Cli.Output;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Results;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cli.LocalCluster;
 
@@ -57,7 +56,7 @@ internal static class LocalMachine
         CancellationToken cancel
     )
     {
-        if (!choice.IsSimulated && LocalRuntime.Of(runtime).FindProblem() is { } problem)
+        if (!choice.IsSimulated && TrainingHalf.Of(runtime).FindProblem() is { } problem)
         {
             throw new CommandException(ExitCode.Usage, problem);
         }
@@ -68,7 +67,7 @@ internal static class LocalMachine
     /// <summary>Returns the first device of a choice, for a command that computes by itself. With <c>all</c>, that's a GPU if there is one.</summary>
     /// <exception cref="CommandException">The choice requires GPUs that are missing or can't be used.</exception>
     /// <exception cref="TorchUnusableException">libtorch can't be loaded, or can't use the GPU.</exception>
-    public static async Task<ComputeDevice> OpenDeviceAsync(
+    public static async Task<LibtorchDevice> OpenDeviceAsync(
         DeviceChoice choice,
         Terminal terminal,
         CancellationToken cancel
@@ -76,21 +75,21 @@ internal static class LocalMachine
     {
         var first = (await ResolveDevicesAsync(choice, terminal, cancel)).Take(1);
         return await Computation.RunAsync(
-            () => DeviceSlot.FindOnThisMachine(first).Devices[0].Gpu?.Open() ?? ComputeDevice.Cpu,
+            () => LibtorchDevice.Open(TrainingHalf.BuiltIn.FindDevices(first).Devices[0].Gpu),
             cancel
         );
     }
 
     /// <summary>Returns the first of some resolved devices. Null for the CPU.</summary>
     public static Gpu? FindFirstGpu(DeviceChoice devices, TrialRuntime runtime) =>
-        DeviceSlot.FindOnThisMachine(devices.Take(1), runtime).Devices[0].Gpu;
+        TrainingHalf.Of(runtime).FindDevices(devices.Take(1)).Devices[0].Gpu;
 
     /// <summary>Opens the first of some resolved devices for training.</summary>
     public static Task<OpenedDevice> OpenFirstAsync(
         DeviceChoice devices,
         TrialRuntime runtime,
         CancellationToken cancel
-    ) => Computation.RunAsync(() => LocalRuntime.Of(runtime).Open(FindFirstGpu(devices, runtime)), cancel);
+    ) => Computation.RunAsync(() => TrainingHalf.Of(runtime).Open(FindFirstGpu(devices, runtime)), cancel);
 
     /// <summary>
     /// Chooses the GPUs for the next start of a server that needs only some of this machine's. It prefers free ones.
@@ -158,7 +157,7 @@ internal static class LocalMachine
     {
         try
         {
-            return await Task.Run(() => DeviceSlot.FindOnThisMachine(choice, runtime), cancel)
+            return await Task.Run(() => TrainingHalf.Of(runtime).FindDevices(choice), cancel)
                 .WaitAsync(_timeout, cancel);
         }
         catch (TimeoutException)

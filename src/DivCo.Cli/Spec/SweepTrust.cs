@@ -4,10 +4,9 @@ using DivCo.Cli.Connection;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Sweeps;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
-using DivCo.Loops;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cli.Spec;
@@ -61,7 +60,7 @@ internal static class SweepTrust
         {
             var trials = new DecisionFile(sweep, NullLogger.Instance).Read()?.ListCodeInputs(SweepCall.Read(sweep))
                 ?? [];
-            Trust.User.Add([.. CodeInput.List(spec), .. trials, .. PythonStepInputs.ListStored(sweep)]);
+            Trust.User.Add([.. CodeInput.List(spec), .. trials, .. LoopHalf.ListStored(sweep)]);
         }
     }
 
@@ -76,7 +75,7 @@ internal static class SweepTrust
     /// <summary>Trusts the state of a checkpoint if the command line has --trust-code.</summary>
     public static void AcceptState(string checkpoint, ParseResult arguments)
     {
-        if (arguments.GetValue(Arguments.TrustCode) && PythonCheckpoint.FindState(checkpoint) is { } state)
+        if (arguments.GetValue(Arguments.TrustCode) && TrainingHalf.Loop.FindState(checkpoint) is { } state)
         {
             Trust.User.Add([state]);
         }

@@ -10,7 +10,7 @@ using DivCo.Collectives.Exchange;
 using DivCo.Formats;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 using Microsoft.AspNetCore.Connections;
 
 namespace DivCo.Cluster.Server;
@@ -150,7 +150,7 @@ internal static class Server
         if (options is { Devices.Count: > 0, Simulation: null, WithoutLibtorch: null })
         {
             progress.Begin($"loading {TorchInstallation.Current}");
-            await TorchRuntime.InitialiseAsync();
+            await BuiltInHalf.LoadLibtorchAsync();
             progress.Begin(CreatingServices);
         }
     }
@@ -235,7 +235,7 @@ internal static class Server
 
         if (options is { WithoutLibtorch: { } cause, Settings.PythonOnly: false })
         {
-            log.LogWarning("This server only trains PyTorch modules, and no built-in tasks: {Reason}", cause);
+            log.LogWarning("This server only trains loops, and no built-in tasks: {Reason}", cause);
         }
 
         if (options.UnusedGpus is { } unused)

@@ -1,7 +1,6 @@
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
-using DivCo.Loops;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Sweeps;
 
@@ -13,7 +12,7 @@ internal sealed class CodeTrust(SweepFolder folder, SweepRecord record, Trust tr
     {
         var state = record.State;
         return Task.Run(() =>
-            trust.Add([.. state.ListCodeInputs(SweepCall.Read(folder)), .. PythonStepInputs.ListStored(folder)])
+            trust.Add([.. state.ListCodeInputs(SweepCall.Read(folder)), .. LoopHalf.ListStored(folder)])
         );
     }
 

@@ -1,12 +1,9 @@
 using System.CommandLine;
 using DivCo.Children;
-using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
-using DivCo.Cluster.ChildProcesses;
-using DivCo.Cluster.Hardware;
 using DivCo.Platform;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -41,7 +38,7 @@ internal static class MachineReport
             WriteDevices(driver, usedBytes, terminal.Out);
             terminal.Out.WriteLine();
             builtIn.Write("built-in tasks", terminal.Out);
-            steps.Write("your own modules", terminal.Out);
+            steps.Write("your own loops", terminal.Out);
             if (builtIn.Working.Count + steps.Working.Count == 0 && CpuInstructions.Advice is { } advice)
             {
                 terminal.Out.WriteLine(advice);
@@ -78,7 +75,7 @@ internal static class MachineReport
     {
         try
         {
-            await TorchRuntime.InitialiseAsync().WaitAsync(cancel);
+            await BuiltInHalf.LoadLibtorchAsync().WaitAsync(cancel);
         }
         catch (TorchUnusableException e) when (!TorchInstallation.IsNamed)
         {
@@ -121,8 +118,7 @@ internal static class MachineReport
         }
 
         var report = WayReport.ForInstalled(python, python.Cuda);
-        var runtime = new LocalPython();
-        report = await report.TestAsync(driver.Gpus, gpu => runtime.TestAsync(gpu, _timeout, cancel));
+        report = await report.TestAsync(driver.Gpus, gpu => TrainingHalf.Loop.TestAsync(gpu, _timeout, cancel));
         if (report.Working.Count > 1 && python.NcclProblem is { } problem)
         {
             report = report with

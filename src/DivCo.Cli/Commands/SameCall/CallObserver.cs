@@ -5,13 +5,12 @@ using DivCo.Children;
 using DivCo.Cli.Connection;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Data;
+using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -179,7 +178,7 @@ internal static class CallObserver
     {
         try
         {
-            return DatasetCatalog.Open(request).Sha256;
+            return BuiltInHalf.OpenImages(request).Sha256;
         }
         catch (DatasetException) when (request.Split == Split.Test)
         {

@@ -2,11 +2,10 @@ using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
-using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
-using DivCo.Tasks.Gan;
+using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Cluster.Server;
@@ -33,7 +32,7 @@ internal sealed class SweepAdmission(
         try
         {
             var isDue = OwnNetworkFields.AreSet(spec.Complete) && SweepSpecRules.Check(spec).Count == 0;
-            return isDue ? await Task.Run(() => NetworkCheck.Resolve(spec)) : spec;
+            return isDue ? await Task.Run(() => BuiltInHalf.ResolveNetworks(spec)) : spec;
         }
         catch (TrainingConfigException e)
         {
@@ -98,7 +97,7 @@ internal sealed class SweepAdmission(
         var devices = (await grains.GetGrain<IDevicePoolGrain>(0).List()).Select(use => use.Device).ToList();
         if (
             devices.TrueForAll(device => device.WithoutLibtorch is not null)
-            && DeviceFit.ExplainWithoutLibtorch(devices) is { } reason
+            && DeviceFit.ExplainLack(devices, TrialRuntime.Libtorch) is { } reason
         )
         {
             throw ApiErrors.Refused($"a trial without trial.module needs libtorch, but {reason}");
@@ -269,7 +268,7 @@ internal sealed class SweepAdmission(
     {
         if (OwnNetworkFields.AreSet(spec) && options is { WithoutLibtorch: null, Simulation: null })
         {
-            NetworkCheck.Probe(ResolvedSpec.Of(spec), options.DataRoot, Locate);
+            BuiltInHalf.ProbeNetworks(ResolvedSpec.Of(spec), options.DataRoot, Locate);
         }
 
         TrainingConfig Locate(TrainingConfig config)

@@ -1,10 +1,8 @@
-using DivCo.Cluster.ChildProcesses;
 using DivCo.Cluster.Devices;
-using DivCo.Cluster.Hardware;
 using DivCo.Cluster.Options;
 using DivCo.Cluster.Supervision;
 using DivCo.Platform;
-using DivCo.Tasks.Torch;
+using DivCo.Workers;
 
 namespace DivCo.Cluster.Trials;
 
@@ -47,10 +45,6 @@ internal sealed class LocalDevices : IDisposable
     public IReadOnlyList<Device> All => [.. Members.Select(member => member.Device)];
 
     public IEnumerable<TrainingSession> Sessions => Members.Select(member => member.Session).OfType<TrainingSession>();
-
-    /// <summary>Returns where a device's trials compute: on its GPU or on the CPU.</summary>
-    /// <exception cref="TorchUnusableException">The GPU doesn't compute correctly.</exception>
-    public static ComputeDevice PlaceOf(DeviceSlot slot) => slot.Gpu?.Open() ?? ComputeDevice.Cpu;
 
     /// <exception cref="ArgumentException">This process doesn't have the device, because its silo restarted with fewer devices.</exception>
     public TrainingSession GetSession(string deviceId) =>

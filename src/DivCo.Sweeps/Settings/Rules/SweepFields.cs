@@ -174,7 +174,7 @@ public static class SweepFields
         new(
             "resources.route",
             new FieldRule.Names(SweepSpecRules.GrpcRoute, SweepSpecRules.DirectRoute),
-            "Exchange the gradients of your module through the servers, or directly with NCCL (gloo on CPUs). Both give the same weights. With grpc, a built-in task copies between GPUs through the host."
+            "Exchange the gradients of your loop through the servers, or directly with NCCL (gloo on CPUs). Both give the same weights. With grpc, a built-in task copies between GPUs through the host."
         )
         {
             Default = new("direct on the GPUs of one machine, else grpc"),
@@ -199,7 +199,7 @@ public static class SweepFields
         new(
             ClusterFields.Python,
             ClusterFields.PythonRule,
-            "Python that runs your module on a cluster, in an environment on a volume that the workers mount."
+            "Python that runs your loop on a cluster, in an environment on a volume that the workers mount."
         )
         {
             Default = new("that of each server"),
@@ -361,7 +361,7 @@ public static class SweepFields
             [.., "lambda_identity" or "lambda_idt"] =>
                 "the built-in tasks have no identity loss; add it to a copy of a script in docs/from-a-loop.md",
             [.., var last] when last.Contains("accum", StringComparison.Ordinal) =>
-                "a loop accumulates by itself, with all but the last backward() inside divco.no_sync(), and Lightning takes trainer={\"accumulate_grad_batches\": N}. "
+                $"a loop accumulates by itself, {PythonStepFields.AccumulationAdvice}, and Lightning takes trainer={{\"accumulate_grad_batches\": N}}. "
                     + "For a built-in task, raise trial.shards.data, and set resources.activation_memory: one_shard",
             [.., var last] when Simplify(last) is "lambda_gan" or "lambda_gan2" or "lambda_adv" =>
                 "the adversarial loss of a built-in task has the weight 1; change the other weights, such as lambda_contra",

@@ -54,8 +54,9 @@ internal sealed class ModuleInstance : IDisposable
 
     public IReadOnlyDictionary<string, Tensor> Buffers { get; }
 
-    /// <summary>True if one of its layers is TorchSharp's batch norm.</summary>
-    public bool HasBatchNorm => _module.modules().Any(layer => layer is TorchSharp.Modules.BatchNorm);
+    /// <summary>True if one of its layers is TorchSharp's batch norm, in training mode.</summary>
+    public bool HasBatchNorm =>
+        _module.modules().Any(layer => layer is TorchSharp.Modules.BatchNorm { training: true });
 
     private NetworkClass Class => _recipe.Class;
 
@@ -157,8 +158,10 @@ internal sealed class ModuleInstance : IDisposable
     private string? FindMisfit(Tensor?[] results, Tensor conditions)
     {
         var rows = conditions.shape[0];
+
+        // A trial with a lower precision gets results of that type.
         var areNumbers = Array.TrueForAll(results, result =>
-            result is { IsInvalid: false } && result.is_floating_point()
+            result is { IsInvalid: false, dtype: ScalarType.Float32 or ScalarType.BFloat16 or ScalarType.Float16 }
         );
         if (Class.Role == NetworkRole.Generator)
         {
