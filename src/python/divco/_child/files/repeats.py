@@ -84,20 +84,26 @@ class StepFiles:
 
 _REPEATED_CHANGES = (
     *((os, name, FileNotFoundError, None) for name in ("remove", "unlink", "rmdir")),
-    *((os, name, FileExistsError, None) for name in ("mkdir", "link", "symlink")),
+    *((os, name, FileExistsError, None) for name in ("mkdir", "symlink")),
     *((os, name, FileNotFoundError, 1) for name in ("rename", "replace")),
     (shutil, "rmtree", FileNotFoundError, None),
 )
-"""Each function with the error of its second call, and the position of a path that the first call has created."""
+"""Each function with the error of its second call, and the position of a path that the first call has created.
+
+`os.link` is missing, because processes use its error to choose one among them.
+"""
 
 
 def _forgiving(function: Callable[..., None], error: type[OSError], target: int | None) -> Callable[..., None]:
+    process = os.getpid()  # a fork, such as a DataLoader worker, outlasts the repeated steps
+
     @functools.wraps(function)
     def change(*arguments: Any, **options: Any) -> None:
         try:
             function(*arguments, **options)
         except error:
-            if target is not None and not any(map(os.path.lexists, arguments[target:])):
+            is_done = target is None or any(map(os.path.lexists, arguments[target:]))
+            if not is_done or os.getpid() != process:
                 raise
 
     return change
