@@ -7,6 +7,7 @@ namespace DivCo.Cluster.Supervision;
 /// <summary>The current phase of a server's start. A phase that takes 5 s is named on standard error, and again whenever its time has doubled.</summary>
 /// <remarks>
 /// While a library loads, the dynamic loader's lock blocks the first call of every native function, and so the console and the logger too.
+/// The first call of a managed method may block as well, because .NET may start a thread to optimize it later.
 /// That's why this class has its own thread, and makes each of its calls once beforehand.
 /// </remarks>
 internal sealed class StartProgress : IDisposable
@@ -25,7 +26,8 @@ internal sealed class StartProgress : IDisposable
     public StartProgress(string activity)
     {
         _phase = new(activity);
-        _ = Write(StandardError, _phase.FormatLine(), count: 0);
+        _ = Task.WaitAny([_ended.Task], TimeSpan.FromMilliseconds(1));
+        _ = Write(StandardError, new Phase(activity).TakeLine(later: 2 * FirstReportSeconds)!, count: 0);
         new Thread(Watch) { Name = "start progress", IsBackground = true }.Start();
     }
 
@@ -53,11 +55,8 @@ internal sealed class StartProgress : IDisposable
     {
         while (Task.WaitAny([_ended.Task], _period) < 0)
         {
-            var phase = _phase;
-            if (phase.Seconds >= phase.NextReportSeconds)
+            if (_phase.TakeLine(later: 0) is { } line)
             {
-                phase.NextReportSeconds = 2 * phase.Seconds;
-                var line = phase.FormatLine();
                 _ = Write(StandardError, line, line.Length);
             }
         }
@@ -66,13 +65,21 @@ internal sealed class StartProgress : IDisposable
     private sealed class Phase(string activity)
     {
         private readonly long _start = Stopwatch.GetTimestamp();
+        private int _nextReportSeconds = FirstReportSeconds;
 
         public string Activity => activity;
 
-        public int Seconds => (int)Stopwatch.GetElapsedTime(_start).TotalSeconds;
+        /// <summary>Returns the line that is due some seconds later. Null if none is.</summary>
+        public byte[]? TakeLine(int later)
+        {
+            var seconds = later + (int)Stopwatch.GetElapsedTime(_start).TotalSeconds;
+            if (seconds < _nextReportSeconds)
+            {
+                return null;
+            }
 
-        public int NextReportSeconds { get; set; } = FirstReportSeconds;
-
-        public byte[] FormatLine() => Encoding.UTF8.GetBytes($"{Prefix}{activity}, for {Seconds} s\n");
+            _nextReportSeconds = 2 * seconds;
+            return Encoding.UTF8.GetBytes($"{Prefix}{activity}, for {seconds} s\n");
+        }
     }
 }
