@@ -1,5 +1,6 @@
 """Tests that the steps which run again after a failure leave the user's files as one run of the script does."""
 
+import contextlib
 import gc
 import os
 import pathlib
@@ -90,6 +91,25 @@ def test_repeated_steps_neither_add_lines_nor_fail(expected, start, saved):
     assert not os.path.exists(journal.FOLDER)
     with pytest.raises(FileNotFoundError):
         os.remove("missing")
+
+
+def test_a_repeated_step_gets_the_errors_that_it_got_the_first_time(start):
+    def main():
+        loop = log_and_rotate()
+
+        def train_step(x, step):
+            loop.train_step(x, step)
+            with contextlib.suppress(FileNotFoundError):
+                os.remove("signal")
+                os.write(signals, b"!")
+
+        return divco.Loop(train_step, torch.utils.data.DataLoader(torch.eye(4), 1))
+
+    with tempfile.TemporaryFile() as file:
+        signals = file.fileno()
+        start(main).train(3)
+        start(main).train(5)
+        assert os.fstat(signals).st_size == 0
 
 
 def test_the_repeated_steps_of_an_inexact_trial_write_again(start):

@@ -197,8 +197,8 @@ def list_paths(event: str, arguments: tuple[Any, ...]) -> list[str]:
     if event in ("open", "os.truncate"):
         return [_resolve(arguments[0])]
     if event == "os.rename":
-        return [_locate(arguments[0], arguments[2]), _locate(arguments[1], arguments[3])]
-    return [_locate(arguments[1 if event in ("os.link", "os.symlink") else 0], arguments[-1])]
+        return [locate(arguments[0], arguments[2]), locate(arguments[1], arguments[3])]
+    return [locate(arguments[1 if event in ("os.link", "os.symlink") else 0], arguments[-1])]
 
 
 def is_spared(path: str) -> bool:
@@ -213,7 +213,7 @@ def _resolve(file: Any) -> str:
     return path if path.startswith(("/dev/", "/proc/")) else os.path.realpath(os.fsdecode(file))
 
 
-def _locate(file: Any, folder: int) -> str:
+def locate(file: Any, folder: int = _WORKING_FOLDER) -> str:
     """Returns the absolute path of a name in an open folder. If that is a link, it's the path of the link itself."""
     base = "" if folder == _WORKING_FOLDER else f"/proc/self/fd/{folder}"
     parent, name = os.path.split(os.path.join(base, os.fsdecode(file)).rstrip("/"))

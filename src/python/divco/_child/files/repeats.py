@@ -8,10 +8,19 @@ from collections.abc import Callable
 from typing import Any
 from unittest import mock
 
-from divco._child.files import journal, opening
+from divco._child.files import journal, opening, sparing
+from divco._child.files.block import locate
 from divco._child.files.sparing import Setup, sparing_files
+from divco._child.files.step_record import StepRecord
 
-_COUNT_BYTES = 8
+_REPEATED_CHANGES = (
+    *((os, name, FileNotFoundError, 0) for name in ("remove", "unlink", "rmdir", "rename", "replace")),
+    (shutil, "rmtree", FileNotFoundError, 0),
+    (os, "mkdir", FileExistsError, 0),
+    (os, "link", FileExistsError, 1),
+    (os, "symlink", FileExistsError, 1),
+)
+"""Each function with the error of its second call, and the position of the path that its first call has changed."""
 
 
 class StepFiles:
@@ -23,9 +32,11 @@ class StepFiles:
 
     def __init__(self, setup: Setup, shard: int, is_exact: bool):
         self._setup = setup
-        self._offset = shard * _COUNT_BYTES
+        self._shard = shard
         self._is_exact = is_exact
-        self._count_file: int | None = None
+        self._record: StepRecord | None = None
+        self.step = 0
+        """The step that runs now, also in an extra call."""
         self._done = 0
         """The number of steps whose writes have reached the files, in any process."""
         self._repeating: contextlib.ExitStack | None = None
@@ -33,16 +44,17 @@ class StepFiles:
 
     def count_in(self, file: int) -> None:
         """Takes the file in which all processes of this trial count their steps."""
-        self._count_file = os.dup(file)
-        self._done = int.from_bytes(os.pread(file, _COUNT_BYTES, self._offset), "little")
-        self._forgive()
+        self._record = StepRecord(file, self._shard)
+        self._done = self._record.count_steps()
+        self._begin_forgiving()
 
     def resume(self) -> None:
         """Call it before a checkpoint is loaded."""
         self._setup.undo()
-        self._forgive()
+        self._begin_forgiving()
 
     def begin(self, step: int) -> None:
+        self.step = step
         if step < self._done and self._is_exact:
             self._setup.undo()
             if self._repeating is None:
@@ -51,6 +63,7 @@ class StepFiles:
         else:
             self._setup.accept()
             self._stop_repeating()
+            sparing.watch_paths()
 
     def end(self, step: int) -> None:
         """Flushes the user's open files, because nothing closes them when a worker ends."""
@@ -62,48 +75,34 @@ class StepFiles:
         if self._forgiving:
             self._forgiving.close()
             self._forgiving = None
-        if self._count_file is not None:
+        paths = sparing.take_watched_paths()
+        if self._record:
             self._done = step + 1
-            with contextlib.suppress(OSError):  # a lower count only repeats some lines
-                os.pwrite(self._count_file, self._done.to_bytes(_COUNT_BYTES, "little"), self._offset)
+            self._record.add_step(step, paths)
+
+    def _begin_forgiving(self) -> None:
+        if self._forgiving or not self._done:
+            return
+        self._forgiving = contextlib.ExitStack()
+        for owner, name, error, position in _REPEATED_CHANGES:
+            forgiving = self._forgive(getattr(owner, name), error, position)
+            self._forgiving.enter_context(mock.patch.object(owner, name, forgiving))
 
     def _stop_repeating(self) -> None:
         if self._repeating:
             self._repeating.close()
             self._repeating = None
 
-    def _forgive(self) -> None:
-        """Lets the steps up to the one that has failed delete, create and move what they already have."""
-        if self._forgiving or not self._done:
-            return
-        self._forgiving = contextlib.ExitStack()
-        for owner, name, error, target in _REPEATED_CHANGES:
-            forgiving = _forgiving(getattr(owner, name), error, target)
-            self._forgiving.enter_context(mock.patch.object(owner, name, forgiving))
+    def _forgive(self, function: Callable[..., None], error: type[OSError], position: int) -> Callable[..., None]:
+        """Lets a call succeed if it did so when its step first ended. The user's code may rely on any other error."""
 
+        @functools.wraps(function)
+        def change(*arguments: Any, **options: Any) -> None:
+            try:
+                function(*arguments, **options)
+            except error:
+                paths = map(locate, arguments[position : position + 1])
+                if not any(self._record and self._record.has_changed(self.step, path) for path in paths):
+                    raise
 
-_REPEATED_CHANGES = (
-    *((os, name, FileNotFoundError, None) for name in ("remove", "unlink", "rmdir")),
-    *((os, name, FileExistsError, None) for name in ("mkdir", "symlink")),
-    *((os, name, FileNotFoundError, 1) for name in ("rename", "replace")),
-    (shutil, "rmtree", FileNotFoundError, None),
-)
-"""Each function with the error of its second call, and the position of a path that the first call has created.
-
-`os.link` is missing, because processes use its error to choose one among them.
-"""
-
-
-def _forgiving(function: Callable[..., None], error: type[OSError], target: int | None) -> Callable[..., None]:
-    process = os.getpid()  # a fork, such as a DataLoader worker, outlasts the repeated steps
-
-    @functools.wraps(function)
-    def change(*arguments: Any, **options: Any) -> None:
-        try:
-            function(*arguments, **options)
-        except error:
-            is_done = target is None or any(map(os.path.lexists, arguments[target:]))
-            if not is_done or os.getpid() != process:
-                raise
-
-    return change
+        return change

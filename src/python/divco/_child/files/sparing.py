@@ -19,6 +19,7 @@ from divco._child.files.block import Block, is_spared, list_paths
 from divco._child.process import user_warnings
 
 _EVENTS = ("open", "os.link", "os.mkdir", "os.remove", "os.rename", "os.rmdir", "os.symlink", "os.truncate")
+_CREATING = ("os.link", "os.mkdir", "os.symlink")
 
 _NATIVE_WRITERS = (
     ("torch.serialization", "_open_zipfile_writer", 0),
@@ -36,6 +37,8 @@ class _Thread(threading.local):
     block: Block | None = None
     is_busy = False
     """True while divco's own code changes files."""
+    watched: list[str] | None = None
+    """The paths that the real step has created or removed. None outside of one."""
 
 
 _thread = _Thread()
@@ -55,6 +58,16 @@ def enter_project(project: str, token: str | None) -> None:
     global _project, _token
     _project = os.path.realpath(project)
     _token = token
+
+
+def watch_paths() -> None:
+    """Begins to list the paths that this thread creates or removes outside all blocks, other than by opening them."""
+    _thread.watched = []
+
+
+def take_watched_paths() -> list[str]:
+    paths, _thread.watched = _thread.watched, None
+    return paths or []
 
 
 @contextlib.contextmanager
@@ -193,6 +206,11 @@ def _note(event: str, arguments: tuple[Any, ...]) -> None:
     if block or (is_change and _project):
         with _pausing(), contextlib.suppress(ValueError):  # the user's own call reports an impossible name
             _pass_on(block, event, arguments, bool(is_change))
+    if not block and event != "open" and _thread.watched is not None:
+        with contextlib.suppress(ValueError):
+            path = list_paths(event, arguments)[0]
+            if os.path.lexists(path) != (event in _CREATING):  # otherwise, the call fails
+                _thread.watched.append(path)
 
 
 def _pass_on(block: Block | None, event: str, arguments: tuple[Any, ...], is_change: bool) -> None:

@@ -131,6 +131,7 @@ class Checks(messages.ChecksRole):
     def prove(self, *, step: int) -> messages.StateProof:
         self.state.found.check_sources()
         self.trainer.check_steps()
+        self.trainer.files.step = step
         self.trainer.training.peek(step)
         if difference := self._memos.find_difference(step):
             raise difference
@@ -147,6 +148,7 @@ class Checks(messages.ChecksRole):
         expected = self.first_proof if step == 0 else None
         may_train = may_train and self._has_valid_rates(step)
         collectives = self.trainer.collectives
+        self.trainer.files.step = step
         if may_train:
             self.trainer.files.begin(step)
         self.trainer.training.peek(step)
