@@ -24,7 +24,13 @@ internal sealed record AxisTiling(
     public int Phases => Groups * GroupPhases;
 
     /// <summary>Number of pixels from a tile's first one to its last one.</summary>
-    public int Extent => FindPhase(Phases - 1) + ((PhasePixels - 1) * Stride) + 1;
+    public int Extent { get; } = ((Groups - 1) * GroupStep) + GroupPhases + ((PhasePixels - 1) * Stride);
+
+    /// <summary>Number of pixels of the tensor, and of the padding that the tiles cover on both sides.</summary>
+    public int PaddedLength => Math.Max(((Tiles - 1) * TileStep) + Extent, Padding + Length);
+
+    /// <summary>True if each pixel of <see cref="PaddedLength"/> lies in exactly one tile.</summary>
+    public bool IsSeamless => Extent == TileStep && Tiles * TileStep == PaddedLength;
 
     /// <summary>Returns the number of a map's pixels in a tile.</summary>
     public static int CountTilePixels(int taps) => taps == 1 ? 1 : 4;

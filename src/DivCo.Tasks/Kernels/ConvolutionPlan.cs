@@ -15,7 +15,7 @@ internal sealed class ConvolutionPlan
 
     // The tiles of a block: enough to pay for reading small weights, or for lifting large ones. More would push the points out of the third cache.
     private const int FewTiles = 24;
-    private const int ManyTiles = 80;
+    private const int ManyTiles = 144;
 
     /// <param name="taps">Number of taps along each axis that one phase serves: 1 for the direct method, 2 for F(4, 2), or 3 for F(4, 3).</param>
     public ConvolutionPlan(ConvolutionShape shape, int taps)
@@ -24,6 +24,7 @@ internal sealed class ConvolutionPlan
         Taps = taps;
         Down = AxisTiling.ForImages(shape.Down, taps);
         Across = AxisTiling.ForImages(shape.Across, taps);
+        Maps = new(AxisTiling.ForMaps(shape.Down, taps), AxisTiling.ForMaps(shape.Across, taps), shape.Maps);
     }
 
     public ConvolutionShape Shape { get; }
@@ -36,11 +37,15 @@ internal sealed class ConvolutionPlan
     /// <summary>The tiles of the images, from left to right.</summary>
     public AxisTiling Across { get; }
 
+    public Tiling Images => new(Down, Across, Shape.Channels);
+
+    public Tiling Maps { get; }
+
     /// <summary>Number of points of a tile. Each has its own matrix product.</summary>
     public int Points => Down.PhasePixels * Across.PhasePixels;
 
     /// <summary>Number of values that a tile of the images has at each point: a value for each phase and channel.</summary>
-    public int Inputs => Down.Phases * Across.Phases * Shape.Channels;
+    public int Inputs => Images.Values;
 
     /// <summary>Number of rows of tiles in all images.</summary>
     public int Strips => Shape.Rows * Down.Tiles;

@@ -92,10 +92,28 @@ internal unsafe struct Avx2Lanes(Vector256<float> values) : ILanes<Avx2Lanes>
         if (count >= Count)
         {
             Avx.Store(address, _values);
+            return;
         }
-        else
+
+        // On AMD's processors, a store with a mask takes as long as a dozen plain ones.
+        var rest = _values.GetLower();
+        if ((count & 4) != 0)
         {
-            Avx.MaskStore(address, Mask(count), _values);
+            Sse.Store(address, rest);
+            rest = _values.GetUpper();
+            address += 4;
+        }
+
+        if ((count & 2) != 0)
+        {
+            Sse.StoreLow(address, rest);
+            rest = Sse.MoveHighToLow(rest, rest);
+            address += 2;
+        }
+
+        if ((count & 1) != 0)
+        {
+            Sse.StoreScalar(address, rest);
         }
     }
 

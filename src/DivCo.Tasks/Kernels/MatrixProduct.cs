@@ -36,7 +36,7 @@ internal static unsafe class MatrixProduct<T>
         for (var step = 0; step < depthStep; step++)
         {
             var below = ((BlockRows + (step % BlockRows)) * a.Row) + step;
-            ahead[step] = isTransposed ? (step * a.Row) + (2 * Workspace.Line) : below;
+            ahead[step] = sizeof(float) * (isTransposed ? (step * a.Row) + (2 * Workspace.Line) : below);
         }
 
         var column = new Operands
@@ -114,24 +114,25 @@ internal static unsafe class MatrixProduct<T>
         var fifth = new Sums<TRows, TVectors>(4, in block);
         var sixth = new Sums<TRows, TVectors>(5, in block);
 
-        var row = block.ARow;
-        var aStep = block.ADepth;
-        var bStep = block.BRow;
-        var upper = block.A;
-        var lower = block.A + (3 * row);
-        var b = block.B;
-        var start = block.A;
+        // Distances are in bytes here, which saves the loop an instruction for each.
+        var row = block.ARow * sizeof(float);
+        var aStep = block.ADepth * sizeof(float);
+        var bStep = block.BRow * sizeof(float);
+        var start = (byte*)block.A;
+        var upper = start;
+        var lower = start + (3 * row);
+        var b = (byte*)block.B;
         var ahead = block.Ahead;
         for (var end = ahead + block.Depth; ahead < end; ahead++)
         {
             Sse.Prefetch1(start + *ahead);
-            var factors = Row<TVectors>.Load(b);
+            var factors = Row<TVectors>.Load((float*)b);
             first.Add(0, upper, factors);
             second.Add(1, upper + row, factors);
-            third.Add(2, upper + (2 * row), factors);
+            third.Add(2, upper + (row << 1), factors);
             fourth.Add(3, lower, factors);
             fifth.Add(4, lower + row, factors);
-            sixth.Add(5, lower + (2 * row), factors);
+            sixth.Add(5, lower + (row << 1), factors);
             upper += aStep;
             lower += aStep;
             b += bStep;
@@ -209,11 +210,11 @@ internal static unsafe class MatrixProduct<T>
         }
 
         [MethodImpl(AggressiveInlining)]
-        public void Add(int row, float* factor, in Row<TVectors> factors)
+        public void Add(int row, byte* factor, in Row<TVectors> factors)
         {
             if (row < TRows.Value)
             {
-                var repeated = T.Repeat(*factor);
+                var repeated = T.Repeat(*(float*)factor);
                 T.AddProduct(ref _sums.First, repeated, factors.First);
                 T.AddProduct(ref _sums.Second, repeated, factors.Second);
                 T.AddProduct(ref _sums.Third, repeated, factors.Third);

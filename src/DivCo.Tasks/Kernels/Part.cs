@@ -12,6 +12,8 @@ internal readonly record struct Part(int Start, int Count)
 
     public static int RoundUp(int number, int multiple) => DivideUp(number, multiple) * multiple;
 
+    public bool Contains(int index) => index >= Start && index < End;
+
     /// <summary>Returns one of several nearly equal shares of this range. It may be empty.</summary>
     public Part Share(int index, int shares)
     {

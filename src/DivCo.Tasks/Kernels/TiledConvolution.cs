@@ -10,7 +10,6 @@ internal static unsafe class TiledConvolution<T>
     public static void Run(ConvolutionPlan plan, ConvolutionTensors tensors, Team team)
     {
         using var workspace = new Workspace();
-        var shape = plan.Shape;
         team = team.For(plan.Cost / 256);
         var blocks = plan.CutIntoBlocks(team.Size);
         var mostTiles = blocks[0].Count * plan.Across.Tiles;
@@ -19,26 +18,10 @@ internal static unsafe class TiledConvolution<T>
         var toMaps = tensors.NewMaps != null;
         var toWeights = tensors.NewWeights != null;
 
-        var images = new TiledTensor(
-            plan.Down,
-            plan.Across,
-            shape.Channels,
-            toImages ? tensors.Bias : null,
-            transforms.Images,
-            team,
-            workspace
-        );
-        var maps = new TiledTensor(
-            AxisTiling.ForMaps(shape.Down, plan.Taps),
-            AxisTiling.ForMaps(shape.Across, plan.Taps),
-            shape.Maps,
-            toMaps ? tensors.Bias : null,
-            transforms.Maps,
-            team,
-            workspace
-        );
-        var imagePoints = TakePoints(plan.Inputs);
-        var mapPoints = TakePoints(shape.Maps);
+        var images = CreateTensor(plan.Images, toImages ? tensors.Bias : null, transforms?.Images);
+        var maps = CreateTensor(plan.Maps, toMaps ? tensors.Bias : null, transforms?.Maps);
+        var imagePoints = TakePoints(plan.Images);
+        var mapPoints = TakePoints(plan.Maps);
         var ofWeights = toWeights ? CreateProducts(Operand.Weights, tensors.NewWeights) : null;
         var ofImages = toImages ? CreateProducts(Operand.Images, tensors.Weights) : null;
         var ofMaps = toMaps ? CreateProducts(Operand.Maps, tensors.Weights) : null;
@@ -72,14 +55,19 @@ internal static unsafe class TiledConvolution<T>
             }
         }
 
+        TiledTensor CreateTensor(Tiling tiling, float* bias, Transform? transform) =>
+            transform is null
+                ? new UnfoldedTensor<T>(tiling, bias, team, workspace)
+                : new TransformedTensor(tiling, bias, transform, team, workspace);
+
         WeightProducts<T> CreateProducts(Operand result, float* weights) =>
             new(plan, result, weights, mostTiles, hasOneBlock: blocks.Length == 1, team, workspace);
 
-        Planes TakePoints(int columns)
+        Planes TakePoints(Tiling tiling)
         {
             // Products compute with whole vectors. Leftovers behind a row could be subnormal numbers, with which some processors are slow.
-            var points = workspace.Take(plan.Points, mostTiles, columns);
-            if (columns % Workspace.Line != 0)
+            var points = workspace.Take(plan.Points, mostTiles, tiling.MeasureRow(T.Count));
+            if (tiling.Values % T.Count != 0)
             {
                 Workspace.Clear(points.Start, plan.Points * points.Plane);
             }

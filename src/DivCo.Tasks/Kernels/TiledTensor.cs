@@ -6,59 +6,47 @@ namespace DivCo.Tasks.Kernels;
 /// Moves a convolution's images or maps between their tensor [rows, H, W, C] and their points [point, tile, phase and channel].
 /// </summary>
 /// <remarks>
-/// It takes one <i>strip</i> of tiles at a time, in two passes. The first transforms whole lines of pixels from the top down, into a buffer that
-/// has the padding. The second transforms that buffer from left to right. Lines are counted through all images.
+/// It divides the <i>strips</i> of tiles among the threads, and a subclass moves one strip at a time. Lines are counted through all images.
 /// </remarks>
-internal sealed unsafe class TiledTensor
+internal abstract unsafe class TiledTensor
 {
-    private readonly AxisTiling _down;
-    private readonly AxisTiling _across;
-    private readonly int _channels;
-    private readonly int _lineLength;
-    private readonly Transform _transform;
     private readonly Team _team;
-
-    /// <summary>The strip between the two passes: a row for each thread, and a plane for each point from the top down.</summary>
-    private readonly Planes _buffers;
-
-    private readonly int _bufferLength;
 
     /// <summary>A line of the new tensor before anything is added to it.</summary>
     private readonly float* _emptyLine;
 
     /// <param name="bias">A value for each channel, which <see cref="Lower"/> adds. Null for none.</param>
-    public TiledTensor(
-        AxisTiling down,
-        AxisTiling across,
-        int channels,
-        float* bias,
-        Transform transform,
-        Team team,
-        Workspace workspace
-    )
+    protected TiledTensor(Tiling tiling, float* bias, Team team, Workspace workspace)
     {
-        _down = down;
-        _across = across;
-        _channels = channels;
-        _lineLength = across.Length * channels;
-        _transform = transform;
+        (Down, Across, Channels) = tiling;
+        LineLength = Across.Length * Channels;
+        GroupLength = Across.GroupPhases * Channels;
+        PaddedLength = Across.PaddedLength * Channels;
         _team = team;
 
-        var covered = ((across.Tiles - 1) * across.TileStep) + across.Extent;
-        _bufferLength = Math.Max(covered, across.Padding + across.Length) * channels;
-        _buffers = workspace.Take(transform.Points, team.Size, _bufferLength);
-
-        _emptyLine = workspace.Take(_lineLength);
-        Workspace.Clear(_emptyLine, _lineLength);
-        for (var start = 0; bias != null && start < _lineLength; start += channels)
+        _emptyLine = workspace.Take(LineLength);
+        Workspace.Clear(_emptyLine, LineLength);
+        for (var start = 0; bias != null && start < LineLength; start += Channels)
         {
-            new Span<float>(bias, channels).CopyTo(new Span<float>(_emptyLine + start, channels));
+            new Span<float>(bias, Channels).CopyTo(new Span<float>(_emptyLine + start, Channels));
         }
     }
 
-    private int GroupLength => _across.GroupPhases * _channels;
+    protected AxisTiling Down { get; }
 
-    /// <summary>Writes the points of a block of strips.</summary>
+    protected AxisTiling Across { get; }
+
+    protected int Channels { get; }
+
+    protected int LineLength { get; }
+
+    /// <summary>Number of adjacent values that a group of phases takes from a line.</summary>
+    protected int GroupLength { get; }
+
+    /// <summary>Number of values of a line with its padding.</summary>
+    protected int PaddedLength { get; }
+
+    /// <summary>Writes the points of a block of strips. Their rows must have the room of <see cref="Tiling.MeasureRow"/>.</summary>
     public void Lift(float* tensor, Part block, Planes points) =>
         _team.Divide(block, (thread, strips) =>
             LiftStrips(tensor, strips, Skip(points, strips.Start - block.Start), thread)
@@ -68,28 +56,26 @@ internal sealed unsafe class TiledTensor
     public void Lower(Planes points, Part block, float* tensor) =>
         _team.Divide(block, (thread, strips) => LowerStrips(points, block, strips, tensor, thread));
 
+    /// <summary>Returns a thread's buffer for lines with their padding.</summary>
+    protected abstract Planes SelectBuffer(int thread);
+
+    /// <summary>Fills a buffer with zeros.</summary>
+    protected abstract void Clear(Planes buffer);
+
+    /// <param name="buffer">Its padding has zeros, and keeps them.</param>
+    protected abstract void LiftStrip(float* tensor, Strip strip, Planes points, Planes buffer);
+
+    /// <summary>Adds a strip to its lines, one phase after the other.</summary>
+    protected abstract void LowerStrip(Planes points, Strip strip, float* tensor, Planes buffer);
+
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private void LiftStrips(float* tensor, Part strips, Planes points, int thread)
     {
-        var buffer = _buffers.From(thread, 0);
-        var unpadded = buffer.From(0, _across.Padding * _channels);
+        var buffer = SelectBuffer(thread);
         Clear(buffer);
         for (var strip = strips.Start; strip < strips.End; strip++, points = Skip(points, 1))
         {
-            var image = FindImage(strip);
-            for (var phase = 0; phase < _down.Phases; phase++)
-            {
-                var top = FindTop(strip) + _down.FindPhase(phase);
-                _transform.Lift(SelectLines(tensor, top), unpadded, 1, _lineLength, FindPresent(top, image));
-                for (var point = 0; point < _transform.Points; point++)
-                {
-                    for (var group = 0; group < _across.Groups; group++)
-                    {
-                        var target = SelectPoints(points, point, phase, group);
-                        _transform.Lift(SelectTiles(buffer, point, group), target, _across.Tiles, GroupLength);
-                    }
-                }
-            }
+            LiftStrip(tensor, Locate(strip), points, buffer);
         }
     }
 
@@ -100,114 +86,49 @@ internal sealed unsafe class TiledTensor
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private void LowerStrips(Planes points, Part block, Part own, float* tensor, int thread)
     {
-        var start = FindFirstLine(own.Start);
-        var end = own.End == block.End ? FindEndLine(own.End - 1) : FindFirstLine(own.End);
+        var start = Locate(own.Start).FirstLine;
+        var end = own.End == block.End ? Locate(own.End - 1).EndLine : Locate(own.End).FirstLine;
         var first = own.Start;
-        while (first > block.Start && FindEndLine(first - 1) > start)
+        while (first > block.Start && Locate(first - 1).EndLine > start)
         {
             first--;
         }
 
-        var filled = Math.Max(start, block.Start == 0 ? 0 : FindEndLine(block.Start - 1));
-        for (var strip = first; strip < own.End; strip++)
+        var buffer = SelectBuffer(thread);
+        var filled = Math.Max(start, block.Start == 0 ? 0 : Locate(block.Start - 1).EndLine);
+        for (var number = first; number < own.End; number++)
         {
-            for (var reached = Math.Min(end, FindEndLine(strip)); filled < reached; filled++)
+            var strip = Locate(number);
+            for (var reached = Math.Min(end, strip.EndLine); filled < reached; filled++)
             {
-                var line = new Span<float>(SelectLines(tensor, filled).Start, _lineLength);
-                new Span<float>(_emptyLine, _lineLength).CopyTo(line);
+                var line = new Span<float>(tensor + ((nint)filled * LineLength), LineLength);
+                new Span<float>(_emptyLine, LineLength).CopyTo(line);
             }
 
-            var image = FindImage(strip);
-            var top = Math.Max(start, image.Start);
-            var lines = new Part(top, Math.Min(end, image.End) - top);
-            LowerStrip(Skip(points, strip - block.Start), strip, tensor, lines, _buffers.From(thread, 0));
+            var top = Math.Max(start, strip.Lines.Start);
+            var lines = new Part(top, Math.Min(end, strip.Lines.End) - top);
+            LowerStrip(Skip(points, number - block.Start), strip with { Lines = lines }, tensor, buffer);
         }
     }
 
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    private void LowerStrip(Planes points, int strip, float* tensor, Part lines, Planes buffer)
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private Planes Skip(Planes points, int strips) => points.From(strips * Across.Tiles, 0);
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private Strip Locate(int strip)
     {
-        // Tiles that neither overlap nor leave gaps overwrite the whole buffer.
-        var adds = _across.Extent != _across.TileStep || _across.Tiles * _across.TileStep * _channels < _bufferLength;
-        var unpadded = buffer.From(0, _across.Padding * _channels);
-        for (var phase = 0; phase < _down.Phases; phase++)
-        {
-            if (adds)
-            {
-                Clear(buffer);
-            }
-
-            for (var point = 0; point < _transform.Points; point++)
-            {
-                for (var group = 0; group < _across.Groups; group++)
-                {
-                    var source = SelectPoints(points, point, phase, group);
-                    _transform.Lower(source, SelectTiles(buffer, point, group), _across.Tiles, GroupLength, adds);
-                }
-            }
-
-            var top = FindTop(strip) + _down.FindPhase(phase);
-            _transform.Lower(unpadded, SelectLines(tensor, top), 1, _lineLength, adds: true, FindPresent(top, lines));
-        }
+        var (image, tile) = Math.DivRem(strip, Down.Tiles);
+        var lines = new Part(image * Down.Length, Down.Length);
+        var top = lines.Start + (tile * Down.TileStep) - Down.Padding;
+        var end = tile == Down.Tiles - 1 ? lines.End : top + Math.Max(Down.Extent, Down.TileStep);
+        return new(top, Math.Clamp(end, lines.Start, lines.End), lines);
     }
 
-    private void Clear(Planes buffer)
+    /// <param name="Top">The line at which the strip starts. With padding, that's before its image.</param>
+    /// <param name="EndLine">The end of the lines that the strip touches, and of the gap behind them.</param>
+    /// <param name="Lines">The lines that may be read or written: those of its image, or fewer.</param>
+    protected readonly record struct Strip(int Top, int EndLine, Part Lines)
     {
-        for (var point = 0; point < _transform.Points; point++)
-        {
-            Workspace.Clear(buffer.Pick(point).Start, _bufferLength);
-        }
-    }
-
-    private Planes Skip(Planes points, int strips) => points.From(strips * _across.Tiles, 0);
-
-    /// <summary>Returns the lines of a phase as planes. Some may lie outside the tensor.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private Planes SelectLines(float* tensor, nint top) =>
-        new(tensor + (top * _lineLength), (nint)_down.Stride * _lineLength, 0);
-
-    /// <summary>Returns one line of the buffer, with a row for each tile, and a plane for each pixel of a phase.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private Planes SelectTiles(Planes buffer, int point, int group) =>
-        new(
-            buffer.Pick(point).Start + (group * _across.GroupStep * _channels),
-            _across.Stride * _channels,
-            _across.TileStep * _channels
-        );
-
-    /// <summary>Returns a row of points, from the first value of a group of phases on.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private Planes SelectPoints(Planes points, int row, int phase, int group) =>
-        points.Pick(row * _transform.Points).From(0, ((phase * _across.Groups) + group) * GroupLength);
-
-    /// <summary>Returns a bit for each line of a phase that is among the given lines.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private int FindPresent(int top, Part lines)
-    {
-        var present = 0;
-        for (var pixel = 0; pixel < _down.PhasePixels; pixel++)
-        {
-            var line = top + (pixel * _down.Stride);
-            present |= line >= lines.Start && line < lines.End ? 1 << pixel : 0;
-        }
-
-        return present;
-    }
-
-    /// <summary>Returns the lines of a strip's image.</summary>
-    private Part FindImage(int strip) => new(strip / _down.Tiles * _down.Length, _down.Length);
-
-    /// <summary>Returns the line at which a strip starts. With padding, that's before its image.</summary>
-    private int FindTop(int strip) => FindImage(strip).Start + (strip % _down.Tiles * _down.TileStep) - _down.Padding;
-
-    private int FindFirstLine(int strip) => Math.Clamp(FindTop(strip), FindImage(strip).Start, FindImage(strip).End);
-
-    /// <summary>Returns the end of the lines that a strip touches, and of the gap behind them.</summary>
-    private int FindEndLine(int strip)
-    {
-        var image = FindImage(strip);
-        var isLast = (strip + 1) % _down.Tiles == 0;
-        var end = FindTop(strip) + Math.Max(_down.Extent, _down.TileStep);
-        return isLast ? image.End : Math.Clamp(end, image.Start, image.End);
+        public int FirstLine => Math.Clamp(Top, Lines.Start, Lines.End);
     }
 }

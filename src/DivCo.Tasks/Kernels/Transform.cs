@@ -16,6 +16,7 @@ internal abstract class Transform
 
     public abstract int Points { get; }
 
+    /// <param name="points">Gets whole vectors, so each row needs room for the rest of its last one.</param>
     /// <param name="present">A bit for each plane of pixels. Those without one count as 0, and aren't read.</param>
     public abstract void Lift(in Planes pixels, in Planes points, int rows, int columns, int present = AllPresent);
 
@@ -96,7 +97,7 @@ internal sealed unsafe class Transform<T, TFormula> : Transform
             {
                 TFormula.Lift(
                     new(from, pixelPlane, left, present, false),
-                    new(to, pointPlane, left, AllPresent, false)
+                    new(to, pointPlane, T.Count, AllPresent, false)
                 );
             }
         }

@@ -3,39 +3,24 @@ using System.Runtime.CompilerServices;
 namespace DivCo.Tasks.Kernels;
 
 /// <summary>
-/// Moves the weights of some maps between their tensor [maps, channels, h, w] and their points, in two stages. The first sorts them into a matrix for
-/// each tap of a phase. The second lifts any piece of these matrices to a matrix for each point.
+/// Moves the weights of some maps between their tensor [maps, channels, h, w] and a matrix for each tap of a phase.
 /// </summary>
 internal sealed unsafe class WeightMatrices
 {
-    /// <summary>Number of values of each matrix that are transformed together, so that they stay in the first cache between the two passes.</summary>
-    private const int PassValues = 256;
-
     private readonly ConvolutionPlan _plan;
-    private readonly Transform _transform;
     private readonly Team _team;
     private readonly bool _hasMapsAcross;
-    private readonly Planes _buffers;
 
     /// <summary>Where the weights of the first map go. If the maps run down, only those of its first channel.</summary>
     private readonly nint[] _places;
 
     /// <param name="maps">The largest number of maps at a time.</param>
     /// <param name="hasMapsAcross">True for matrices [inputs, maps], and false for [maps, inputs].</param>
-    public WeightMatrices(
-        ConvolutionPlan plan,
-        int maps,
-        bool hasMapsAcross,
-        Transform transform,
-        Team team,
-        Workspace workspace
-    )
+    public WeightMatrices(ConvolutionPlan plan, int maps, bool hasMapsAcross, Team team, Workspace workspace)
     {
         _plan = plan;
-        _transform = transform;
         _team = team;
         _hasMapsAcross = hasMapsAcross;
-        _buffers = workspace.Take(team.Size * plan.Taps * transform.Points, 1, PassValues);
 
         var (rows, columns) = hasMapsAcross ? (plan.Inputs, maps) : (maps, plan.Inputs);
         var planes = plan.Taps * plan.Taps;
@@ -56,57 +41,6 @@ internal sealed unsafe class WeightMatrices
     public void Read(float* weights, Part maps) => Copy(weights, maps, toTaps: true);
 
     public void Write(float* weights, Part maps) => Copy(weights, maps, toTaps: false);
-
-    /// <summary>Lifts a piece of <see cref="Taps"/> with at most <see cref="PassValues"/> columns.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    public void Lift(Part rows, Part columns, Planes points, int thread)
-    {
-        var width = Part.RoundUp(columns.Count, Workspace.Line);
-        var buffer = SelectBuffer(thread, width);
-        var (taps, side) = (_transform.Pixels, _transform.Points);
-        for (var done = 0; done < rows.Count; done += PassValues / width)
-        {
-            var count = Math.Min(PassValues / width, rows.Count - done);
-            var source = Taps.From(rows.Start + done, columns.Start);
-            for (var tap = 0; tap < taps; tap++)
-            {
-                _transform.Lift(source.Pick(tap, every: taps), buffer.Pick(tap, every: taps), count, width);
-            }
-
-            for (var point = 0; point < side; point++)
-            {
-                _transform.Lift(buffer.Pick(point * taps), points.Pick(point * side).From(done, 0), count, width);
-            }
-        }
-    }
-
-    /// <summary>Does the transpose of <see cref="Lift"/>.</summary>
-    /// <param name="adds">True to add to <see cref="Taps"/>.</param>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    public void Lower(Planes points, Part rows, Part columns, bool adds, int thread)
-    {
-        var width = Part.RoundUp(columns.Count, Workspace.Line);
-        var buffer = SelectBuffer(thread, width);
-        var (taps, side) = (_transform.Pixels, _transform.Points);
-        for (var done = 0; done < rows.Count; done += PassValues / width)
-        {
-            var count = Math.Min(PassValues / width, rows.Count - done);
-            for (var point = 0; point < side; point++)
-            {
-                var source = points.Pick(point * side).From(done, 0);
-                _transform.Lower(source, buffer.Pick(point * taps), count, width, adds: false);
-            }
-
-            var target = Taps.From(rows.Start + done, columns.Start);
-            for (var tap = 0; tap < taps; tap++)
-            {
-                _transform.Lower(buffer.Pick(tap, every: taps), target.Pick(tap, every: taps), count, width, adds);
-            }
-        }
-    }
-
-    private Planes SelectBuffer(int thread, int width) =>
-        new(_buffers.Pick(thread * _transform.Pixels * _transform.Points).Start, _buffers.Plane, width);
 
     private void Copy(float* weights, Part maps, bool toTaps) => _team.Divide(Part.All(maps.Count), (_, own) =>
         {

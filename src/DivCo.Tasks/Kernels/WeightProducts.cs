@@ -28,6 +28,9 @@ internal sealed unsafe class WeightProducts<T>
     private readonly WeightMatrices _matrices;
     private readonly int _pieceRows;
 
+    /// <summary>Null for the direct method.</summary>
+    private readonly WeightPoints? _lifting;
+
     /// <summary>The points of a whole slab if the plan keeps them. Otherwise, those of one piece for each thread.</summary>
     private readonly Planes _points;
 
@@ -50,7 +53,7 @@ internal sealed unsafe class WeightProducts<T>
         _team = team;
 
         // With many tiles, reading and writing their sums for each piece would cost more than a larger piece.
-        _pieceRows = tiles <= 32 ? 32 : 64;
+        _pieceRows = tiles <= 32 ? 32 : 128;
 
         var cachedMaps = ConvolutionPlan.CachedValues / (plan.Taps * plan.Taps * plan.Inputs);
         var leastMaps = result == Operand.Maps ? team.Size * PanelColumns : _pieceRows;
@@ -58,8 +61,10 @@ internal sealed unsafe class WeightProducts<T>
         var maps = Part.All(plan.Shape.Maps);
         _slabs = hasOneBlock ? maps.Cut(slabMaps, Workspace.Line) : [maps];
 
-        var transform = Winograd<T>.For(plan.Taps).Weights;
-        _matrices = new(plan, _slabs[0].Count, hasMapsAcross: result == Operand.Maps, transform, team, workspace);
+        _matrices = new(plan, _slabs[0].Count, hasMapsAcross: result == Operand.Maps, team, workspace);
+        _lifting = Winograd<T>.For(plan.Taps) is { } method
+            ? new(_matrices.Taps, method.Weights, team.Size, workspace)
+            : null;
         var (rows, columns) = Measure(_slabs[0]);
         _points = (plan.Taps, plan.KeepsWeights) switch
         {
@@ -101,7 +106,7 @@ internal sealed unsafe class WeightProducts<T>
 
     private void MoveKeptPoints(Part slab)
     {
-        if (_plan.Taps == 1 || !_plan.KeepsWeights)
+        if (_lifting is null || !_plan.KeepsWeights)
         {
             return;
         }
@@ -112,11 +117,11 @@ internal sealed unsafe class WeightProducts<T>
             var points = _points.From(0, panel.Start);
             if (_result == Operand.Weights)
             {
-                _matrices.Lower(points, Part.All(rows), panel, adds: false, thread: 0);
+                _lifting.Lower(points, Part.All(rows), panel, adds: false, thread: 0);
             }
             else
             {
-                _matrices.Lift(Part.All(rows), panel, points, thread: 0);
+                _lifting.Lift(Part.All(rows), panel, points, thread: 0);
             }
         }
     }
@@ -156,7 +161,7 @@ internal sealed unsafe class WeightProducts<T>
             var weights = SelectPoints(piece, panel, thread);
             if (!_plan.KeepsWeights)
             {
-                _matrices.Lift(piece, panel, weights, thread);
+                _lifting!.Lift(piece, panel, weights, thread);
             }
 
             MatrixProduct<T>.Run(
@@ -187,7 +192,7 @@ internal sealed unsafe class WeightProducts<T>
             );
             if (!_plan.KeepsWeights)
             {
-                _matrices.Lower(weights, piece, panel, adds: !block.IsFirst, thread);
+                _lifting!.Lower(weights, piece, panel, adds: !block.IsFirst, thread);
             }
         }
     }

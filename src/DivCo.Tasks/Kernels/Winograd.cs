@@ -9,28 +9,16 @@ namespace DivCo.Tasks.Kernels;
 internal sealed record Winograd<T>(Transform Images, Transform Maps, Transform Weights)
     where T : unmanaged, ILanes<T>
 {
-    private static readonly Winograd<T>[] _byTaps =
+    private static readonly Winograd<T>?[] _byTaps =
     [
-        new(new Transform<T, Copy>(), new Transform<T, Copy>(), new Transform<T, Copy>()),
+        null,
         new(new Transform<T, ImagesOfTwo>(), new Transform<T, MapsOfTwo>(), new Transform<T, WeightsOfTwo>()),
         new(new Transform<T, ImagesOfThree>(), new Transform<T, MapsOfThree>(), new Transform<T, WeightsOfThree>()),
     ];
 
     /// <param name="taps">1 for a direct convolution, 2 for F(4, 2), or 3 for F(4, 3).</param>
-    public static Winograd<T> For(int taps) => _byTaps[taps - 1];
-
-    private struct Copy : IFormula<T>
-    {
-        public static int Pixels => 1;
-
-        public static int Points => 1;
-
-        [MethodImpl(AggressiveInlining)]
-        public static void Lift(Column<T> pixels, Column<T> points) => points[0] = pixels[0];
-
-        [MethodImpl(AggressiveInlining)]
-        public static void Lower(Column<T> points, Column<T> pixels) => pixels[0] = points[0];
-    }
+    /// <returns>Null for a direct convolution, which transforms nothing.</returns>
+    public static Winograd<T>? For(int taps) => _byTaps[taps - 1];
 
     // F(4, 2) has the points 0, 1, -1, 2 and infinity.
     private struct ImagesOfTwo : IFormula<T>

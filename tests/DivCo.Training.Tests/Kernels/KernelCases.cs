@@ -16,13 +16,17 @@ internal static class KernelCases
     public static Tensor DrawTensor(Random random, params long[] shape) =>
         ComputeDevice.Cpu.From<float>(DrawValues(random, (int)shape.Aggregate((a, b) => a * b)), shape);
 
-    /// <summary>Draws any kernel up to 7 x 7 with few channels. Each tenth shape has enough weights for slabs and pieces, or tiles for blocks.</summary>
+    /// <summary>
+    /// Draws any kernel up to 7 x 7 with few channels. Each tenth shape has enough weights for slabs and pieces, or tiles for blocks. As many have at
+    /// most three channels.
+    /// </summary>
     public static ConvolutionShape DrawShape(Random random, int number)
     {
         var (rows, channels, extra) = (number % 20) switch
         {
             0 => (2, 200, 8),
             10 => (9, 70, 30),
+            5 or 15 => (5, 3, 40),
             _ => (5, 20, 14),
         };
         var isLarge = number % 10 == 0;
@@ -49,7 +53,7 @@ internal static class KernelCases
     {
         Assert.SkipWhen(CpuKernels.Supported.Count == 0, "needs AVX2");
         List<float[][]> results = [];
-        foreach (var kernels in CpuKernels.Supported)
+        foreach (var kernels in CpuKernels.Supported.Append(new CpuKernels<WideLanes>()))
         {
             foreach (var threads in (int[])[1, 2 + results.Count])
             {
