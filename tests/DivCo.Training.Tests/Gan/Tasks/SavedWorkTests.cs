@@ -117,6 +117,52 @@ public sealed class SavedWorkTests
         }
     }
 
+    /// <summary>With <c>r1</c>, real and generated images get a call each.</summary>
+    [Theory]
+    [InlineData("modulated", Norm.Instance, true)]
+    [InlineData("classes", Norm.Instance, true)]
+    [InlineData("projection", Norm.None, true)]
+    [InlineData("classes", Norm.Batch, false)]
+    public void Reals_and_fakes_share_a_call_of_the_discriminator_if_the_gradient_stays(
+        string name,
+        Norm norm,
+        bool isShared
+    )
+    {
+        using var scope = NewDisposeScope();
+        var (config, data) = ShapedTrials.Create(name, 32);
+        config = config with
+        {
+            Model = config.Model with { Norm = norm },
+            BatchSize = 3,
+            ExtraCode = true,
+            Augment = false,
+        };
+
+        var (plain, layers) = Differentiate(r1: 0);
+        var (apart, layersOfTwoCalls) = Differentiate(r1: 1e-30);
+
+        Assert.InRange(ExactGradient.Distance(apart, plain), 0, 1e-12);
+        Assert.Equal(isShared, layers < layersOfTwoCalls);
+
+        (double[] Gradient, int Layers) Differentiate(double r1)
+        {
+            using var task = new AlternatingTask(
+                config with
+                {
+                    R1 = r1,
+                },
+                (ConditionedImages)data,
+                ComputeDevice.Cpu,
+                float64
+            );
+            InitialWeights.Draw(task.State, config.Seed);
+            task.Begin(0);
+            using var watch = LayerWatch.Start();
+            return (ExactGradient.OfShards(task, task.Updates[0]), watch.Read().Count);
+        }
+    }
+
     /// <summary>Returns the losses and gradients of a step, and the number of layers that it has run.</summary>
     private static (Dictionary<string, float[]> Results, int Layers) Run(TrainingConfig config, Dataset data)
     {

@@ -42,6 +42,9 @@ internal interface IDiscriminator : INetwork
     /// <summary>Shape of <see cref="DiscriminatorOutput.Trunk"/> for one image, [C, H, W].</summary>
     long[] TrunkShape { get; }
 
+    /// <summary>True if one call for two batches does the same as a call for each. Batch norm, noise and a state that each call changes prevent that.</summary>
+    bool CanJoinBatches => false;
+
     /// <summary>Runs the discriminator on a batch of images.</summary>
     /// <param name="images">[rows, C, H, W].</param>
     /// <param name="conditions">One-hot labels [rows, classes], or images [rows, C, H, W].</param>

@@ -45,6 +45,8 @@ internal sealed class DcganDiscriminator : IDiscriminator
 
     public bool MixesRows => _model.Norm == Norm.Batch;
 
+    public bool CanJoinBatches => Statistics.Length == 0;
+
     public long[] TrunkShape => _model.ImageSize.Halve(_channels.Length - 1).Shape(_channels[^1]);
 
     private bool Projects => _model.Architecture == NetworkArchitecture.Projection;

@@ -36,26 +36,32 @@ internal sealed class DiscriminatorUpdate(
         var images = tensors.Generate().detach();
         var ofFakes = tensors.DrawAugmentation(real: false);
         var ofReals = tensors.DrawAugmentation(real: true);
-        var fakes = ofFakes.Apply(tensors.Rows.DiscriminatorRows(images));
-        var reals = config.R1 > 0 ? tensors.Reals.detach().requires_grad_() : tensors.Reals;
-        var realCall = tensors.NewCall(NetworkCall.JudgeReals);
-        var fakeCall = tensors.NewCall(NetworkCall.JudgeFakes);
-        var real = Discriminate(realCall, ofReals.Apply(reals), ofReals.ApplyToConditions(tensors.Conditions));
-        var fake = Discriminate(fakeCall, fakes, Judged(ofFakes.ApplyToConditions(tensors.Conditions)));
+        var fakes = new Batch(
+            ofFakes.Apply(tensors.Rows.DiscriminatorRows(images)),
+            Judged(ofFakes.ApplyToConditions(tensors.Conditions)),
+            tensors.NewCall(NetworkCall.JudgeFakes)
+        );
+        var originals = config.R1 > 0 ? tensors.Reals.detach().requires_grad_() : tensors.Reals;
+        var reals = new Batch(
+            ofReals.Apply(originals),
+            ofReals.ApplyToConditions(tensors.Conditions),
+            tensors.NewCall(NetworkCall.JudgeReals)
+        );
+        var (real, fake) = ComputeLogits(reals, fakes);
         List<NamedSum> sums =
         [
-            new(Real, MultiScaleLoss.Sum(real.Logits, adversarial.Real), reals.Shape[0]),
-            new(Fake, MultiScaleLoss.Sum(fake.Logits, adversarial.Fake), fakes.Shape[0]),
+            new(Real, MultiScaleLoss.Sum(real, adversarial.Real), reals.Rows),
+            new(Fake, MultiScaleLoss.Sum(fake, adversarial.Fake), fakes.Rows),
         ];
         if (config.R1 > 0)
         {
-            sums.Add(new(Penalty, GradientPenalty.Sum(real.Logits, reals), reals.Shape[0]));
+            sums.Add(new(Penalty, GradientPenalty.Sum(real, originals), reals.Rows));
         }
 
         return new ShardOutput(
             Pack(sums),
             Rows: null,
-            [.. new[] { realCall.Result, fakeCall.Result }.OfType<FlatTensors>()]
+            [.. new[] { reals.Call.Result, fakes.Call.Result }.OfType<FlatTensors>()]
         );
 
         Tensor Judged(Tensor samples) => LatentRows.Repeat(samples, config.ExtraCode ? 2 : 1);
@@ -72,8 +78,28 @@ internal sealed class DiscriminatorUpdate(
         return terms;
     }
 
-    private Judgement Discriminate(CallBuffers call, Tensor images, Tensor conditions) =>
+    /// <summary>Judges both batches in one call if possible, which needs half as many operators. The second derivative of R1 only needs the reals.</summary>
+    private (Tensor Real, Tensor Fake) ComputeLogits(Batch reals, Batch fakes)
+    {
+        if (!networks.Discriminator.CanJoinBatches || config.R1 > 0)
+        {
+            return (ComputeLogits(reals), ComputeLogits(fakes));
+        }
+
+        var both = new Batch(cat([reals.Images, fakes.Images]), cat([reals.Conditions, fakes.Conditions]), reals.Call);
+        var logits = ComputeLogits(both).split([reals.Rows, fakes.Rows]);
+        return (logits[0], logits[1]);
+    }
+
+    private Tensor ComputeLogits(Batch batch) =>
         networks
-            .Discriminator.Forward(networks.DiscriminatorParameters.Leaves, call, images, conditions)
-            .ForRows(rows => rows);
+            .Discriminator.Forward(networks.DiscriminatorParameters.Leaves, batch.Call, batch.Images, batch.Conditions)
+            .ForRows(rows => rows)
+            .Logits;
+
+    /// <summary>The arguments of one call of the discriminator.</summary>
+    private sealed record Batch(Tensor Images, Tensor Conditions, CallBuffers Call)
+    {
+        public long Rows => Images.size(0);
+    }
 }

@@ -34,6 +34,8 @@ internal sealed class TargetDiscriminator : IDiscriminator
 
     public long[] TrunkShape { get; }
 
+    public bool CanJoinBatches => true;
+
     public DiscriminatorOutput Forward(
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers statistics,
